@@ -1051,19 +1051,28 @@ NAMES: dict[str, dict[str, str]] = {
     "api.compute_resources.device_quota": {
         "ClaimRelations": "api.compute_resources.device_quota.ClaimUsageInputs",
         "extended_usage": "api.compute_resources.device_quota.extended_resource_usage",
+        "is_claim_of": "api.compute_resources.device_quota.is_pods_extended_claim",
         "owner_of": "api.compute_resources.device_quota.owner_pod_reference",
         "resource_names": "api.compute_resources.device_quota.extended_resource_names",
+    },
+    "api.compute_resources.extended_resources": {
+        "can_have_class": "api.compute_resources.extended_resources.device_class_can_provide",
+        "claim_requests": "api.compute_resources.extended_resources.container_claim_request_names",
+        "claimed_resources": "api.compute_resources.extended_resources.resources_from_pod_claim",
+        "is_requested_by": "api.compute_resources.extended_resources.pod_requests_device_resource",
     },
     "api.compute_resources.quota_usage": {
         "count_name": "api.compute_resources.quota_usage.object_count_quota_name",
         "in_scope": "api.compute_resources.quota_usage.matches_all_scopes",
         "is_about": "api.compute_resources.quota_usage.limit_applies_to_kind",
         "is_in": "api.compute_resources.quota_usage.matches_scope",
+        "missing_resources": "api.compute_resources.quota_usage.missing_resources_message",
         "scopes": "api.compute_resources.quota_usage.matching_scopes",
-        "unsaid": "api.compute_resources.quota_usage.missing_resources",
+        "unsaid": "api.compute_resources.quota_usage.missing_resources_message",
         "usage": "api.compute_resources.quota_usage.object_usage",
     },
     "api.compute_resources.resource_claims": {
+        "claim_keys": "api.compute_resources.resource_claims.pod_claim_keys",
         "claim_of": "api.compute_resources.resource_claims.resolve_pod_claim",
         "claims_of": "api.compute_resources.resource_claims.pod_claim_references",
         "reservation": "api.compute_resources.resource_claims.reserved_for_entry",
@@ -1071,6 +1080,7 @@ NAMES: dict[str, dict[str, str]] = {
     "api.compute_resources.resource_lists": {
         "container_amounts": "api.compute_resources.resource_lists.sum_container_resources",
         "is_extended": "api.compute_resources.resource_lists.is_extended_resource",
+        "is_of_pods": "api.compute_resources.resource_lists.is_pod_level_resource",
         "largest": "api.compute_resources.resource_lists.max_per_resource",
         "only": "api.compute_resources.resource_lists.filter_by_names",
         "pod_amounts": "api.compute_resources.resource_lists.pod_requests_or_limits",
@@ -1107,14 +1117,16 @@ NAMES: dict[str, dict[str, str]] = {
         "Entry": "api.fault_injection.fault_files.FaultFile",
         "FaultDirectory": "api.fault_injection.fault_files.ActiveFaultsDirectory",
         "Folder": "api.fault_injection.fault_files.ActiveFaultsDirectory",
-        "laid": "api.fault_injection.fault_files.active_fault",
+        "active_fault": "api.fault_injection.fault_files.activate_fault",
+        "laid": "api.fault_injection.fault_files.activate_fault",
     },
+    "api.fault_injection.faults": {"may_be_stale": "api.fault_injection.faults.request_allows_stale_read"},
     "api.fault_injection.request_filter": {
         "Asked": "api.fault_injection.request_filter.RequestSummary",
         "SPARED": "api.fault_injection.request_filter.EXCLUDED_USER_AGENTS",
         "Selection": "api.fault_injection.request_filter.RequestFilter",
         "UNTOLD": "api.fault_injection.request_filter.RESPONSE_LOST",
-        "add_revision": "api.fault_injection.request_filter.annotate_revision",
+        "add_revision": "api.fault_injection.request_filter.add_revision_annotation",
         "asked": "api.fault_injection.request_filter.summarize_request",
         "name_in": "api.fault_injection.request_filter.object_name_from_body",
         "summary_of": "api.fault_injection.request_filter.summarize_request",
@@ -1174,14 +1186,14 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "api.syntax.jsonpath_steps": {
         "LookupFault": "api.syntax.jsonpath_steps.JsonpathLookupError",
-        "constant": "api.syntax.jsonpath_steps.text_literal",
+        "constant": "api.syntax.jsonpath_steps.evaluate_text_literal",
         "deep": "api.syntax.jsonpath_steps.select_recursive",
         "every": "api.syntax.jsonpath_steps.select_wildcard",
         "exists": "api.syntax.jsonpath_steps.field_exists",
         "holds": "api.syntax.jsonpath_steps.compare_operands",
         "limited": "api.syntax.jsonpath_steps.apply_step_with_limit",
         "named": "api.syntax.jsonpath_steps.select_field",
-        "number": "api.syntax.jsonpath_steps.scalar_literal",
+        "number": "api.syntax.jsonpath_steps.evaluate_scalar_literal",
         "part": "api.syntax.jsonpath_steps.select_slice",
         "refuse": "api.syntax.jsonpath_steps.reject_unknown_identifier",
         "union": "api.syntax.jsonpath_steps.select_union",
@@ -1199,6 +1211,7 @@ NAMES: dict[str, dict[str, str]] = {
         "label_key_faults": "api.syntax.names.label_key_errors",
         "label_name": "api.syntax.names.dns_label_name_error",
         "label_value_faults": "api.syntax.names.label_value_errors",
+        "path_segment_name": "api.syntax.names.path_segment_name_error",
         "port_name_faults": "api.syntax.names.port_name_errors",
         "search_domain_faults": "api.syntax.names.search_domain_errors",
         "subdomain_name": "api.syntax.names.subdomain_name_error",
@@ -1206,6 +1219,7 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "api.syntax.quantity": {
         "canonical": "api.syntax.quantity.canonicalize_quantity",
+        "canonical_of_resource": "api.syntax.quantity.canonicalize_resource_amount",
         "form_of": "api.syntax.quantity.notation_of",
         "milli": "api.syntax.quantity.milli_value",
         "render": "api.syntax.quantity.format_quantity",
@@ -1222,6 +1236,7 @@ NAMES: dict[str, dict[str, str]] = {
     "api.validation_causes": {
         "cause_of": "api.validation_causes.new_cause",
         "shown": "api.validation_causes.format_field_value",
+        "stop_when_full": "api.validation_causes.validate_until_cause_limit",
     },
     "api.volumes.attachments": {"volume_name": "api.volumes.attachments.unique_volume_name"},
     "api.volumes.provisioning": {
@@ -1236,7 +1251,7 @@ NAMES: dict[str, dict[str, str]] = {
         "annotation": "api.volumes.volume_matching.get_annotation",
         "best": "api.volumes.volume_matching.find_best_volume",
         "class_of": "api.volumes.volume_matching.storage_class_name",
-        "estrangement": "api.volumes.volume_matching.ownership_error",
+        "estrangement": "api.volumes.volume_matching.ephemeral_claim_owner_error",
         "guarded": "api.volumes.volume_matching.patch_with_precondition",
         "holds": "api.volumes.volume_matching.is_reserved_for_claim",
         "is_allowed": "api.volumes.volume_matching.is_in_allowed_topologies",
@@ -1244,6 +1259,7 @@ NAMES: dict[str, dict[str, str]] = {
         "mismatch": "api.volumes.volume_matching.binding_mismatch_reason",
         "of_pod": "api.volumes.volume_matching.pod_volume_claims",
         "own_name": "api.volumes.volume_matching.ephemeral_claim_name",
+        "ownership_error": "api.volumes.volume_matching.ephemeral_claim_owner_error",
         "reservation": "api.volumes.volume_matching.claim_ref_patch",
         "size_of": "api.volumes.volume_matching.requested_size",
     },
@@ -1266,8 +1282,9 @@ NAMES: dict[str, dict[str, str]] = {
     "cli.nodes": {"Nodes": "node.simulated_nodes.SimulatedNodes"},
     "cli.options.admission": {"admission": "cli.options.admission.build_admission_config"},
     "cli.options.aggregation": {
+        "default_backends": "cli.options.aggregation.default_backends_from_flags",
         "extension_authentication": "cli.options.aggregation.extension_auth_configmap",
-        "stand_ins": "cli.options.aggregation.default_backends",
+        "stand_ins": "cli.options.aggregation.default_backends_from_flags",
     },
     "cli.options.apiserver_operations": {"operations": "cli.options.apiserver_operations.server_config_from_flags"},
     "cli.options.authentication": {"authentication": "cli.options.authentication.build_authentication_config"},
@@ -1286,7 +1303,8 @@ NAMES: dict[str, dict[str, str]] = {
     "cli.options.component": {
         "SharedProcess": "cli.options.component.ComponentGroup",
         "Together": "cli.options.component.ComponentGroup",
-        "component": "cli.options.component.runs_component",
+        "allow_open_files": "cli.options.component.raise_open_files_limit",
+        "component": "cli.options.component.as_component_command",
         "leader_flags": "cli.options.component.leader_election_flags",
     },
     "cli.options.external_store": {"external_store": "cli.options.external_store.external_store_from_flags"},
@@ -1294,7 +1312,8 @@ NAMES: dict[str, dict[str, str]] = {
     "cli.options.option_types": {
         "Duration": "cli.options.option_types.DurationType",
         "addresses": "cli.options.option_types.parse_named_addresses",
-        "explained": "cli.options.option_types.errors_as_messages",
+        "errors_as_messages": "cli.options.option_types.exit_with_message_on_error",
+        "explained": "cli.options.option_types.exit_with_message_on_error",
         "pairs": "cli.options.option_types.parse_key_value_pairs",
         "to_address": "cli.options.option_types.validate_ip_address",
         "together": "cli.options.option_types.option_group",
@@ -1309,7 +1328,10 @@ NAMES: dict[str, dict[str, str]] = {
         "gather_joined": "cluster.status.collect_joined_node_status",
         "render": "cli.status.render_status_tables",
     },
-    "cli.store_client": {"store_client": "cli.store_client.with_store_client"},
+    "cli.store_client": {
+        "store_client": "cli.store_client.with_store_client",
+        "store_client_with": "cli.store_client.make_store_client_decorator",
+    },
     "cli.token": {"fingerprint": "cluster.machines.tokens.ca_fingerprint"},
     "cli.up": {"Launch": "cluster.launch.ClusterLauncher"},
     "cli.why": {
@@ -1319,6 +1341,7 @@ NAMES: dict[str, dict[str, str]] = {
         "requested_action": "cli.why.parse_user_action",
     },
     "client.certificates": {
+        "RefusedError": "client.certificates.CertificateRefusedError",
         "Wish": "client.certificates.CertificateSpec",
         "of_kubelet": "client.certificates.kubelet_certificate_spec",
     },
@@ -1336,10 +1359,14 @@ NAMES: dict[str, dict[str, str]] = {
         "Delegation": "client.delegated_access.DelegatingAuthorizer",
     },
     "client.events": {"Note": "client.events.EventKey"},
+    "client.independent_writes": {"one_by_one": "client.independent_writes.defer_write_errors"},
     "client.leader": {"Observation": "client.leader.LeaseObservation", "Timing": "client.leader.LeaderElectionTiming"},
     "cluster.addons.default_objects": {
         "ensure_dns": "cluster.addons.default_objects.ensure_dns_service",
         "ensure_joining": "cluster.addons.default_objects.ensure_join_objects",
+        "ensure_metrics_rights": "cluster.addons.default_objects.ensure_metrics_server_rbac",
+        "has_metrics": "cluster.addons.default_objects.is_metrics_api_provided",
+        "make_room_for_metrics": "cluster.addons.default_objects.delete_obsolete_metrics_objects",
     },
     "cluster.addons.gateway_api.definitions": {
         "definitions": "cluster.addons.gateway_api.definitions.gateway_api_crds"
@@ -1351,7 +1378,7 @@ NAMES: dict[str, dict[str, str]] = {
     "cluster.addons.gateway_api.schema": {
         "GROUP": "node.ingress.gateway.kinds.GROUP",
         "HOSTNAME_PATTERN": "node.ingress.gateway.schema_markers.HOSTNAME_PATTERN",
-        "alike": "node.ingress.gateway.validations.same_field_expression",
+        "alike": "node.ingress.gateway.validations.cel_optional_fields_equal",
         "checked": "cluster.addons.gateway_api.schema.with_validations",
         "choice": "cluster.addons.gateway_api.schema.enum_schema",
         "conditions": "cluster.addons.gateway_api.schema.conditions_schema",
@@ -1419,40 +1446,50 @@ NAMES: dict[str, dict[str, str]] = {
         "Answered": "cluster.clients.request_log.LoggedRequest",
         "answered": "cluster.clients.request_log.read_completed_requests",
         "logged_request": "cluster.clients.request_log.parse_audit_event",
+        "logged_until_now": "cluster.clients.request_log.read_requests_logged_so_far",
         "requests": "cluster.clients.request_log.read_logged_requests",
     },
     "cluster.clients.revisions": {
         "Revisions": "cluster.clients.revisions.ObjectVersionRange",
+        "read_range": "cluster.clients.revisions.read_key_range",
+        "read_revisions": "cluster.clients.revisions.read_object_versions",
         "version_of": "cluster.clients.revisions.to_object_version",
     },
     "cluster.clients.store_members": {
+        "CallError": "cluster.clients.store_members.StoreCallError",
         "Member": "cluster.clients.store_members.StoreMemberStatus",
         "StoreMember": "cluster.clients.store_members.StoreMemberStatus",
         "ask": "cluster.clients.store_members.fetch_member_status",
         "ask_any": "cluster.clients.store_members.call_any_member",
+        "ask_in_turn": "cluster.clients.store_members.send_requests_sequentially",
         "channel": "cluster.clients.store_members.open_channel",
         "settled_leader": "cluster.clients.store_members.stable_leader",
         "snapshot": "cluster.clients.store_members.stream_snapshot",
         "stream": "cluster.clients.store_members.stream_from_member",
+        "up_to_date": "cluster.clients.store_members.up_to_date_member_url",
         "watch": "cluster.clients.store_members.watch_key_range",
     },
     "cluster.control_plane_membership": {
         "Applicant": "cluster.control_plane_membership.JoinRequest",
         "become_node": "cluster.control_plane_membership.join_as_node",
+        "evict_machine": "cluster.control_plane_membership.remove_lost_machine",
         "forget": "cluster.control_plane_membership.delete_machine_objects",
         "leave": "cluster.control_plane_membership.leave_control_plane",
         "machine_of": "cluster.control_plane_membership.machine_name_of_member",
         "take": "cluster.control_plane_membership.join_control_plane",
-        "unseat": "cluster.control_plane_membership.evict_machine",
+        "unseat": "cluster.control_plane_membership.remove_lost_machine",
     },
     "cluster.directory.addresses": {
         "NoneFreeError": "cluster.directory.addresses.NoFreeAddressError",
         "claim_name": "cluster.directory.addresses.network_lock_name",
         "claim_names": "cluster.directory.addresses.network_lock_names",
+        "free_network": "cluster.directory.addresses.find_free_network_number",
+        "free_port": "cluster.directory.addresses.find_free_port",
         "is_free": "cluster.directory.addresses.is_port_free",
         "is_here": "cluster.directory.addresses.is_local_address",
-        "pairs_of": "cluster.directory.addresses.even_network_numbers",
-        "routes": "cluster.directory.addresses.route_destinations",
+        "may_listen": "cluster.directory.addresses.has_permission_to_listen",
+        "pairs_of": "cluster.directory.addresses.occupied_network_numbers",
+        "routes": "cluster.directory.addresses.host_route_destinations",
         "usual_port": "cluster.directory.addresses.preferred_or_free_port",
     },
     "cluster.directory.certificate_renewal": {
@@ -1484,7 +1521,10 @@ NAMES: dict[str, dict[str, str]] = {
         "whole": "cluster.directory.deletion.create_or_roll_back",
     },
     "cluster.directory.kubelet_directories": {
-        "chosen_directory": "cluster.directory.kubelet_directories.custom_root_directory"
+        "chosen_directory": "cluster.directory.kubelet_directories.custom_root_directory",
+        "claim_chosen_directory": "cluster.directory.kubelet_directories.claim_custom_root_directory",
+        "delete_chosen_directory": "cluster.directory.kubelet_directories.delete_custom_root_directory",
+        "release_chosen_directory": "cluster.directory.kubelet_directories.unmount_custom_root_volumes",
     },
     "cluster.directory.node_record": {
         "Joined": "cluster.directory.node_record.NodeRecord",
@@ -1498,7 +1538,9 @@ NAMES: dict[str, dict[str, str]] = {
     "cluster.directory.requested_settings": {
         "Wanted": "cluster.directory.requested_settings.RequestedSettings",
         "check_advertised": "cluster.directory.requested_settings.check_advertise_address",
+        "has_its_addresses": "cluster.directory.requested_settings.are_addresses_still_free",
         "locked": "cluster.processes.component_locks.lock_data_directory",
+        "reserve_replica": "cluster.directory.requested_settings.reserve_new_store_member",
         "settle": "cluster.directory.requested_settings.resolve_settings",
     },
     "cluster.doctor": {
@@ -1512,7 +1554,7 @@ NAMES: dict[str, dict[str, str]] = {
     "cluster.faults.api_faults": {"api_fault": "cluster.faults.api_faults.inject_api_fault"},
     "cluster.faults.clock_skip": {
         "advance": "cluster.faults.clock_skip.advance_clock",
-        "in_turn": "cluster.faults.clock_skip.split_by_advance_order",
+        "in_turn": "cluster.faults.clock_skip.split_off_heartbeat_checkers",
         "now_s": "cluster.faults.clock_skip.cluster_time_s",
     },
     "cluster.faults.fault_log": {
@@ -1529,7 +1571,8 @@ NAMES: dict[str, dict[str, str]] = {
     "cluster.faults.faults": {
         "ClusterFaults": "cluster.faults.faults.ClusterFaultInjector",
         "Faults": "cluster.faults.faults.ClusterFaultInjector",
-        "can_be_well": "cluster.faults.faults.can_be_healthy",
+        "can_be_healthy": "cluster.faults.faults.can_be_healthy_despite_faults",
+        "can_be_well": "cluster.faults.faults.can_be_healthy_despite_faults",
         "components_of": "cluster.faults.faults.target_components",
         "needs_split": "cluster.faults.faults.needs_separate_processes",
     },
@@ -1570,7 +1613,8 @@ NAMES: dict[str, dict[str, str]] = {
     "cluster.machines.control_plane_bundle": {
         "Charter": "cluster.machines.control_plane_bundle.ControlPlaneBundle",
         "SealError": "cluster.machines.control_plane_bundle.BundleError",
-        "charter_of": "cluster.machines.control_plane_bundle.bundle_of_cluster",
+        "bundle_of_cluster": "cluster.machines.control_plane_bundle.build_control_plane_bundle",
+        "charter_of": "cluster.machines.control_plane_bundle.build_control_plane_bundle",
         "seal": "cluster.machines.control_plane_bundle.encrypt_bundle",
         "unseal": "cluster.machines.control_plane_bundle.decrypt_bundle",
     },
@@ -1578,6 +1622,7 @@ NAMES: dict[str, dict[str, str]] = {
         "own_way": "cluster.machines.node_components.blackhole_route",
         "plan": "cluster.machines.node_components.build_node_plan",
         "tasks": "cluster.machines.node_components.build_node_tasks",
+        "write_pod_network": "cluster.machines.node_components.write_cni_config",
     },
     "cluster.machines.token_discovery": {
         "Invitation": "cluster.machines.token_discovery.JoinCredentials",
@@ -1605,9 +1650,11 @@ NAMES: dict[str, dict[str, str]] = {
     "cluster.plan.network": {
         "host_link": "cluster.plan.network.host_interface_name",
         "link_cidr": "cluster.plan.network.egress_link_cidr",
-        "outside_link": "cluster.plan.network.outside_interface_names",
+        "outside_link": "cluster.plan.network.egress_link_addresses",
         "pod_network": "cluster.plan.network.pod_cni_config",
-        "way_out": "cluster.plan.network.outside_interface_names",
+        "render_networks": "cluster.plan.network.plan_network_namespaces",
+        "way_out": "cluster.plan.network.egress_link_addresses",
+        "write_pod_networks": "cluster.plan.network.write_node_cni_configs",
     },
     "cluster.plan.network_components": {
         "dns": "cluster.plan.network_components.dns_task",
@@ -1650,7 +1697,7 @@ NAMES: dict[str, dict[str, str]] = {
         "api_faults": "cluster.processes.component_locks.api_faults_directory",
         "audit_log": "cluster.processes.component_locks.audit_log_path",
         "cut_file": "cluster.processes.component_locks.partition_lock_path",
-        "down_file": "cluster.processes.component_locks.keep_down_lock_path",
+        "down_file": "cluster.processes.component_locks.no_restart_lock_path",
         "hold": "kit.process.file_locks.hold_shared_lock",
         "identity_file": "cluster.processes.component_locks.leader_identity_path",
         "is_held": "kit.process.file_locks.is_locked",
@@ -1800,7 +1847,7 @@ NAMES: dict[str, dict[str, str]] = {
     "control.apiserver.admission.dynamic.requests": {
         "ConvertedRequest": "control.apiserver.admission.dynamic.requests.VersionedAdmissionRequest",
         "Shown": "control.apiserver.admission.dynamic.requests.VersionedAdmissionRequest",
-        "restore": "control.apiserver.admission.dynamic.requests.convert_changes_back",
+        "restore": "control.apiserver.admission.dynamic.requests.convert_mutated_object_back",
         "show": "control.apiserver.admission.dynamic.requests.build_admission_request",
     },
     "control.apiserver.admission.dynamic.review": {
@@ -1816,11 +1863,14 @@ NAMES: dict[str, dict[str, str]] = {
         "Webhook": "control.apiserver.admission.dynamic.webhooks.AdmissionWebhook",
         "change": "control.apiserver.admission.dynamic.webhooks.apply_json_patch",
         "parse": "control.apiserver.admission.dynamic.webhooks.parse_webhooks",
-        "replace_with": "control.apiserver.admission.dynamic.webhooks.replace_document",
+        "replace_with": "control.apiserver.admission.dynamic.webhooks.adopt_mutated_object",
     },
     "control.apiserver.admission.enabled_plugins": {
         "check": "control.apiserver.admission.enabled_plugins.check_plugin_names",
         "names": "control.apiserver.admission.enabled_plugins.all_plugin_names",
+    },
+    "control.apiserver.admission.event_rate_limit": {
+        "Limit": "control.apiserver.admission.event_rate_limit.EventLimitConfig"
     },
     "control.apiserver.admission.limited_resources": {
         "Scope": "control.apiserver.admission.limited_resources.QuotaScope",
@@ -1836,6 +1886,7 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "control.apiserver.admission.pod_security_checks": {
         "apparmor": "control.apiserver.admission.pod_security_checks.check_apparmor_profile",
+        "as_user_of_its_own": "control.apiserver.admission.pod_security_checks.skip_for_user_namespace_pods",
         "capabilities_baseline": "control.apiserver.admission.pod_security_checks.check_baseline_capabilities",
         "capabilities_restricted": "control.apiserver.admission.pod_security_checks.check_restricted_capabilities",
         "escalation": "control.apiserver.admission.pod_security_checks.check_privilege_escalation",
@@ -1989,6 +2040,7 @@ NAMES: dict[str, dict[str, str]] = {
         "Grant": "control.apiserver.authz.rbac.RoleGrant",
         "Policy": "control.apiserver.authz.rbac.RbacPolicy",
         "aggregate": "control.apiserver.authz.rbac.join_error_messages",
+        "role_not_found": "control.apiserver.authz.rbac.role_not_found_message",
     },
     "control.apiserver.authz.webhook": {"review": "control.apiserver.authz.webhook.build_subject_access_review"},
     "control.apiserver.bodies.background_processing": {
@@ -2006,6 +2058,9 @@ NAMES: dict[str, dict[str, str]] = {
         "fields_of": "control.apiserver.bodies.field_types.fields_of_model",
         "go_type": "control.apiserver.bodies.field_types.go_type_name",
     },
+    "control.apiserver.bodies.normalization": {
+        "is_always_there": "control.apiserver.bodies.normalization.defaults_to_zero_value"
+    },
     "control.apiserver.bodies.null_handling": {
         "settle": "control.apiserver.bodies.null_handling.remove_nulls",
         "zero": "control.apiserver.bodies.null_handling.zero_value",
@@ -2016,6 +2071,7 @@ NAMES: dict[str, dict[str, str]] = {
     "control.apiserver.bodies.patch": {
         "parse_config": "control.apiserver.bodies.patch.parse_apply_configuration",
         "refusal": "control.apiserver.bodies.patch.invalid_result_error_factory",
+        "with_whole_numbers": "control.apiserver.bodies.patch.convert_whole_floats_to_ints",
     },
     "control.apiserver.bodies.strict_decoding": {
         "Findings": "control.apiserver.bodies.strict_decoding.StrictDecodingErrors",
@@ -2023,7 +2079,7 @@ NAMES: dict[str, dict[str, str]] = {
         "walk": "control.apiserver.bodies.strict_decoding.check_and_prune_fields",
     },
     "control.apiserver.bodies.validation_causes": {
-        "each_invalid": "control.apiserver.bodies.validation_causes.invalid_for_each_error",
+        "each_invalid": "control.apiserver.bodies.validation_causes.errors_to_invalid_causes",
         "immutable": "control.apiserver.bodies.validation_causes.validate_immutable",
         "inconsistent": "control.apiserver.bodies.validation_causes.inconsistent_field",
         "not_negative": "control.apiserver.bodies.validation_causes.validate_non_negative",
@@ -2041,17 +2097,20 @@ NAMES: dict[str, dict[str, str]] = {
     "control.apiserver.builtin_objects.initial_objects": {
         "FirstObject": "control.apiserver.builtin_objects.initial_objects.InitialObject",
         "create": "control.apiserver.builtin_objects.initial_objects.create_in_batches",
+        "of_api_services": "control.apiserver.builtin_objects.initial_objects.local_api_service_objects",
         "of_fairness": "control.apiserver.builtin_objects.initial_objects.default_flow_control_objects",
     },
     "control.apiserver.cel.authorization": {
+        "AuthorizationNeeded": "control.apiserver.cel.authorization.AuthorizationResultNeeded",
         "Authorizer": "control.apiserver.cel.authorization.CelAuthorizer",
         "CelDecision": "control.apiserver.cel.authorization.CelAuthorizationDecision",
         "Check": "control.apiserver.cel.authorization.CelAuthorizerCheck",
         "Decision": "control.apiserver.cel.authorization.CelAuthorizationDecision",
-        "Undecided": "control.apiserver.cel.authorization.AuthorizationNeeded",
+        "Undecided": "control.apiserver.cel.authorization.AuthorizationResultNeeded",
     },
     "control.apiserver.cel.background_evaluation": {
-        "take_turns": "control.apiserver.cel.background_evaluation.evaluate_with_offload"
+        "evaluate_with_offload": "control.apiserver.cel.background_evaluation.evaluate_in_thread_if_slow",
+        "take_turns": "control.apiserver.cel.background_evaluation.evaluate_in_thread_if_slow",
     },
     "control.apiserver.cel.call_costs": {
         "Estimate": "control.apiserver.cel.call_costs.CallEstimate",
@@ -2083,11 +2142,14 @@ NAMES: dict[str, dict[str, str]] = {
         "Meaning": "control.apiserver.cel.declarations.Signature",
         "functions": "control.apiserver.cel.declarations.function_signatures",
     },
+    "control.apiserver.cel.device_selectors": {
+        "selector_type": "control.apiserver.cel.device_selectors.selector_result_type"
+    },
     "control.apiserver.cel.environments": {
         "compile_over": "control.apiserver.cel.environments.compile_with_variables",
         "declarations": "control.apiserver.cel.environments.variable_types",
         "expression_faults": "control.apiserver.cel.environments.expression_errors",
-        "type_and_faults": "control.apiserver.cel.environments.type_and_errors",
+        "type_and_faults": "control.apiserver.cel.environments.result_type_and_compile_errors",
     },
     "control.apiserver.cel.errors": {
         "Aborted": "control.apiserver.cel.errors.EvaluationAborted",
@@ -2134,7 +2196,10 @@ NAMES: dict[str, dict[str, str]] = {
     "control.apiserver.cel.policy_type_checking": {
         "check": "control.apiserver.cel.policy_type_checking.type_check_policy"
     },
-    "control.apiserver.cel.program": {"functions": "control.apiserver.cel.program.function_overloads"},
+    "control.apiserver.cel.program": {
+        "compile_stored": "control.apiserver.cel.program.compile_without_type_check",
+        "functions": "control.apiserver.cel.program.function_overloads",
+    },
     "control.apiserver.cel.standard_library": {"shown_double": "control.apiserver.cel.standard_library.format_double"},
     "control.apiserver.cel.strings": {
         "decode": "control.apiserver.cel.strings.base64_to_bytes",
@@ -2178,7 +2243,11 @@ NAMES: dict[str, dict[str, str]] = {
         "no_overload": "control.apiserver.cel.values.no_overload_error",
         "unsigned": "control.apiserver.cel.values.require_uint64",
     },
-    "control.apiserver.core": {"Core": "control.apiserver.core.ApiServerCore"},
+    "control.apiserver.core": {
+        "Core": "control.apiserver.core.ApiServerCore",
+        "is_progress_sound": "control.apiserver.core.is_etcd_progress_notify_reliable",
+        "removed_versions_of": "control.apiserver.core.removed_resources_for_release",
+    },
     "control.apiserver.encryption.ciphers": {
         "Sealer": "control.apiserver.encryption.ciphers.Cipher",
         "Unsealable": "control.apiserver.encryption.ciphers.DecryptionFailed",
@@ -2246,8 +2315,9 @@ NAMES: dict[str, dict[str, str]] = {
     "control.apiserver.fairness.flow_schema_controller": {
         "Keeper": "control.apiserver.fairness.flow_schema_controller.FlowSchemaController",
         "dangling": "control.apiserver.fairness.flow_schema_controller.with_dangling_condition",
+        "outdated_defaults": "control.apiserver.fairness.flow_schema_controller.obsolete_default_objects",
         "revised": "control.apiserver.fairness.flow_schema_controller.updated_default_object",
-        "superfluous": "control.apiserver.fairness.flow_schema_controller.outdated_defaults",
+        "superfluous": "control.apiserver.fairness.flow_schema_controller.obsolete_default_objects",
     },
     "control.apiserver.fairness.max_in_flight": {
         "InFlight": "control.apiserver.fairness.max_in_flight.MaxInFlightLimiter",
@@ -2292,10 +2362,12 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "control.apiserver.fields.field_set": {
         "is_sound": "control.apiserver.fields.field_set.is_valid_field_set",
+        "key_element": "control.apiserver.fields.field_set.path_element_for_list_keys",
         "ordered": "control.apiserver.fields.field_set.sort_fields",
         "path_of": "control.apiserver.fields.field_set.format_path_element",
         "paths": "control.apiserver.fields.field_set.member_paths",
         "quoted": "control.apiserver.fields.field_set.quote_as_json",
+        "value_element": "control.apiserver.fields.field_set.path_element_for_set_value",
         "without": "control.apiserver.fields.field_set.recursive_difference",
     },
     "control.apiserver.fields.managed_fields": {
@@ -2343,7 +2415,7 @@ NAMES: dict[str, dict[str, str]] = {
     "control.apiserver.handler": {
         "Api": "control.apiserver.handler.KubernetesApi",
         "Handler": "control.apiserver.handler.UserRequestHandler",
-        "RemoteReads": "control.apiserver.handler.AggregatedReads",
+        "RemoteReads": "control.apiserver.handler.AggregatedApiReader",
     },
     "control.apiserver.metrics": {"Counts": "control.apiserver.metrics.CallbackGauge"},
     "control.apiserver.reads.history": {
@@ -2355,6 +2427,7 @@ NAMES: dict[str, dict[str, str]] = {
     "control.apiserver.reads.list_options": {
         "Token": "control.apiserver.reads.list_options.ContinueToken",
         "decode_token": "control.apiserver.reads.list_options.decode_continue_token",
+        "is_true": "control.apiserver.reads.list_options.parse_boolean_parameter",
         "parse_list": "control.apiserver.reads.list_options.parse_list_options",
         "parse_watch": "control.apiserver.reads.list_options.parse_watch_options",
     },
@@ -2363,7 +2436,10 @@ NAMES: dict[str, dict[str, str]] = {
         "JoinedRead": "control.apiserver.reads.read_coalescing.CoalescedRead",
         "JoinedReads": "control.apiserver.reads.read_coalescing.CoalescedReadsByKey",
     },
-    "control.apiserver.reads.watch_cache": {"Definer": "control.apiserver.reads.watch_cache.CustomKindTracker"},
+    "control.apiserver.reads.watch_cache": {
+        "Definer": "control.apiserver.reads.watch_cache.CustomKindTracker",
+        "too_large_revision": "control.apiserver.reads.watch_cache.revision_too_large_error",
+    },
     "control.apiserver.reads.watch_conversion": {
         "ConvertedWatcher": "control.apiserver.reads.watch_conversion.VersionConvertingWatcher",
         "convert": "control.apiserver.reads.watch_conversion.convert_watch",
@@ -2376,7 +2452,9 @@ NAMES: dict[str, dict[str, str]] = {
         "Newest": "control.apiserver.reads.watchers.RevisionSource",
         "Selection": "control.apiserver.reads.watchers.WatchSelection",
     },
-    "control.apiserver.removed_versions": {"served_by": "control.apiserver.removed_versions.resources_served_by"},
+    "control.apiserver.removed_versions": {
+        "served_by": "control.apiserver.removed_versions.resources_served_by_release"
+    },
     "control.apiserver.removed_versions.lifecycles": {
         "warning": "control.apiserver.removed_versions.lifecycles.deprecation_warning"
     },
@@ -2450,7 +2528,7 @@ NAMES: dict[str, dict[str, str]] = {
         "read_config": "control.apiserver.resources.scale.scale_to_apply_config",
         "scale_of": "control.apiserver.resources.scale.build_scale",
     },
-    "control.apiserver.resources.service": {"claims": "control.apiserver.resources.service.unique_values"},
+    "control.apiserver.resources.service": {"claims": "control.apiserver.resources.service.unique_ips_and_node_ports"},
     "control.apiserver.resources.servicecidr": {
         "has_address": "control.apiserver.resources.servicecidr.is_allocatable_address",
         "networks_of": "control.apiserver.resources.servicecidr.service_networks",
@@ -2460,9 +2538,9 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "control.apiserver.rest.content_negotiation": {
         "Shape": "control.apiserver.rest.content_negotiation.ResponseFormat",
-        "accepts": "control.apiserver.rest.content_negotiation.accepts_parameters",
-        "check_include": "control.apiserver.rest.content_negotiation.check_include_object",
-        "check_produced": "control.apiserver.rest.content_negotiation.check_acceptable",
+        "accepts": "control.apiserver.rest.content_negotiation.accept_header_has_parameters",
+        "check_include": "control.apiserver.rest.content_negotiation.check_include_object_parameter",
+        "check_produced": "control.apiserver.rest.content_negotiation.check_accept_header",
         "clauses": "control.apiserver.rest.content_negotiation.parse_accept_header",
         "negotiate_failure": "control.apiserver.rest.content_negotiation.negotiate_error_format",
         "render": "control.apiserver.rest.content_negotiation.render_response",
@@ -2471,11 +2549,12 @@ NAMES: dict[str, dict[str, str]] = {
     "control.apiserver.rest.deferred_parsing": {
         "DeferredConnection": "control.apiserver.rest.deferred_parsing.DeferredParsingProtocol",
         "Door": "control.apiserver.rest.deferred_parsing.DeferredParsingProtocol",
-        "door_of": "control.apiserver.rest.deferred_parsing.deferred_connection_of",
+        "deferred_connection_of": "control.apiserver.rest.deferred_parsing.deferred_protocol_of_request",
+        "door_of": "control.apiserver.rest.deferred_parsing.deferred_protocol_of_request",
     },
     "control.apiserver.rest.discovery": {
         "aggregated": "control.apiserver.rest.discovery.aggregated_discovery",
-        "documents": "control.apiserver.rest.discovery.legacy_documents",
+        "documents": "control.apiserver.rest.discovery.unaggregated_discovery_documents",
         "group_path": "control.apiserver.rest.discovery.group_version_path",
         "verbs_of": "control.apiserver.request.endpoints_and_verbs.supported_verbs",
     },
@@ -2546,16 +2625,26 @@ NAMES: dict[str, dict[str, str]] = {
     "control.apiserver.rules.affinity": {
         "validate_spread": "control.apiserver.rules.affinity.validate_topology_spread"
     },
+    "control.apiserver.rules.autoscalermetrics": {
+        "has_wrong_version": "control.apiserver.rules.autoscalermetrics.has_invalid_object_api_version",
+        "validate_reference": "control.apiserver.rules.autoscalermetrics.validate_cross_version_reference",
+    },
     "control.apiserver.rules.clusterips": {
         "family_of": "control.apiserver.rules.clusterips.ip_family",
+        "in_primary_family": "control.apiserver.rules.clusterips.endpoints_in_primary_ip_family",
         "settle_families": "control.apiserver.rules.clusterips.default_ip_families",
     },
     "control.apiserver.rules.conditions": {
         "validate_types": "control.apiserver.rules.conditions.validate_condition_types"
     },
     "control.apiserver.rules.container_env": {
+        "default_references": "control.apiserver.rules.container_env.default_downward_api_refs",
+        "validate_amount_of": "control.apiserver.rules.container_env.validate_resource_field_ref",
         "validate_field": "control.apiserver.rules.container_env.validate_field_ref",
         "validate_files": "control.apiserver.rules.container_env.validate_env_file_volumes",
+    },
+    "control.apiserver.rules.containerport": {
+        "validate_network_of_host": "control.apiserver.rules.containerport.validate_host_network_ports"
     },
     "control.apiserver.rules.csr_status": {
         "keep_verdict": "control.apiserver.rules.csr_status.keep_approval_conditions",
@@ -2572,6 +2661,8 @@ NAMES: dict[str, dict[str, str]] = {
         "validate_binding": "control.apiserver.rules.devicenames.validate_binding_conditions",
         "validate_driver": "control.apiserver.rules.devicenames.validate_driver_name",
         "validate_each": "control.apiserver.rules.devicenames.validate_unique_items",
+        "validate_fully_qualified": "control.apiserver.rules.devicenames.validate_fully_qualified_name",
+        "validate_given_label": "control.apiserver.rules.devicenames.validate_required_dns_label",
         "validate_label": "control.apiserver.rules.devicenames.validate_dns_label_name",
         "validate_pool": "control.apiserver.rules.devicenames.validate_pool_name",
         "validate_qualified": "control.apiserver.rules.devicenames.validate_qualified_name",
@@ -2595,6 +2686,9 @@ NAMES: dict[str, dict[str, str]] = {
         "strict_network_faults": "control.apiserver.rules.ip_addresses.strict_network_errors",
     },
     "control.apiserver.rules.jobindexes": {"shared_index": "control.apiserver.rules.jobindexes.first_common_index"},
+    "control.apiserver.rules.jobspec": {
+        "validate_no_selector": "control.apiserver.rules.jobspec.forbid_job_template_selector"
+    },
     "control.apiserver.rules.mountable_secrets": {
         "refusal": "control.apiserver.rules.mountable_secrets.unmountable_secret_error"
     },
@@ -2607,10 +2701,15 @@ NAMES: dict[str, dict[str, str]] = {
         "drop_obsolete": "control.apiserver.rules.podannotations.drop_obsolete_annotations",
         "name_profiles": "control.apiserver.rules.podannotations.has_profile_annotations",
         "profile_of": "control.apiserver.rules.podannotations.parse_apparmor_annotation",
-        "validate_profiles": "control.apiserver.rules.podannotations.validate_profiles_agree",
+        "validate_profiles": "control.apiserver.rules.podannotations.validate_profiles_match_fields",
     },
     "control.apiserver.rules.podcontext": {
         "PodContext": "control.apiserver.rules.podcontext.ContainerValidationContext"
+    },
+    "control.apiserver.rules.podresize": {"write_resize": "control.apiserver.rules.podresize.apply_resize_to_pod"},
+    "control.apiserver.rules.podstatus": {
+        "complete_status": "control.apiserver.rules.podstatus.fill_omitted_status_fields",
+        "warn_of_pod_status": "control.apiserver.rules.podstatus.pod_status_ip_warnings",
     },
     "control.apiserver.rules.podsummary": {
         "PodSummary": "control.apiserver.rules.podsummary.PodStatusColumns",
@@ -2618,14 +2717,24 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "control.apiserver.rules.podtemplate": {
         "is_readable": "control.apiserver.rules.podtemplate.is_valid_selector",
+        "validate_always_restarts": "control.apiserver.rules.podtemplate.validate_restart_policy_always",
+        "validate_same_selector": "control.apiserver.rules.podtemplate.validate_selector_unchanged",
         "validate_selected": "control.apiserver.rules.podtemplate.validate_selector_matches",
     },
     "control.apiserver.rules.podwarnings": {
         "PortIndex": "control.apiserver.rules.podwarnings.PortOverlapIndex",
         "fractional_bytes": "control.apiserver.rules.podwarnings.fractional_byte_warnings",
+        "warn_of_pod": "control.apiserver.rules.podwarnings.new_pod_warnings",
+        "warning_of_template": "control.apiserver.rules.podwarnings.make_template_warnings_hook",
     },
+    "control.apiserver.rules.policyrule": {
+        "keep_emptied_rules": "control.apiserver.rules.policyrule.keep_empty_rules_list_on_update"
+    },
+    "control.apiserver.rules.probe": {"default_handler": "control.apiserver.rules.probe.set_probe_handler_defaults"},
     "control.apiserver.rules.relative_paths": {
+        "has_steps_back": "control.apiserver.rules.relative_paths.has_dot_dot_segment",
         "validate_descending": "control.apiserver.rules.relative_paths.validate_descending_path",
+        "validate_no_steps_back": "control.apiserver.rules.relative_paths.validate_no_dot_dot_segment",
         "validate_place": "control.apiserver.rules.relative_paths.validate_volume_file_path",
     },
     "control.apiserver.rules.replicastatus": {
@@ -2639,12 +2748,19 @@ NAMES: dict[str, dict[str, str]] = {
         "is_quota": "control.apiserver.rules.resourcenames.is_quota_resource",
         "is_shared": "control.apiserver.rules.resourcenames.is_overcommit_allowed",
         "validate_amount": "control.apiserver.rules.resourcenames.validate_quantity",
+        "validate_container_name": "control.apiserver.rules.resourcenames.validate_container_resource_name",
+        "validate_name": "control.apiserver.rules.resourcenames.validate_resource_name",
+        "validate_pod_name": "control.apiserver.rules.resourcenames.validate_pod_level_resource_name",
+        "validate_quota_name": "control.apiserver.rules.resourcenames.validate_quota_resource_name",
     },
     "control.apiserver.rules.restartpolicy": {
-        "validate_restart": "control.apiserver.rules.restartpolicy.validate_container_restart"
+        "all_may_restart": "control.apiserver.rules.restartpolicy.has_restart_all_containers_rule",
+        "validate_no_restart_by_resize": "control.apiserver.rules.restartpolicy.validate_init_resize_policy",
+        "validate_restart": "control.apiserver.rules.restartpolicy.validate_container_restart",
     },
     "control.apiserver.rules.securitycontext": {
-        "validate_ids": "control.apiserver.rules.securitycontext.validate_user_and_group_ids"
+        "validate_ids": "control.apiserver.rules.securitycontext.validate_user_and_group_ids",
+        "validate_own_users": "control.apiserver.rules.securitycontext.validate_host_users_conflicts",
     },
     "control.apiserver.rules.serviceports": {
         "validate_places": "control.apiserver.rules.serviceports.validate_port_conflicts"
@@ -2653,16 +2769,24 @@ NAMES: dict[str, dict[str, str]] = {
         "is_balanced": "control.apiserver.rules.servicespec.is_load_balancer",
         "is_external": "control.apiserver.rules.servicespec.is_externally_accessible",
         "keep_allocated": "control.apiserver.rules.serviceupdate.keep_allocated_values",
+        "needs_health_check": "control.apiserver.rules.servicespec.needs_health_check_node_port",
     },
     "control.apiserver.rules.serviceupdate": {
-        "keep_allocated": "control.apiserver.rules.serviceupdate.keep_allocated_values"
+        "complete_cluster_ips": "control.apiserver.rules.serviceupdate.fill_cluster_ips_from_cluster_ip",
+        "keep_allocated": "control.apiserver.rules.serviceupdate.keep_allocated_values",
     },
     "control.apiserver.rules.status": {
         "any_status": "control.apiserver.rules.status.accept_any_status",
-        "with_counts": "control.apiserver.rules.status.make_zero_counts_hook",
+        "with_counts": "control.apiserver.rules.status.make_count_defaulting_hook",
     },
     "control.apiserver.rules.storagesource": {
-        "validate_initiator": "control.apiserver.rules.storagesource.validate_iscsi_name"
+        "default_source": "control.apiserver.rules.storagesource.set_storage_source_defaults",
+        "validate_driver": "control.apiserver.rules.storagesource.validate_csi_driver_name",
+        "validate_initiator": "control.apiserver.rules.storagesource.validate_iscsi_name",
+        "validate_storage": "control.apiserver.rules.storagesource.validate_storage_source",
+    },
+    "control.apiserver.rules.volume": {
+        "validate_claims_of_pod": "control.apiserver.rules.volume.validate_ephemeral_claim_names"
     },
     "control.apiserver.rules.volumesource": {
         "validate_files": "control.apiserver.rules.volumesource.validate_downward_api_files",
@@ -2696,9 +2820,9 @@ NAMES: dict[str, dict[str, str]] = {
     "control.apiserver.schemas.formats": {"is_known": "control.apiserver.schemas.formats.is_known_format"},
     "control.apiserver.schemas.internal_version": {
         "hoisted": "control.apiserver.schemas.internal_version.hoist_common_fields",
-        "shown_rule": "control.apiserver.schemas.internal_version.rule_for_message",
-        "shown_schema": "control.apiserver.schemas.internal_version.schema_for_message",
-        "shown_version": "control.apiserver.schemas.internal_version.version_for_message",
+        "shown_rule": "control.apiserver.schemas.internal_version.cel_rule_for_error_message",
+        "shown_schema": "control.apiserver.schemas.internal_version.schema_for_error_message",
+        "shown_version": "control.apiserver.schemas.internal_version.crd_version_for_error_message",
     },
     "control.apiserver.schemas.keyword_validation": {
         "Found": "control.apiserver.schemas.keyword_validation.SchemaErrors"
@@ -2721,7 +2845,10 @@ NAMES: dict[str, dict[str, str]] = {
         "nested": "control.apiserver.schemas.structural_validation.junctor_schemas",
         "unsupported": "control.apiserver.schemas.structural_validation.unsupported_keyword_error",
     },
-    "control.apiserver.schemas.validation": {"key_of": "control.apiserver.schemas.validation.list_item_key"},
+    "control.apiserver.schemas.validation": {
+        "key_of": "control.apiserver.schemas.validation.list_item_key",
+        "validate_lists": "control.apiserver.schemas.validation.validate_list_item_uniqueness",
+    },
     "control.apiserver.schemas.validation_result": {
         "Verdict": "control.apiserver.schemas.validation_result.ValidationResult"
     },
@@ -2790,9 +2917,11 @@ NAMES: dict[str, dict[str, str]] = {
     "control.apiserver.version_conversion": {
         "ConvertedWatcher": "control.apiserver.reads.watch_conversion.VersionConvertingWatcher",
         "CustomRegistry": "control.apiserver.version_conversion.VersionConvertingRegistry",
+        "as_read_after_write": "control.apiserver.version_conversion.round_trip_through_storage",
         "convert_answer": "control.apiserver.version_conversion.convert_response",
         "convert_watch": "control.apiserver.reads.watch_conversion.convert_watch",
-        "foreseen": "control.apiserver.version_conversion.as_read_after_write",
+        "foreseen": "control.apiserver.version_conversion.round_trip_through_storage",
+        "registry_for": "control.apiserver.version_conversion.registry_for_api_version",
         "restore_review": "control.apiserver.version_conversion.convert_review_request",
         "show": "control.apiserver.version_conversion.convert_from_stored",
         "shown_as": "control.apiserver.version_conversion.view_in_version",
@@ -2841,6 +2970,7 @@ NAMES: dict[str, dict[str, str]] = {
         "Verdict": "control.apiserver.writes.deletion.DeletionDecision",
         "delete": "control.apiserver.writes.deletion.decide_deletion",
         "is_finished": "control.apiserver.writes.deletion.is_ready_for_removal",
+        "is_only_accepted": "control.apiserver.writes.deletion.should_respond_202_accepted",
         "parse_options": "control.apiserver.request.delete_options.parse",
         "warnings_of": "control.apiserver.writes.deletion.delete_option_warnings",
     },
@@ -2850,19 +2980,23 @@ NAMES: dict[str, dict[str, str]] = {
         "FreshCopies": "control.apiserver.writes.guaranteed_update.DocumentCopyPerAttempt",
     },
     "control.apiserver.writes.ip_address_records": {
-        "keys_of": "control.apiserver.writes.ip_address_records.record_keys_to_delete",
-        "records_of": "control.apiserver.writes.ip_address_records.records_to_create",
+        "keys_of": "control.apiserver.writes.ip_address_records.ip_address_keys_to_delete",
+        "records_of": "control.apiserver.writes.ip_address_records.ip_address_objects_to_create",
     },
     "control.apiserver.writes.metadata": {
         "carry_over": "control.apiserver.writes.metadata.keep_immutable_metadata",
         "drop_empty": "control.apiserver.writes.metadata.drop_empty_fields",
         "faults": "control.apiserver.writes.metadata.metadata_errors",
+        "is_not_new": "control.apiserver.writes.metadata.resource_version_on_create_error",
+        "must_be_conditional": "control.apiserver.writes.metadata.missing_resource_version_error",
+        "no_name_left": "control.apiserver.writes.metadata.generate_name_exhausted_error",
+        "no_such_uid": "control.apiserver.writes.metadata.uid_mismatch_error",
         "place": "control.apiserver.writes.metadata.check_name_and_namespace",
         "revision_of": "control.apiserver.writes.metadata.parse_resource_version",
         "stamp": "control.apiserver.writes.metadata.set_creation_metadata",
     },
     "control.apiserver.writes.object_updates": {
-        "Applying": "control.apiserver.writes.object_updates.ApplyChange",
+        "Applying": "control.apiserver.writes.object_updates.ServerSideApplyChange",
         "Changed": "control.apiserver.writes.object_updates.ChangedObject",
         "binding": "control.apiserver.writes.object_updates.make_binding_change",
         "creation": "control.apiserver.writes.object_updates.object_to_create",
@@ -2903,7 +3037,10 @@ NAMES: dict[str, dict[str, str]] = {
         "outdated": "control.controllers.access.clusterrole_aggregation.outdated_roles",
     },
     "control.controllers.access.csr_approving": {
-        "may_serve": "control.controllers.access.csr_approving.has_only_own_names"
+        "may_serve": "control.controllers.access.csr_approving.has_only_sans_of_own_node"
+    },
+    "control.controllers.access.csr_cleaning": {
+        "ends_at_s": "control.controllers.access.csr_cleaning.csr_deletion_time_s"
     },
     "control.controllers.access.csr_signing": {"fault": "control.controllers.access.csr_signing.refusal_reason"},
     "control.controllers.autoscaling.horizontalpodautoscaler": {
@@ -2976,7 +3113,7 @@ NAMES: dict[str, dict[str, str]] = {
     "control.controllers.network.endpoints": {"truncate": "control.controllers.network.endpoints.truncate_addresses"},
     "control.controllers.network.endpointslice": {
         "Plan": "control.controllers.network.endpointslice.EndpointSlicePlan",
-        "canonical": "control.controllers.network.endpointslice.canonical_text",
+        "canonical": "control.controllers.network.endpointslice.canonical_json",
         "families_of": "control.controllers.network.endpointslice.ip_families_of",
         "labels_of": "control.controllers.network.endpointslice.inherited_labels",
         "plan": "control.controllers.network.endpointslice.plan_slices",
@@ -2992,7 +3129,10 @@ NAMES: dict[str, dict[str, str]] = {
     "control.controllers.network.unchanged_slices": {
         "SettledSlices": "control.controllers.network.unchanged_slices.UnchangedSliceCache"
     },
-    "control.controllers.nodes.node_health": {"Pulse": "control.controllers.nodes.node_health.NodeHeartbeat"},
+    "control.controllers.nodes.node_health": {
+        "Pulse": "control.controllers.nodes.node_health.NodeHeartbeat",
+        "eviction_in_s": "control.controllers.nodes.node_health.seconds_until_eviction",
+    },
     "control.controllers.nodes.node_ipam": {
         "allocate": "control.controllers.nodes.node_ipam.allocate_pod_cidrs",
         "cidr_fault": "control.controllers.nodes.node_ipam.cluster_cidr_error",
@@ -3060,9 +3200,11 @@ NAMES: dict[str, dict[str, str]] = {
     "control.controllers.volumes.local_volumes": {
         "LocalVolumes": "control.controllers.volumes.local_volumes.LocalVolumeProvisioner",
         "growth": "api.volumes.provisioning.requested_expansion_size",
+        "is_to_go": "control.controllers.volumes.local_volumes.should_delete_volume",
         "name_for": "api.volumes.provisioning.volume_name_for_claim",
         "refusal": "control.controllers.volumes.local_volumes.refusal_reason",
         "volume_for": "control.controllers.volumes.local_volumes.volume_document",
+        "wants_volume": "control.controllers.volumes.local_volumes.should_provision_volume",
     },
     "control.controllers.volumes.recycler": {
         "Step": "control.controllers.volumes.recycler.RecyclingAction",
@@ -3144,6 +3286,7 @@ NAMES: dict[str, dict[str, str]] = {
         "index_of": "control.controllers.workloads.job_pods.completion_index_of",
         "is_tracked": "control.controllers.workloads.job_pods.has_tracking_finalizer",
         "judge": "control.controllers.workloads.job_pods.failure_action",
+        "replaces_only_failed": "control.controllers.workloads.job_pods.replaces_only_failed_pods",
     },
     "control.controllers.workloads.job_status": {
         "status_of": "control.controllers.workloads.job_status.calculate_status"
@@ -3170,11 +3313,15 @@ NAMES: dict[str, dict[str, str]] = {
         "scale_up": "control.controllers.workloads.rollout.scale_up_new",
         "size": "control.controllers.workloads.rollout.desired_replicas",
     },
+    "control.controllers.workloads.stale_disruption": {
+        "stale_in_s": "control.controllers.workloads.stale_disruption.seconds_until_condition_stale"
+    },
     "control.controllers.workloads.stateful_claims": {
         "StatefulClaims": "control.controllers.workloads.stateful_claims.StatefulSetClaimControl"
     },
     "control.controllers.workloads.stateful_pods": {
         "claim_references": "control.controllers.workloads.stateful_pods.updated_claim_references",
+        "deletes_claims": "control.controllers.workloads.stateful_pods.retention_policy_deletes_claims",
         "document": "control.controllers.workloads.stateful_pods.stateful_pod_document",
         "makes": "control.controllers.workloads.stateful_pods.is_claim_of_set",
     },
@@ -3182,7 +3329,10 @@ NAMES: dict[str, dict[str, str]] = {
         "Plan": "control.controllers.workloads.statefulset.StatefulSetPlan",
         "plan": "control.controllers.workloads.statefulset.plan_statefulset",
     },
-    "control.metrics.kubelet_metrics": {"Point": "control.metrics.kubelet_metrics.MetricPoint"},
+    "control.metrics.kubelet_metrics": {
+        "Point": "control.metrics.kubelet_metrics.MetricPoint",
+        "Scrape": "control.metrics.kubelet_metrics.KubeletScrapeResult",
+    },
     "control.metrics.metrics_objects": {
         "listed": "control.metrics.metrics_objects.metrics_list",
         "table": "control.metrics.metrics_objects.metrics_table",
@@ -3193,7 +3343,10 @@ NAMES: dict[str, dict[str, str]] = {
         "Usage": "control.metrics.usage.MeasuredUsage",
         "Usages": "control.metrics.usage.ResourceUsageStore",
     },
-    "control.scheduler.affinity": {"Term": "control.scheduler.affinity.AffinityTerm"},
+    "control.scheduler.affinity": {
+        "Term": "control.scheduler.affinity.AffinityTerm",
+        "with_own_labels": "control.scheduler.affinity.merge_match_label_keys",
+    },
     "control.scheduler.config.parsing": {
         "completed": "control.scheduler.config.parsing.with_defaults",
         "read": "control.scheduler.config.parsing.parse_configuration",
@@ -3202,7 +3355,10 @@ NAMES: dict[str, dict[str, str]] = {
         "Args": "control.scheduler.config.plugin_args.PluginArgs",
         "Point": "control.scheduler.config.plugin_args.ShapePoint",
         "Preference": "control.scheduler.config.plugin_args.PreferredTerm",
+        "Requirement": "control.scheduler.config.plugin_args.NodeSelectorRequirement",
+        "Selector": "control.scheduler.config.plugin_args.NodeSelector",
         "Shape": "control.scheduler.config.plugin_args.ScoringShape",
+        "Term": "control.scheduler.config.plugin_args.NodeSelectorTerm",
         "Weight": "control.scheduler.config.plugin_args.ResourceWeight",
     },
     "control.scheduler.config.plugin_args_validation": {
@@ -3216,6 +3372,9 @@ NAMES: dict[str, dict[str, str]] = {
         "allocation": "control.scheduler.devices.allocation_results.allocation_document"
     },
     "control.scheduler.devices.allocator": {"consumption": "control.scheduler.devices.allocator.counter_consumption"},
+    "control.scheduler.devices.bipartite_matching": {
+        "has_distinct_choices": "control.scheduler.devices.bipartite_matching.has_complete_matching"
+    },
     "control.scheduler.devices.capacity": {
         "consumption": "control.scheduler.devices.capacity.consumed_capacity",
         "fits": "control.scheduler.devices.capacity.fits_capacity",
@@ -3236,7 +3395,10 @@ NAMES: dict[str, dict[str, str]] = {
     "control.scheduler.extenders": {"Extender": "control.scheduler.extenders.ExtenderClient"},
     "control.scheduler.image_locality": {"Images": "control.scheduler.image_locality.NodeImages"},
     "control.scheduler.metrics": {"Meters": "control.scheduler.metrics.SchedulerMetrics"},
-    "control.scheduler.node_fit_explanations": {"NodeResult": "control.scheduler.node_fit_explanations.NodeFitResult"},
+    "control.scheduler.node_fit_explanations": {
+        "NodeResult": "control.scheduler.node_fit_explanations.NodeFitResult",
+        "node_results": "control.scheduler.node_fit_explanations.fit_results_per_node",
+    },
     "control.scheduler.node_value_cache": {
         "NodeColumns": "control.scheduler.node_value_cache.NodesWithCachedValues",
         "NodeRange": "control.scheduler.node_value_cache.WrappingNodeRange",
@@ -3263,12 +3425,14 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "control.scheduler.plugins.nodeaffinity": {
         "filter_adding": "control.scheduler.plugins.nodeaffinity.filter_with_added_affinity",
+        "named_nodes": "control.scheduler.plugins.nodeaffinity.node_names_required_by_affinity",
         "weigh_adding": "control.scheduler.plugins.nodeaffinity.score_with_added_affinity",
         "weigh_preferences": "control.scheduler.plugins.nodeaffinity.score_preferred_terms",
     },
     "control.scheduler.plugins.noderesources": {
-        "Ignored": "control.scheduler.plugins.noderesources.IsResourceIgnored",
+        "Ignored": "control.scheduler.plugins.noderesources.IgnoredResourcePredicate",
         "filter_ignoring": "control.scheduler.plugins.noderesources.filter_ignoring_resources",
+        "score_balance_of": "control.scheduler.plugins.noderesources.balanced_allocation_scorer",
         "score_by": "control.scheduler.plugins.noderesources.scorer_for_strategy",
     },
     "control.scheduler.plugins.nodevolumelimits": {
@@ -3290,14 +3454,14 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "control.scheduler.pod_counts": {
         "Census": "control.scheduler.pod_counts.PodCounts",
-        "Group": "control.scheduler.pod_counts.PodGroup",
+        "Group": "control.scheduler.pod_counts.SameLabelPodGroup",
     },
     "control.scheduler.pod_info": {"amounts": "control.scheduler.pod_info.parse_amounts"},
     "control.scheduler.pod_writes": {"PodWrites": "control.scheduler.pod_writes.SchedulingDecisionWriter"},
     "control.scheduler.profile": {"profiles_of": "control.scheduler.profile.build_profiles"},
     "control.scheduler.queueing_hints": {
-        "of_node": "control.scheduler.queueing_hints.plugins_for_node_change",
-        "of_pod": "control.scheduler.queueing_hints.plugins_for_pod_change",
+        "of_node": "control.scheduler.queueing_hints.plugins_affected_by_node_change",
+        "of_pod": "control.scheduler.queueing_hints.plugins_affected_by_pod_change",
     },
     "control.scheduler.scheduling_attempts": {
         "Attempts": "control.scheduler.scheduling_attempts.SchedulingAttemptRunner",
@@ -3307,8 +3471,9 @@ NAMES: dict[str, dict[str, str]] = {
         "Decision": "control.scheduler.scheduling_cycle.ScheduleResult",
         "Failed": "control.scheduler.scheduling_cycle.SchedulingError",
         "Found": "control.scheduler.scheduling_cycle.FeasibleNodes",
-        "Occupied": "control.scheduler.scheduling_cycle.ResolvableByPreemption",
+        "Occupied": "control.scheduler.scheduling_cycle.PreemptionResolvableReasons",
         "Refused": "control.scheduler.scheduling_cycle.PodRejected",
+        "ResolvableByPreemption": "control.scheduler.scheduling_cycle.PreemptionResolvableReasons",
         "Taste": "control.scheduler.scheduling_cycle.NormalizedScore",
         "choose": "control.scheduler.scheduling_cycle.select_best_node",
         "enough_of": "control.scheduler.scheduling_cycle.feasible_nodes_to_find",
@@ -3337,8 +3502,9 @@ NAMES: dict[str, dict[str, str]] = {
     "control.storage.modifier": {"Modifier": "control.storage.modifier.VolumeModifier"},
     "control.storage.provisioner": {
         "Order": "control.storage.provisioner.ProvisioningRequest",
-        "shortcoming": "control.storage.provisioner.volume_mismatch",
+        "shortcoming": "control.storage.provisioner.created_volume_mismatch_reason",
         "volume_for": "control.storage.provisioner.volume_document",
+        "volume_mismatch": "control.storage.provisioner.created_volume_mismatch_reason",
     },
     "control.storage.resizer": {
         "Resizer": "control.storage.resizer.VolumeResizer",
@@ -3358,6 +3524,7 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "control.storage.topology": {
         "affinity": "control.storage.topology.volume_node_affinity",
+        "is_allowed": "control.storage.topology.is_in_allowed_topologies",
         "places": "control.storage.topology.allowed_segments",
         "requirement": "control.storage.topology.topology_requirement",
         "segments": "control.storage.topology.node_segments",
@@ -3365,9 +3532,11 @@ NAMES: dict[str, dict[str, str]] = {
     "kit.crypto.csr_signing": {
         "BadRequest": "kit.crypto.csr_signing.InvalidCsr",
         "names_of": "kit.crypto.csr_signing.certificate_alt_names",
+        "read_request": "kit.crypto.csr_signing.parse_and_verify_csr",
     },
     "kit.crypto.jws": {
         "Token": "kit.crypto.jws.SignedToken",
+        "check_times": "kit.crypto.jws.check_token_validity_period",
         "detached": "kit.crypto.jws.sign_detached",
         "from_jwk": "kit.crypto.jws.key_from_jwk",
         "generate": "kit.crypto.jws.generate_private_key",
@@ -3376,6 +3545,7 @@ NAMES: dict[str, dict[str, str]] = {
         "texts": "kit.crypto.jws.string_list_claim",
     },
     "kit.crypto.keypair": {"pair_fault": "kit.crypto.keypair.key_pair_error"},
+    "kit.crypto.lazy_trust_store": {"import_aiohttp": "kit.crypto.lazy_trust_store.import_aiohttp_with_lazy_ca_load"},
     "kit.crypto.pem": {"present": "kit.crypto.pem.use_in_memory_certificate"},
     "kit.crypto.tls": {
         "Authority": "kit.crypto.tls.CertificateAuthority",
@@ -3388,6 +3558,7 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "kit.data.dataclass_compat": {"Copyable": "kit.data.dataclass_compat.DataclassCompatible"},
     "kit.data.document_result_cache": {"Remembered": "kit.data.document_result_cache.DocumentResultCache"},
+    "kit.data.ids": {"new_suffix": "kit.data.ids.random_name_suffix"},
     "kit.data.json_tree": {
         "copied": "kit.data.json_tree.deep_copy",
         "counted": "kit.data.json_tree.count_keys_and_values",
@@ -3398,14 +3569,16 @@ NAMES: dict[str, dict[str, str]] = {
     "kit.data.text_encoding": {"foreign_line": "kit.data.text_encoding.first_non_utf8_line"},
     "kit.linux.kernel": {
         "allow_inspection": "kit.linux.kernel.allow_proc_inspection",
-        "apart": "kit.linux.kernel.in_new_thread",
+        "apart": "kit.linux.kernel.call_in_new_thread",
         "enter": "kit.linux.kernel.enter_namespace",
         "filter_calls": "kit.linux.kernel.install_seccomp_filter",
         "ids_count": "kit.linux.kernel.mapped_id_count",
+        "in_new_thread": "kit.linux.kernel.call_in_new_thread",
         "is_confined": "kit.linux.kernel.is_in_user_namespace",
         "may_group": "kit.linux.kernel.may_create_cgroups",
         "new_network": "kit.linux.kernel.new_network_namespace",
         "release": "kit.linux.kernel.unmount_below",
+        "unmount_top": "kit.linux.kernel.unmount_topmost_mount",
     },
     "kit.linux.mount_propagation": {
         "containing": "kit.linux.mount_propagation.mount_containing",
@@ -3444,7 +3617,10 @@ NAMES: dict[str, dict[str, str]] = {
         "keep": "kit.process.file_locks.reserve_stored_identity",
     },
     "kit.process.forkable_loop": {"move_files": "kit.process.forkable_loop.reopen_files_under"},
-    "kit.process.format_versions": {"check": "kit.process.format_versions.check_format_version"},
+    "kit.process.format_versions": {
+        "NewerFormat": "kit.process.format_versions.DataFormatTooNewError",
+        "check": "kit.process.format_versions.check_format_version",
+    },
     "kit.process.health": {
         "Health": "kit.process.health.CheckResult",
         "Indicators": "kit.process.health.HealthIndicators",
@@ -3459,14 +3635,14 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "kit.process.subprocess_limits": {
         "TimedOut": "kit.process.subprocess_limits.ProgramTimeout",
-        "end_all": "kit.process.subprocess_limits.end_all_commands",
+        "end_all": "kit.process.subprocess_limits.terminate_time_limited_commands",
         "output": "kit.process.subprocess_limits.check_output",
     },
     "kit.rootless.cgroup_delegation": {
         "find": "kit.rootless.cgroup_delegation.find_delegated_cgroup",
         "obtain": "kit.rootless.cgroup_delegation.delegated_cgroup",
         "take": "kit.rootless.cgroup_delegation.prepare_cgroup_for_pods",
-        "unlimited": "kit.rootless.cgroup_delegation.unlimited_resources",
+        "unlimited": "kit.rootless.cgroup_delegation.missing_cgroup_controllers",
     },
     "kit.rootless.id_mappings": {
         "Ids": "kit.rootless.id_mappings.IdMappings",
@@ -3524,7 +3700,7 @@ NAMES: dict[str, dict[str, str]] = {
     "kit.rpc.methods": {
         "Streaming": "kit.rpc.methods.StreamingMethod",
         "Unary": "kit.rpc.methods.UnaryMethod",
-        "refusing": "kit.rpc.methods.failing_method",
+        "refusing": "kit.rpc.methods.always_failing_method",
     },
     "kit.rpc.protobuf_calls": {
         "Calls": "kit.rpc.protobuf_calls.ProtobufServiceClient",
@@ -3564,9 +3740,11 @@ NAMES: dict[str, dict[str, str]] = {
     "kit.spdy.limits": {"Limits": "kit.spdy.limits.SpdyLimits"},
     "kit.spdy.stream": {"Carrier": "kit.spdy.stream.StreamConnection", "Stream": "kit.spdy.stream.SpdyStream"},
     "kit.spdy.write_buffer": {"Outlet": "kit.spdy.write_buffer.SpdyWriteBuffer"},
+    "kit.time.aligned_ticks": {"until_tick_s": "kit.time.aligned_ticks.seconds_until_next_tick"},
     "kit.time.clock": {
         "moved_s": "kit.time.clock.clock_offset_s",
-        "unmoved": "kit.time.clock.without_offset",
+        "unmoved": "kit.time.clock.clock_without_offset",
+        "without_offset": "kit.time.clock.clock_without_offset",
         "worked_s": "kit.time.clock.thread_cpu_s",
     },
     "kit.time.clock_offset": {
@@ -3611,7 +3789,10 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "kubectl.commands.wait": {"condition": "kubectl.commands.wait.parse_wait_condition"},
     "kubectl.completion_words": {"candidates": "kubectl.completion_words.completion_candidates"},
-    "kubectl.configmap_secret_data": {"unquoted": "kubectl.configmap_secret_data.strip_quotes"},
+    "kubectl.configmap_secret_data": {
+        "of_env_file": "kubectl.configmap_secret_data.parse_env_file",
+        "unquoted": "kubectl.configmap_secret_data.strip_quotes",
+    },
     "kubectl.connection.clientconfig": {
         "Access": "kubectl.connection.clientconfig.ApiServerAccess",
         "ServerAccess": "kubectl.connection.clientconfig.ApiServerAccess",
@@ -3677,6 +3858,7 @@ NAMES: dict[str, dict[str, str]] = {
     "kubectl.connection.session": {"Kubectl": "kubectl.connection.session.CommandContext"},
     "kubectl.create.access_generators": {"subjects": "kubectl.create.access_generators.subjects_from_flags"},
     "kubectl.create.generator": {
+        "generator": "kubectl.create.generator.make_create_subcommand",
         "make": "kubectl.create.generator.create_or_print",
         "metadata": "kubectl.create.generator.new_object_metadata",
         "offline": "kubectl.create.generator.offline_resource_argument",
@@ -3693,7 +3875,7 @@ NAMES: dict[str, dict[str, str]] = {
     "kubectl.describers.config": {"access_modes": "kubectl.describers.config.format_access_modes"},
     "kubectl.describers.containers": {
         "containers": "kubectl.describers.containers.write_containers",
-        "placement": "kubectl.describers.containers.write_placement",
+        "placement": "kubectl.describers.containers.write_selectors_and_tolerations",
         "template": "kubectl.describers.containers.write_pod_template",
         "volumes": "kubectl.describers.containers.write_volumes",
     },
@@ -3710,7 +3892,10 @@ NAMES: dict[str, dict[str, str]] = {
         "title": "kubectl.describers.generic.field_title",
     },
     "kubectl.describers.limits": {"limits": "kubectl.describers.limits.write_limit_rows"},
-    "kubectl.editor": {"edited": "kubectl.editor.edit_text"},
+    "kubectl.editor": {
+        "changed_by_hand": "kubectl.editor.edit_document_until_saved",
+        "edited": "kubectl.editor.edit_text",
+    },
     "kubectl.fork_server": {"Request": "kubectl.fork_server.CommandLine"},
     "kubectl.kustomize.kustomized_object": {
         "Part": "kubectl.kustomize.kustomized_object.KustomizedObject",
@@ -3719,8 +3904,8 @@ NAMES: dict[str, dict[str, str]] = {
     "kubectl.kustomize.references": {"rename": "kubectl.kustomize.references.rename_objects"},
     "kubectl.metadata_edits": {
         "Told": "kubectl.metadata_edits.DescribeOutcome",
-        "command": "kubectl.metadata_edits.build_command",
-        "split": "kubectl.metadata_edits.split_arguments",
+        "command": "kubectl.metadata_edits.build_metadata_edit_command",
+        "split": "kubectl.metadata_edits.split_targets_and_edits",
     },
     "kubectl.node_cordoning": {
         "command": "kubectl.node_cordoning.build_cordon_command",
@@ -3730,11 +3915,15 @@ NAMES: dict[str, dict[str, str]] = {
         "Template": "kubectl.output.gotemplate.GoTemplate",
         "shown": "kubectl.output.gotemplate.format_as_go",
     },
-    "kubectl.output.jsonpath": {"shown": "api.syntax.jsonpath.format_value"},
+    "kubectl.output.jsonpath": {
+        "find_each": "kubectl.output.jsonpath.find_values_per_expression",
+        "shown": "api.syntax.jsonpath.format_value",
+    },
     "kubectl.output.printers": {
         "Report": "kubectl.output.printers.ObjectPrinter",
         "dry_run": "kubectl.output.printers.dry_run_strategy",
         "printer": "kubectl.output.printers.printer_for_flags",
+        "to_name": "kubectl.output.printers.format_as_kind_and_name",
     },
     "kubectl.output.sorting": {"by": "kubectl.output.sorting.sorted_indices"},
     "kubectl.output.tabwriter": {"align": "kubectl.output.tabwriter.align_columns"},
@@ -3763,17 +3952,19 @@ NAMES: dict[str, dict[str, str]] = {
         "role": "kubectl.rbac_merge.merge_role",
     },
     "kubectl.remote_command": {
-        "Ends": "kubectl.remote_command.StreamDescriptors",
+        "Ends": "kubectl.remote_command.StdioFileDescriptors",
+        "StreamDescriptors": "kubectl.remote_command.StdioFileDescriptors",
+        "dial": "kubectl.remote_command.open_spdy_connection",
         "is_terminal": "kubectl.remote_command.uses_terminal",
     },
     "kubectl.resource_arguments": {
         "Item": "kubectl.resource_arguments.ResourceArgument",
-        "about_selectors": "kubectl.resource_arguments.error_with_selectors",
+        "about_selectors": "kubectl.resource_arguments.list_error_naming_selectors",
         "from_files": "kubectl.resource_arguments.objects_from_files",
         "kinds": "kubectl.resource_arguments.resolve_resource_types",
         "listed": "kubectl.resource_arguments.list_objects",
         "live": "kubectl.resource_arguments.fetch_live_objects",
-        "of_document": "kubectl.resource_arguments.argument_for_document",
+        "of_document": "kubectl.resource_arguments.resource_argument_from_manifest",
         "pages": "kubectl.resource_arguments.list_pages",
         "read_all": "kubectl.resource_arguments.read_manifests",
         "wanted": "kubectl.resource_arguments.parse_arguments",
@@ -3782,19 +3973,20 @@ NAMES: dict[str, dict[str, str]] = {
     "kubectl.root": {"load": "kubectl.root.load_command", "suggested": "kubectl.root.format_suggestions"},
     "kubectl.wait_for_object": {
         "TimedOut": "kubectl.wait_for_object.WaitTimeout",
-        "states": "kubectl.wait_for_object.watch_states",
+        "states": "kubectl.wait_for_object.watch_object_states",
         "until": "kubectl.wait_for_object.wait_until",
         "until_gone": "kubectl.wait_for_object.wait_until_deleted",
+        "watch_states": "kubectl.wait_for_object.watch_object_states",
     },
     "kubectl.write_requests": {
         "difference": "kubectl.write_requests.compute_patch",
         "field_manager": "kubectl.write_requests.field_manager_flag",
-        "located": "kubectl.write_requests.error_with_source",
+        "located": "kubectl.write_requests.error_with_manifest_path",
         "query": "kubectl.write_requests.write_query_parameters",
     },
     "node.disks.controller": {
         "Controller": "node.disks.controller.ControllerService",
-        "is_within": "node.disks.controller.is_within_range",
+        "is_within": "node.disks.controller.is_within_capacity_range",
         "misfit": "node.disks.controller.capabilities_error",
         "page": "node.disks.controller.paginate_volumes",
         "require": "node.disks.controller.require_fields",
@@ -3812,7 +4004,7 @@ NAMES: dict[str, dict[str, str]] = {
     "node.disks.identity": {"Identity": "node.disks.identity.IdentityService"},
     "node.disks.loop_devices": {
         "copy": "node.disks.loop_devices.snapshot_disk",
-        "fault": "node.disks.loop_devices.support_error",
+        "fault": "node.disks.loop_devices.why_loop_mounts_unsupported",
         "find": "node.disks.loop_devices.find_device",
         "places_of": "node.disks.loop_devices.mount_points_of",
         "release": "node.disks.loop_devices.detach_all",
@@ -3821,7 +4013,9 @@ NAMES: dict[str, dict[str, str]] = {
     "node.disks.volume_store": {
         "About": "node.disks.volume_store.StoredVolume",
         "Shelf": "node.disks.volume_store.VolumeStore",
-        "still": "node.disks.volume_store.consistent_copy",
+        "clear_scratch": "node.disks.volume_store.delete_leftover_temp_files",
+        "consistent_copy": "node.disks.volume_store.consistent_disk_copy",
+        "still": "node.disks.volume_store.consistent_disk_copy",
     },
     "node.dns.dns": {"Dns": "node.dns.dns.DnsComponent"},
     "node.dns.handlers.forward": {"Forward": "node.dns.handlers.forward.ForwardHandler"},
@@ -3840,12 +4034,14 @@ NAMES: dict[str, dict[str, str]] = {
         "write": "node.dns.messages.encode_response",
     },
     "node.dns.name_lookup": {
-        "Directory": "node.dns.name_lookup.NameDirectory",
+        "Directory": "node.dns.name_lookup.ClusterNameIndex",
         "Target": "node.dns.name_lookup.DnsTarget",
     },
     "node.dns.name_parsing": {
         "Asked": "node.dns.name_parsing.ParsedClusterName",
         "ServiceQuery": "node.dns.name_parsing.ParsedClusterName",
+        "pod_address": "node.dns.name_parsing.address_from_dashed_name",
+        "reverse_address": "node.dns.name_parsing.address_from_ptr_name",
     },
     "node.dns.records": {"Answer": "node.dns.records.RecordSet", "Records": "node.dns.records.ClusterRecords"},
     "node.dns.upstream_query": {
@@ -3857,10 +4053,15 @@ NAMES: dict[str, dict[str, str]] = {
     "node.ingress.gateway.backend_tls": {"PolicyState": "node.ingress.gateway.backend_tls.BackendTlsPolicyState"},
     "node.ingress.gateway.client_hello": {"Incomplete": "node.ingress.gateway.client_hello.IncompleteMessage"},
     "node.ingress.gateway.client_validation": {
-        "ClientAuthorities": "node.ingress.gateway.client_validation.ClientCaCertificates"
+        "ClientAuthorities": "node.ingress.gateway.client_validation.ClientCaCertificates",
+        "client_authorities": "node.ingress.gateway.client_validation.client_ca_certificates",
     },
     "node.ingress.gateway.conditions": {"Verdict": "node.ingress.gateway.conditions.ConditionReason"},
-    "node.ingress.gateway.crd_informers": {"DefinedKinds": "node.ingress.gateway.crd_informers.CrdInformers"},
+    "node.ingress.gateway.crd_informers": {
+        "CustomDefinition": "node.ingress.gateway.crd_informers.PartialCrd",
+        "CustomDefinitionSpec": "node.ingress.gateway.crd_informers.PartialCrdSpec",
+        "DefinedKinds": "node.ingress.gateway.crd_informers.CrdInformers",
+    },
     "node.ingress.gateway.filters": {
         "Mirror": "node.ingress.gateway.filters.MirrorBackend",
         "location": "node.ingress.gateway.filters.redirect_location",
@@ -3876,17 +4077,26 @@ NAMES: dict[str, dict[str, str]] = {
         "RouteEntry": "node.ingress.gateway.http_routes.RouteTableEntry",
         "RouteReader": "node.ingress.gateway.http_routes.RouteRuleConverter",
     },
+    "node.ingress.gateway.kinds": {
+        "CertificateName": "node.ingress.gateway.kinds.SubjectAltName",
+        "Infrastructure": "node.ingress.gateway.kinds.GatewayInfrastructure",
+        "ValueMatch": "node.ingress.gateway.kinds.HeaderOrQueryMatch",
+    },
     "node.ingress.gateway.listener_sets": {
         "is_allowed": "node.ingress.gateway.listener_sets.is_listener_set_allowed",
-        "set_verdict": "node.ingress.gateway.listener_sets.listener_set_verdict",
+        "set_verdict": "node.ingress.gateway.listener_sets.listener_set_accepted_condition",
+        "sets_by_gateway": "node.ingress.gateway.listener_sets.listener_sets_by_gateway",
     },
-    "node.ingress.gateway.listeners": {"examine": "node.ingress.gateway.listeners.evaluate_listeners"},
+    "node.ingress.gateway.listeners": {
+        "examine": "node.ingress.gateway.listeners.evaluate_listeners",
+        "gateway_verdict": "node.ingress.gateway.listeners.gateway_accepted_condition",
+    },
     "node.ingress.gateway.matching": {
         "RequestFacts": "node.ingress.gateway.matching.RequestMatchInput",
         "ValueTest": "node.ingress.gateway.matching.HeaderOrQueryMatcher",
         "compiled": "node.ingress.gateway.matching.compile_http_match",
         "compiled_grpc": "node.ingress.gateway.matching.compile_grpc_match",
-        "tests": "node.ingress.gateway.matching.compile_value_tests",
+        "tests": "node.ingress.gateway.matching.compile_header_or_query_matches",
     },
     "node.ingress.gateway.mirroring": {
         "CopiedContent": "node.ingress.gateway.mirroring.MirroredBodyCopy",
@@ -3905,7 +4115,12 @@ NAMES: dict[str, dict[str, str]] = {
         "Grants": "node.ingress.gateway.references.ReferenceGrantIndex",
         "authorities_in": "node.ingress.gateway.references.read_ca_certificates",
     },
-    "node.ingress.gateway.render": {"ours": "node.ingress.gateway.render.managed_gateways"},
+    "node.ingress.gateway.render": {
+        "ClusterState": "node.ingress.gateway.render.GatewayRoutingInputs",
+        "class_verdict": "node.ingress.gateway.render.gateway_class_accepted_condition",
+        "ours": "node.ingress.gateway.render.managed_gateways",
+        "render": "node.ingress.gateway.render.build_routes_and_statuses",
+    },
     "node.ingress.gateway.route_attachment": {"attach": "node.ingress.gateway.route_attachment.attach_route"},
     "node.ingress.gateway.status_documents": {
         "statuses": "node.ingress.gateway.status_documents.build_statuses",
@@ -3919,6 +4134,7 @@ NAMES: dict[str, dict[str, str]] = {
     "node.ingress.gateway.streams": {"StreamProxy": "node.ingress.gateway.streams.TcpTlsProxy"},
     "node.ingress.http.backend_tls_verification": {
         "BackendIdentity": "node.ingress.http.backend_tls_verification.ExpectedBackendIdentity",
+        "are_certificates": "node.ingress.http.backend_tls_verification.is_valid_pem_bundle",
         "fault": "node.ingress.http.backend_tls_verification.certificate_error",
         "verify": "node.ingress.http.backend_tls_verification.verify_peer",
         "verifying_context": "node.ingress.http.backend_tls_verification.verifying_tls_context",
@@ -3934,7 +4150,7 @@ NAMES: dict[str, dict[str, str]] = {
         "host_of": "node.ingress.http.headers.parse_host_header",
         "to_backend": "node.ingress.http.headers.headers_for_backend",
         "to_client": "node.ingress.http.headers.headers_for_client",
-        "upgrade_of": "node.ingress.http.headers.upgrade_protocol",
+        "upgrade_of": "node.ingress.http.headers.requested_upgrade_protocol",
     },
     "node.ingress.ingresses.annotations": {"Options": "node.ingress.ingresses.annotations.IngressOptions"},
     "node.ingress.ingresses.classes": {"ours": "node.ingress.ingresses.classes.served_ingresses"},
@@ -3944,6 +4160,7 @@ NAMES: dict[str, dict[str, str]] = {
         "Route": "node.ingress.ingresses.routing_table.IngressRoute",
         "Table": "node.ingress.ingresses.routing_table.RoutingTable",
         "names_for": "node.ingress.ingresses.routing_table.matching_hostnames",
+        "render": "node.ingress.ingresses.routing_table.build_routing_table",
     },
     "node.ingress.ingresses.status_writer": {"Reporter": "node.ingress.ingresses.status_writer.IngressStatusWriter"},
     "node.ingress.reverse_proxy.backends": {"Backends": "node.ingress.reverse_proxy.backends.IngressBackends"},
@@ -3999,6 +4216,7 @@ NAMES: dict[str, dict[str, str]] = {
         "ImageCollector": "node.kubelet.images.image_gc.ImageGarbageCollector",
         "ImagePolicy": "node.kubelet.images.image_gc.ImageGcPolicy",
         "surplus": "node.kubelet.images.image_gc.images_to_remove",
+        "to_free_bytes": "node.kubelet.images.image_gc.amount_to_free_bytes",
     },
     "node.kubelet.images.pull_records": {
         "Key": "node.kubelet.images.pull_records.PullCredentials",
@@ -4019,27 +4237,30 @@ NAMES: dict[str, dict[str, str]] = {
     "node.kubelet.lifecycle.crash_loop": {
         "CrashLoop": "node.kubelet.lifecycle.crash_loop.CrashLoopBackOffState",
         "after_restart": "node.kubelet.lifecycle.crash_loop.back_off_after_restart",
+        "eligible_at_s": "node.kubelet.lifecycle.crash_loop.restart_allowed_at_s",
     },
     "node.kubelet.lifecycle.plan": {
         "Facts": "node.kubelet.lifecycle.plan.PodSyncInputs",
         "Failure": "node.kubelet.lifecycle.plan.StartFailure",
         "Plan": "node.kubelet.lifecycle.plan.PodActionPlan",
         "PodFacts": "node.kubelet.lifecycle.plan.PodSyncInputs",
-        "Stage": "node.kubelet.lifecycle.plan.PodStage",
+        "Stage": "node.kubelet.lifecycle.plan.PodLifecycleStage",
     },
     "node.kubelet.lifecycle.pod_actions": {
         "Failure": "node.kubelet.lifecycle.plan.StartFailure",
         "PULL_ERROR": "node.kubelet.lifecycle.plan.PULL_ERROR",
         "PULL_ERROR_S": "node.kubelet.lifecycle.plan.PULL_ERROR_S",
         "Plan": "node.kubelet.lifecycle.plan.PodActionPlan",
-        "Stage": "node.kubelet.lifecycle.plan.PodStage",
+        "Stage": "node.kubelet.lifecycle.plan.PodLifecycleStage",
         "begins_again": "node.kubelet.lifecycle.pod_actions.restarts_all_containers",
         "decide": "node.kubelet.lifecycle.pod_actions.compute_pod_actions",
         "former_status": "node.kubelet.lifecycle.pod_actions.last_container_status",
+        "has_ended": "node.kubelet.lifecycle.pod_actions.has_pod_finished",
         "init_failure": "node.kubelet.lifecycle.pod_actions.failed_init_container",
-        "outdated_attempts": "node.kubelet.lifecycle.pod_actions.old_attempt_removals",
+        "outdated_attempts": "node.kubelet.lifecycle.pod_actions.old_container_removal_actions",
         "restart_policy": "node.kubelet.lifecycle.restarts.restart_policy",
-        "superfluous": "node.kubelet.lifecycle.pod_actions.old_attempt_removals",
+        "retry_at_s": "node.kubelet.lifecycle.pod_actions.next_container_start_at_s",
+        "superfluous": "node.kubelet.lifecycle.pod_actions.old_container_removal_actions",
     },
     "node.kubelet.lifecycle.rejections": {
         "Verdict": "node.kubelet.lifecycle.rejections.PodRejection",
@@ -4051,14 +4272,15 @@ NAMES: dict[str, dict[str, str]] = {
         "due": "node.kubelet.lifecycle.resizing.required_resize_action",
         "grant_of": "node.kubelet.lifecycle.resizing.requested_resources",
         "having": "node.kubelet.lifecycle.resizing.fully_actuated_resources",
-        "remembered": "node.kubelet.lifecycle.resizing.grant_from_status",
-        "shown": "node.kubelet.lifecycle.resizing.status_resources",
+        "remembered": "node.kubelet.lifecycle.resizing.granted_resources_from_status",
+        "shown": "node.kubelet.lifecycle.resizing.container_status_resources",
         "with_grant": "node.kubelet.lifecycle.resizing.with_granted_resources",
     },
     "node.kubelet.lifecycle.restarts": {
         "definition": "node.kubelet.lifecycle.restarts.container_hash",
         "is_replaced": "node.kubelet.lifecycle.restarts.restarts_when_unhealthy",
         "may_begin_again": "node.kubelet.lifecycle.restarts.can_restart_all_containers",
+        "settled_at_s": "node.kubelet.lifecycle.restarts.quick_exit_window_end_s",
         "sources": "node.kubelet.lifecycle.restarts.exits_that_restart_all",
     },
     "node.kubelet.logs.log_rotation": {
@@ -4090,7 +4312,11 @@ NAMES: dict[str, dict[str, str]] = {
         "Rotation": "node.kubelet.node.certificates.CertificateRotation",
         "renewal_s": "node.kubelet.node.certificates.renewal_time_s",
     },
-    "node.kubelet.node.heartbeat": {"Heartbeat": "node.kubelet.node.heartbeat.NodeHeartbeatSender"},
+    "node.kubelet.node.heartbeat": {
+        "Heartbeat": "node.kubelet.node.heartbeat.NodeHeartbeatSender",
+        "next_renewal_s": "node.kubelet.node.heartbeat.lease_renewal_delay_s",
+        "unready_check_s": "node.kubelet.node.heartbeat.not_ready_recheck_delay_s",
+    },
     "node.kubelet.node.machine_facts": {
         "capacity": "node.kubelet.node.machine_facts.machine_capacity",
         "read": "node.kubelet.node.machine_facts.read_text_or_empty",
@@ -4112,11 +4338,12 @@ NAMES: dict[str, dict[str, str]] = {
     "node.kubelet.pod_admission.preemption": {"victims": "node.kubelet.pod_admission.preemption.select_victims"},
     "node.kubelet.pod_admission.sysctls": {"refusal": "node.kubelet.pod_admission.sysctls.sysctl_rejection"},
     "node.kubelet.pod_eviction.eviction_manager": {
-        "amounts": "node.kubelet.pod_eviction.eviction_manager.observe_signals"
+        "amounts": "node.kubelet.pod_eviction.eviction_manager.observe_signals",
+        "tree_on_disk": "node.kubelet.pod_eviction.eviction_manager.walk_same_filesystem",
     },
     "node.kubelet.pod_eviction.local_storage": {
         "StorageUse": "node.kubelet.pod_eviction.local_storage.PodStorageUsage",
-        "excess": "node.kubelet.pod_eviction.local_storage.storage_limit_eviction",
+        "excess": "node.kubelet.pod_eviction.local_storage.storage_limit_eviction_reason",
         "is_limited": "node.kubelet.pod_eviction.local_storage.has_storage_limit",
     },
     "node.kubelet.pod_eviction.pressure": {
@@ -4124,10 +4351,10 @@ NAMES: dict[str, dict[str, str]] = {
         "CRITICAL_PRIORITY": "node.kubelet.spec.critical_pods.CRITICAL_PRIORITY",
         "Pressure": "node.kubelet.pod_eviction.pressure.PressureTracker",
         "Signal": "node.kubelet.pod_eviction.pressure.EvictionSignal",
-        "eviction": "node.kubelet.pod_eviction.pressure.eviction_rejection",
+        "eviction": "node.kubelet.pod_eviction.pressure.pressure_eviction_reason",
         "ranked": "node.kubelet.pod_eviction.pressure.rank_for_eviction",
-        "refusal": "node.kubelet.pod_eviction.pressure.pressure_rejection",
-        "reserved": "node.kubelet.pod_eviction.pressure.eviction_reservation",
+        "refusal": "node.kubelet.pod_eviction.pressure.pressure_admission_rejection",
+        "reserved": "node.kubelet.pod_eviction.pressure.hard_eviction_reservation",
         "thresholds": "node.kubelet.pod_eviction.pressure.parse_thresholds",
     },
     "node.kubelet.pods.cgroups": {
@@ -4141,6 +4368,7 @@ NAMES: dict[str, dict[str, str]] = {
     "node.kubelet.pods.component_pods": {"ComponentPods": "node.kubelet.pods.component_pods.ComponentStaticPods"},
     "node.kubelet.pods.container_status": {"time_text": "node.kubelet.pods.container_status.format_timestamp"},
     "node.kubelet.pods.cri_configs": {"CPU_PERIOD_US": "node.kubelet.spec.resources.CPU_PERIOD_US"},
+    "node.kubelet.pods.host_component": {"HostComponent": "node.kubelet.pods.host_component.HostProcessShownAsPod"},
     "node.kubelet.pods.hosts_files": {
         "HostsFiles": "node.kubelet.pods.hosts_files.EtcHostsWriter",
         "HostsKeeper": "node.kubelet.pods.hosts_files.EtcHostsWriter",
@@ -4157,8 +4385,10 @@ NAMES: dict[str, dict[str, str]] = {
     "node.kubelet.pods.simulated_events": {"SimulatedEvents": "node.kubelet.pods.simulated_events.RoutineEventFilter"},
     "node.kubelet.pods.simulated_pods": {
         "SIMULATED_PODS": "client.compact_pods.COMPACT_PODS",
-        "passes_over_missing": "node.kubelet.pods.simulated_pods.starts_without_missing",
+        "passes_over_missing": "node.kubelet.pods.simulated_pods.ignores_missing_references",
+        "starts_without_missing": "node.kubelet.pods.simulated_pods.ignores_missing_references",
         "unprobed": "node.kubelet.pods.simulated_pods.simulated_pod",
+        "what_ignores_missing": "node.kubelet.pods.simulated_pods.describe_ignore_missing_setting",
     },
     "node.kubelet.pods.static_pod_manifest": {
         "Place": "node.kubelet.pods.static_pod_manifest.ManifestSource",
@@ -4170,6 +4400,7 @@ NAMES: dict[str, dict[str, str]] = {
     "node.kubelet.pods.status": {
         "is_unchanged": "node.kubelet.pods.status.is_unchanged_for_kubelet",
         "shows": "node.kubelet.pods.status.has_reported_status",
+        "with_former_times": "node.kubelet.pods.status.with_previous_transition_times",
     },
     "node.kubelet.pods.status_manager": {
         "Reporter": "node.kubelet.pods.status_manager.StatusManager",
@@ -4222,7 +4453,10 @@ NAMES: dict[str, dict[str, str]] = {
         "PodLifecycleEvents": "node.kubelet.runtime.pleg.PodLifecycleEventGenerator",
         "RuntimeChanges": "node.kubelet.runtime.pleg.PodLifecycleEventGenerator",
     },
-    "node.kubelet.runtime.runtime_view": {"HandlerView": "node.kubelet.runtime.runtime_view.RuntimeHandlerView"},
+    "node.kubelet.runtime.runtime_view": {
+        "HandlerView": "node.kubelet.runtime.runtime_view.RuntimeHandlerView",
+        "RuntimeView": "node.kubelet.runtime.runtime_view.RuntimeStatusView",
+    },
     "node.kubelet.runtime.usage": {
         "Usage": "node.kubelet.runtime.usage.NodeUsage",
         "by_pod": "node.kubelet.runtime.usage.group_by_pod",
@@ -4233,7 +4467,10 @@ NAMES: dict[str, dict[str, str]] = {
         "wanted": "node.kubelet.server.authorization.required_permission",
     },
     "node.kubelet.server.http": {"KubeletHttp": "node.kubelet.server.http.KubeletHttpServer"},
-    "node.kubelet.server.metrics": {"terminations": "node.kubelet.server.metrics.new_terminations"},
+    "node.kubelet.server.metrics": {
+        "operation_type": "node.kubelet.server.metrics.cri_operation_label",
+        "terminations": "node.kubelet.server.metrics.newly_terminated_containers",
+    },
     "node.kubelet.server.stats": {
         "KubeletStats": "node.kubelet.server.stats.KubeletStatsHandler",
         "Stats": "node.kubelet.server.stats.KubeletStatsHandler",
@@ -4256,6 +4493,7 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "node.kubelet.spec.downward_api": {
         "Addresses": "node.kubelet.spec.downward_api.NodeFieldValues",
+        "ConfigError": "node.kubelet.spec.downward_api.ContainerConfigError",
         "field": "node.kubelet.spec.downward_api.field_ref_value",
         "resource_field": "node.kubelet.spec.downward_api.resource_field_ref_value",
     },
@@ -4276,16 +4514,17 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "node.kubelet.spec.resources": {
         "Host": "node.kubelet.spec.resources.HostResources",
-        "amounts_of": "node.kubelet.spec.resources.declared_amounts",
+        "amounts_of": "node.kubelet.spec.resources.declared_requests_or_limits",
         "larger": "node.kubelet.spec.resources.max_resources",
         "of_container": "node.kubelet.spec.resources.container_resources",
         "of_pod": "node.kubelet.spec.resources.pod_cgroup_resources",
         "requested_milli": "node.kubelet.spec.resources.requested_milli_cpu",
-        "together": "node.kubelet.spec.resources.pod_total_amounts",
+        "shown_of_pod": "node.kubelet.spec.resources.pod_level_resource_status",
+        "together": "node.kubelet.spec.resources.pod_total_requests_or_limits",
     },
     "node.kubelet.spec.security": {
         "check_user": "node.kubelet.spec.security.check_run_as_non_root",
-        "common_user": "node.kubelet.spec.security.common_user_id",
+        "common_user": "node.kubelet.spec.security.uid_shared_by_all_containers",
         "of_container": "node.kubelet.spec.security.container_security_context",
         "of_sandbox": "node.kubelet.spec.security.sandbox_security_config",
     },
@@ -4306,10 +4545,12 @@ NAMES: dict[str, dict[str, str]] = {
         "wanted": "node.kubelet.volumes.volumes.referenced_objects",
     },
     "node.kubelet.volumes.claim_volumes": {
-        "at_home": "node.kubelet.volumes.claim_volumes.in_current_directory",
+        "at_home": "node.kubelet.volumes.claim_volumes.volume_rebased_to_data_dir",
         "check": "node.kubelet.volumes.claim_volumes.check_binding",
         "check_mode": "node.kubelet.volumes.claim_volumes.check_volume_mode",
-        "link": "node.kubelet.volumes.claim_volumes.link_volume",
+        "give_to_group": "node.kubelet.volumes.claim_volumes.apply_fs_group",
+        "in_current_directory": "node.kubelet.volumes.claim_volumes.volume_rebased_to_data_dir",
+        "link": "node.kubelet.volumes.claim_volumes.symlink_volume_into_pod",
         "pretended": "node.kubelet.volumes.claim_volumes.simulated_volume",
         "source": "node.kubelet.volumes.claim_volumes.volume_source_path",
     },
@@ -4327,11 +4568,14 @@ NAMES: dict[str, dict[str, str]] = {
         "Registry": "node.kubelet.volumes.csi.registry.CsiDriverRegistry",
         "info_of": "node.kubelet.volumes.csi.registry.parse_driver_info",
         "newest": "node.kubelet.volumes.csi.registry.newest_common_version",
+        "update_period_s": "node.kubelet.volumes.csi.registry.allocatable_update_period_s",
     },
     "node.kubelet.volumes.csi.sources": {
         "Source": "node.kubelet.volumes.csi.sources.CsiVolumeSource",
         "check_lifecycle": "node.kubelet.volumes.csi.sources.check_lifecycle_mode",
         "figures": "node.kubelet.volumes.csi.sources.volume_usage_stats",
+        "is_for_one_pod": "node.kubelet.volumes.csi.sources.is_read_write_once_pod",
+        "is_given_to_group": "node.kubelet.volumes.csi.sources.should_apply_fs_group",
         "pod_facts": "node.kubelet.volumes.csi.sources.pod_info_on_mount",
         "source": "node.kubelet.volumes.csi.sources.csi_volume_source",
     },
@@ -4348,10 +4592,12 @@ NAMES: dict[str, dict[str, str]] = {
     "node.kubelet.volumes.csi_paths": {
         "Use": "node.kubelet.volumes.csi_paths.PodVolumeUseRecord",
         "VolumeUse": "node.kubelet.volumes.csi_paths.PodVolumeUseRecord",
+        "clear_staging": "node.kubelet.volumes.csi_paths.remove_staging_path",
+        "clear_target": "node.kubelet.volumes.csi_paths.remove_target_path",
         "forget": "node.kubelet.volumes.csi_paths.delete_use_record",
-        "note": "node.kubelet.volumes.csi_paths.record_use",
+        "note": "node.kubelet.volumes.csi_paths.write_volume_use_record",
         "staged": "node.kubelet.volumes.csi_paths.staged_volumes",
-        "uses": "node.kubelet.volumes.csi_paths.recorded_uses",
+        "uses": "node.kubelet.volumes.csi_paths.read_volume_use_records",
     },
     "node.kubelet.volumes.files": {
         "File": "node.kubelet.volumes.files.VolumeFile",
@@ -4363,7 +4609,10 @@ NAMES: dict[str, dict[str, str]] = {
         "Target": "node.kubelet.volumes.iscsi.targets.IscsiTarget",
         "target": "node.kubelet.volumes.iscsi.targets.target_from_source",
     },
-    "node.kubelet.volumes.ownership": {"give_all": "node.kubelet.volumes.ownership.change_group_below"},
+    "node.kubelet.volumes.ownership": {
+        "change_group_below": "node.kubelet.volumes.ownership.change_group_recursively",
+        "give_all": "node.kubelet.volumes.ownership.change_group_recursively",
+    },
     "node.kubelet.volumes.plugin_paths": {"on_node": "node.kubelet.volumes.plugin_paths.path_on_node"},
     "node.kubelet.volumes.tmpfs": {
         "ensure": "node.kubelet.volumes.tmpfs.ensure_mounted",
@@ -4374,8 +4623,11 @@ NAMES: dict[str, dict[str, str]] = {
         "Token": "node.kubelet.volumes.tokens.ServiceAccountToken",
         "TokenKeeper": "node.kubelet.volumes.tokens.TokenManager",
     },
+    "node.kubelet.volumes.used_volumes": {
+        "with_used_volumes": "node.kubelet.volumes.used_volumes.without_unused_volumes"
+    },
     "node.kubelet.volumes.volumes": {
-        "can_fail": "node.kubelet.volumes.volumes.can_mounts_fail",
+        "can_fail": "node.kubelet.volumes.volumes.has_mounts_that_can_fail",
         "devices": "node.kubelet.volumes.volumes.container_block_devices",
         "env_files": "node.kubelet.volumes.volumes.read_env_files",
         "files_of": "node.kubelet.volumes.volumes.volume_files",
@@ -4446,10 +4698,10 @@ NAMES: dict[str, dict[str, str]] = {
         "Neighbour": "node.proxy.traffic_policy.KubeletEndpoint",
         "Place": "node.proxy.traffic_policy.LocalNodesAndZones",
         "TrafficPolicyView": "node.proxy.traffic_policy.LocalNodesAndZones",
-        "host_of": "node.proxy.traffic_policy.host_of_loopback_nodes",
+        "host_of": "node.proxy.traffic_policy.node_sets_for_loopback_nodes",
         "neighbours": "node.proxy.traffic_policy.other_node_kubelets",
-        "node_host": "node.proxy.traffic_policy.host_of_single_node",
-        "outer_host": "node.proxy.traffic_policy.host_of_all_nodes",
+        "node_host": "node.proxy.traffic_policy.node_sets_for_single_node",
+        "outer_host": "node.proxy.traffic_policy.node_sets_with_all_nodes_local",
     },
     "node.proxy.udp_catch_all": {
         "Anywhere": "node.proxy.udp_catch_all.UdpEgressForwarder",
@@ -4474,7 +4726,10 @@ NAMES: dict[str, dict[str, str]] = {
         "RouteKeeper": "node.routes.routes.NodeRouteController",
         "gateways": "node.routes.desired_routes.gateways_by_pod_cidr",
     },
-    "node.runtime.cdi": {"OciEdits": "node.runtime.cdi.OciContainerEdits"},
+    "node.runtime.cdi": {
+        "OciEdits": "node.runtime.cdi.OciContainerEdits",
+        "with_devices": "node.runtime.cdi.config_with_cdi_devices",
+    },
     "node.runtime.container_output": {
         "ContainerOutput": "node.runtime.container_output.ContainerOutputCopier",
         "Listener": "node.runtime.container_output.AttachedClientBuffer",
@@ -4487,14 +4742,15 @@ NAMES: dict[str, dict[str, str]] = {
         "members": "node.runtime.engines.container_processes.list_container_processes",
     },
     "node.runtime.engines.engine": {
-        "Bundle": "node.runtime.engines.engine.ContainerBundle",
+        "Bundle": "node.runtime.engines.engine.EngineContainerSpec",
         "EngineUsage": "node.runtime.engines.engine.ContainerResourceUsage",
         "Exit": "node.runtime.engines.engine.ContainerExit",
         "LaunchFault": "node.runtime.engines.engine.ProgramStartError",
         "Options": "node.runtime.engines.engine.EngineOptions",
         "Prepared": "node.runtime.engines.engine.PreparedContainer",
-        "Program": "node.runtime.engines.engine.RunningProgram",
-        "Stream": "node.runtime.engines.engine.ProgramOutput",
+        "Program": "node.runtime.engines.engine.RunningContainerProcess",
+        "ProgramOutput": "node.runtime.engines.engine.ContainerOutputStream",
+        "Stream": "node.runtime.engines.engine.ContainerOutputStream",
         "Usage": "node.runtime.engines.engine.ContainerResourceUsage",
     },
     "node.runtime.engines.exec_command": {
@@ -4521,6 +4777,7 @@ NAMES: dict[str, dict[str, str]] = {
     "node.runtime.engines.mount_namespace": {
         "Mount": "node.runtime.engines.mount_namespace.BindMount",
         "frame": "node.runtime.engines.mount_namespace.mirror_host_directory",
+        "is_laid_out": "node.runtime.engines.mount_namespace.uses_mount_namespace",
         "lay_out": "node.runtime.engines.mount_namespace.prepare_rootfs",
         "place": "node.runtime.engines.mount_namespace.container_paths",
     },
@@ -4552,7 +4809,10 @@ NAMES: dict[str, dict[str, str]] = {
     "node.runtime.engines.oci.declared_volumes": {
         "make": "node.runtime.engines.oci.declared_volumes.create_volume_mounts"
     },
-    "node.runtime.engines.oci.devices": {"asked": "node.runtime.engines.oci.devices.requested_devices"},
+    "node.runtime.engines.oci.devices": {
+        "asked": "node.runtime.engines.oci.devices.requested_devices",
+        "described_devices": "node.runtime.engines.oci.devices.cdi_device_files",
+    },
     "node.runtime.engines.oci.etc_files": {
         "hosts": "node.runtime.engines.oci.etc_files.render_hosts",
         "resolv_conf": "node.runtime.engines.oci.etc_files.render_resolv_conf",
@@ -4562,6 +4822,7 @@ NAMES: dict[str, dict[str, str]] = {
         "fill_volumes": "node.runtime.engines.oci.image_copies.copy_to_volumes",
     },
     "node.runtime.engines.oci.image_volumes": {"FAULT": "node.runtime.engines.oci.image_volumes.FAILURE_REASON"},
+    "node.runtime.engines.oci.mounts": {"Mounts": "node.runtime.engines.oci.mounts.OciSpecMounts"},
     "node.runtime.engines.oci.namespaces": {
         "exist": "node.runtime.engines.oci.namespaces.namespaces_exist",
         "make": "node.runtime.engines.oci.namespaces.create_namespaces",
@@ -4572,7 +4833,7 @@ NAMES: dict[str, dict[str, str]] = {
         "PodNetworks": "node.runtime.engines.oci.network.CniNetworkManager",
     },
     "node.runtime.engines.oci.overlay": {
-        "fault": "node.runtime.engines.oci.overlay.support_error",
+        "fault": "node.runtime.engines.oci.overlay.overlay_unsupported_reason",
         "lay_out": "node.runtime.engines.oci.overlay.create_directories",
         "written": "node.runtime.engines.oci.overlay.writable_layer_usage",
     },
@@ -4581,7 +4842,7 @@ NAMES: dict[str, dict[str, str]] = {
         "namespace": "node.runtime.engines.oci.pause.pid_namespace_path",
     },
     "node.runtime.engines.oci.plugins.firewall": {
-        "forget": "node.runtime.engines.oci.plugins.firewall.delete_pod_elements",
+        "forget": "node.runtime.engines.oci.plugins.firewall.delete_pod_nft_elements",
         "frame": "node.runtime.engines.oci.plugins.firewall.table_setup_commands",
         "has_ports": "node.runtime.engines.oci.plugins.firewall.has_host_ports",
     },
@@ -4606,6 +4867,7 @@ NAMES: dict[str, dict[str, str]] = {
     "node.runtime.engines.oci.plugins.veth": {
         "add_address": "node.runtime.engines.oci.plugins.veth.add_address_command",
         "check": "node.runtime.engines.oci.plugins.veth.check_pod_addresses",
+        "exists": "node.runtime.engines.oci.plugins.veth.interface_exists",
         "forward": "node.runtime.engines.oci.plugins.veth.enable_ip_forwarding",
         "hardware": "node.runtime.engines.oci.plugins.veth.derive_mac_address",
         "host_end": "node.runtime.engines.oci.plugins.veth.host_interface_name",
@@ -4638,16 +4900,20 @@ NAMES: dict[str, dict[str, str]] = {
         "readable": "node.runtime.engines.pipes.wait_readable",
     },
     "node.runtime.engines.process": {
-        "check": "node.runtime.engines.process.check_supported",
+        "check": "node.runtime.engines.process.check_container_has_command",
+        "check_hooks": "node.runtime.engines.process.reject_cdi_hooks_and_mounts",
+        "check_profiles": "node.runtime.engines.process.reject_localhost_profiles",
         "environment": "node.runtime.engines.process.container_environment",
         "resolve": "node.runtime.engines.process.resolve_program",
     },
     "node.runtime.engines.process_or_image": {
         "ChoosingEngine": "node.runtime.engines.process_or_image.ProcessOrImageEngine",
         "is_program": "node.runtime.engines.process_or_image.is_host_program",
+        "process_engine": "node.runtime.engines.process_or_image.create_process_engine",
     },
     "node.runtime.engines.rootless_images.bundle": {
-        "lay_out": "node.runtime.engines.rootless_images.bundle.write_bundle"
+        "is_laid_out": "node.runtime.engines.rootless_images.bundle.is_image_container",
+        "lay_out": "node.runtime.engines.rootless_images.bundle.write_bundle",
     },
     "node.runtime.engines.rootless_images.engine": {
         "RootedEngine": "node.runtime.engines.rootless_images.engine.RootlessImageEngine"
@@ -4663,10 +4929,14 @@ NAMES: dict[str, dict[str, str]] = {
         "execute": "node.runtime.engines.rootless_images.start.exec_in_container",
         "inside": "node.runtime.engines.rootless_images.start.resolve_in_root",
     },
-    "node.runtime.engines.shim": {"tell": "node.runtime.engines.shim.write_control_fifo"},
+    "node.runtime.engines.shim": {
+        "read_identity": "node.runtime.engines.shim.read_process_identity",
+        "tell": "node.runtime.engines.shim.write_control_fifo",
+    },
     "node.runtime.engines.signal_guard": {
         "find": "node.runtime.engines.signal_guard.unsupported_reason",
-        "start": "node.runtime.engines.signal_guard.call_with_filter",
+        "signal_filter": "node.runtime.engines.signal_guard.build_seccomp_filter",
+        "start": "node.runtime.engines.signal_guard.call_with_seccomp_filter",
     },
     "node.runtime.engines.terminal": {
         "keep": "node.runtime.engines.terminal.relay_terminal",
@@ -4681,7 +4951,7 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "node.runtime.engines.writable_layer": {
         "below": "node.runtime.engines.writable_layer.directory_usage",
-        "since": "node.runtime.engines.writable_layer.usage_since",
+        "since": "node.runtime.engines.writable_layer.disk_usage_of_changed_files",
     },
     "node.runtime.errors": {
         "RuntimeFault": "node.runtime.errors.CriCallError",
@@ -4696,7 +4966,7 @@ NAMES: dict[str, dict[str, str]] = {
     "node.runtime.id_prefixes": {
         "complete": "node.runtime.id_prefixes.expand_prefix",
         "find": "node.runtime.id_prefixes.find_by_prefix",
-        "selected": "node.runtime.id_prefixes.id_for_filter",
+        "selected": "node.runtime.id_prefixes.expand_list_filter_id",
     },
     "node.runtime.images.archive": {"Archive": "node.runtime.images.archive.ImageArchive"},
     "node.runtime.images.auth_challenges": {"Challenge": "node.runtime.images.auth_challenges.AuthChallenge"},
@@ -4704,6 +4974,7 @@ NAMES: dict[str, dict[str, str]] = {
         "ImageItem": "node.runtime.images.build.HostPathInImage",
         "Item": "node.runtime.images.build.HostPathInImage",
         "build": "node.runtime.images.build.build_image",
+        "parse_item": "node.runtime.images.build.parse_host_path_argument",
     },
     "node.runtime.images.compression": {
         "Readable": "node.runtime.images.compression.DecompressedStream",
@@ -4713,7 +4984,7 @@ NAMES: dict[str, dict[str, str]] = {
         "Content": "node.runtime.images.content_store.ContentStore",
         "ImageContent": "node.runtime.images.content_store.ContentStore",
         "hexadecimal": "node.runtime.images.content_store.digest_hex",
-        "own_part": "node.runtime.images.content_store.own_subdirectory",
+        "own_part": "node.runtime.images.content_store.current_user_subdirectory",
         "part": "node.runtime.images.content_store.subdirectory_name",
         "relative": "node.runtime.images.content_store.relative_link_target",
         "write": "node.runtime.images.content_store.write_atomically",
@@ -4738,6 +5009,7 @@ NAMES: dict[str, dict[str, str]] = {
         "Credentials": "node.runtime.images.logins.RegistryCredentials",
         "Logins": "node.runtime.images.logins.DockerCredentialStore",
         "decode": "api.syntax.docker_auth.decode_auth_field",
+        "host_of": "node.runtime.images.logins.registry_host_of",
     },
     "node.runtime.images.manifest": {
         "architecture": "node.runtime.images.manifest.image_architecture",
@@ -4797,6 +5069,7 @@ NAMES: dict[str, dict[str, str]] = {
     "node.runtime.streaming.server": {"Session": "node.runtime.streaming.server.StreamingSession"},
     "store.backups.backup": {
         "Summary": "store.backups.backup.SnapshotSummary",
+        "for_new_cluster": "store.backups.backup.clear_old_cluster_identity",
         "pieces": "store.backups.backup.encode_backup",
         "summary": "store.backups.backup.snapshot_summary",
     },
@@ -4804,7 +5077,7 @@ NAMES: dict[str, dict[str, str]] = {
         "Salvaged": "store.backups.restore_member_data.StoppedMemberState",
         "check": "store.backups.restore_member_data.check_backup",
         "from_backup": "store.backups.restore_member_data.create_from_backup",
-        "from_members": "store.backups.restore_member_data.create_from_members",
+        "from_members": "store.backups.restore_member_data.create_from_stopped_members",
         "read": "store.backups.restore_member_data.read_stopped_member",
         "write": "store.backups.restore_member_data.write_member_data",
     },
@@ -4832,7 +5105,11 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "store.raft.durability_gate": {"Gate": "store.raft.durability_gate.DurabilityGate"},
     "store.raft.election": {"Elections": "store.raft.election.ElectionState"},
-    "store.raft.errors": {"Removed": "store.raft.errors.MemberRemoved"},
+    "store.raft.errors": {
+        "DataLost": "store.raft.errors.MemberDataLost",
+        "NotProposed": "store.raft.errors.CommandNotProposed",
+        "Removed": "store.raft.errors.MemberRemoved",
+    },
     "store.raft.event_loop_driver": {"Turns": "store.raft.event_loop_driver.EventLoopDriver"},
     "store.raft.frames": {
         "frame": "store.raft.frames.encode_frame",
@@ -4936,12 +5213,15 @@ NAMES: dict[str, dict[str, str]] = {
         "consensus_errors": "store.services.service.convert_consensus_errors",
     },
     "store.services.watch": {"Wakeable": "store.services.watch.RevisionListener"},
+    "store.state.alarms": {"needs_space": "store.state.alarms.command_adds_data"},
     "store.state.commands": {
         "Expiration": "store.state.commands.LeaseExpiration",
         "expire": "store.state.commands.expire_lease_command",
         "found_cluster": "store.state.commands.set_cluster_id_command",
-        "read_cluster": "store.state.commands.read_cluster_id",
-        "take_over": "store.state.commands.take_over_command",
+        "read_cluster": "store.state.commands.decode_cluster_id",
+        "read_expiration": "store.state.commands.decode_lease_expiration",
+        "read_term": "store.state.commands.decode_term",
+        "take_over": "store.state.commands.restart_lease_timers_command",
     },
     "store.state.lease": {"Leases": "store.state.lease.LeaseTable"},
     "store.state.mvcc": {"Pin": "store.state.mvcc.MvccSnapshot", "Record": "store.state.mvcc.KeyVersion"},
@@ -4991,10 +5271,10 @@ NAMES: dict[str, dict[str, str]] = {
     "sweep.disturbances.disturbance": {
         "Moment": "sweep.disturbances.disturbance.DisturbanceTarget",
         "is_repeated": "sweep.disturbances.disturbance.is_write_repeated",
-        "moments": "sweep.disturbances.disturbance.write_moments",
+        "moments": "sweep.disturbances.disturbance.writes_as_disturbance_targets",
         "parse": "sweep.disturbances.catalog.parse_disturbance",
         "plan": "sweep.disturbances.disturbance.plan_disturbances",
-        "readiness": "sweep.disturbances.disturbance.readiness_signals",
+        "readiness": "sweep.disturbances.disturbance.watches_and_leases_of",
     },
     "sweep.disturbances.schema_changes": {
         "changes": "sweep.disturbances.schema_changes.alternative_values",
@@ -5008,15 +5288,22 @@ NAMES: dict[str, dict[str, str]] = {
     "sweep.observation.comparable_objects": {
         "Names": "sweep.observation.comparable_objects.NamePatterns",
         "fields": "sweep.observation.comparable_objects.comparable_fields",
+        "generated_keys": "sweep.observation.comparable_objects.maps_with_generated_keys",
+        "is_compared": "sweep.observation.comparable_objects.is_compared_store_key",
         "state": "sweep.observation.comparable_objects.comparable_state",
         "usual": "sweep.observation.comparable_objects.values_in_most_runs",
     },
-    "sweep.observation.cpu_times": {"RunningTime": "sweep.observation.cpu_times.UncontendedTimeMeter"},
+    "sweep.observation.cpu_times": {
+        "RunningTime": "sweep.observation.cpu_times.UncontendedTimeMeter",
+        "wait_for_disk": "sweep.observation.cpu_times.is_any_waiting_for_disk",
+        "with_descendants": "sweep.observation.cpu_times.pids_with_descendants",
+    },
     "sweep.observation.outcomes": {
         "creations": "sweep.observation.outcomes.count_creations",
+        "endless_changes": "sweep.observation.outcomes.write_loop_differences",
         "recreations": "sweep.observation.outcomes.count_recreations",
     },
-    "sweep.reports.page_timeline": {"with_program": "sweep.reports.page_timeline.with_program_marks"},
+    "sweep.reports.page_timeline": {"with_program": "sweep.reports.page_timeline.with_program_start_end_markers"},
     "sweep.runs.run": {"Run": "sweep.runs.run.ScenarioRun"},
     "sweep.setup.clusters": {"clusters_for": "sweep.setup.clusters.cluster_factory"},
     "sweep.setup.program": {
@@ -5041,13 +5328,16 @@ NAMES: dict[str, dict[str, str]] = {
         "effect": "sweep.verdict.findings.describe_effect",
         "finding": "sweep.verdict.findings.build_finding",
         "is_number": "sweep.observation.differences.is_number_change",
-        "rank": "sweep.observation.differences.explanation_rank",
-        "repeat_command": "sweep.reports.text.repeat_command",
+        "rank": "sweep.observation.differences.root_cause_sort_key",
+        "repeat_command": "sweep.reports.text.reproduction_command_line",
+        "requests_around": "sweep.verdict.findings.requests_around_disturbance",
         "text": "sweep.reports.text.format_finding",
     },
     "sweep.verdict.races": {
+        "main_effect": "sweep.verdict.races.main_harmful_deviation",
         "races": "sweep.verdict.races.find_races",
         "reverse": "sweep.verdict.races.invert_differences",
+        "undisturbed_race": "sweep.verdict.races.find_race_in_undisturbed_runs",
     },
     "sweep.verdict.reproduction": {
         "Trial": "sweep.verdict.reproduction.ReproductionTrial",
@@ -5055,7 +5345,7 @@ NAMES: dict[str, dict[str, str]] = {
         "probability": "sweep.verdict.reproduction.probability_at_least",
     },
     "sweep.verdict.results": {
-        "NotTried": "sweep.verdict.results.SkippedSweepPart",
+        "NotTried": "sweep.verdict.results.SkippedCheck",
         "as_json": "sweep.reports.json_document.result_as_json",
         "reason": "sweep.verdict.results.describe_error",
         "summary": "sweep.reports.text.summary_lines",
@@ -5084,7 +5374,10 @@ NAMES: dict[str, dict[str, str]] = {
         "joined": "timeline.change_attribution.link_requests_to_changes",
         "revision_ends": "timeline.change_attribution.revision_times_ms",
     },
-    "timeline.collect": {"collect": "timeline.collect.collect_timeline", "read": "timeline.collect.read_records"},
+    "timeline.collect": {
+        "collect": "timeline.collect.collect_timeline",
+        "read": "timeline.collect.read_timeline_sources",
+    },
     "timeline.component_logs": {
         "history_of": "timeline.component_logs.component_history",
         "lines_of": "timeline.component_logs.parse_log_lines",
@@ -5106,6 +5399,7 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "timeline.object_versions": {
         "ListedVersion": "timeline.object_versions.VersionWithPredecessor",
+        "as_it_was": "timeline.object_versions.version_at_revision_or_time",
         "key_of": "timeline.object_versions.find_store_key",
         "only": "timeline.object_versions.records_for_key",
         "with_revision": "timeline.object_versions.with_resource_version",
@@ -5124,7 +5418,10 @@ NAMES: dict[str, dict[str, str]] = {
         "readable": "ui.api_object_watcher.readable_resources",
     },
     "ui.audit_log_watcher": {"RequestFollower": "ui.audit_log_watcher.AuditLogWatcher"},
-    "ui.component_state_watcher": {"ComponentFollower": "ui.component_state_watcher.ComponentStateWatcher"},
+    "ui.component_state_watcher": {
+        "ComponentFollower": "ui.component_state_watcher.ComponentStateWatcher",
+        "marks_between": "ui.component_state_watcher.state_transition_markers",
+    },
     "ui.fault_control": {"FaultControl": "ui.fault_control.UiFaultInjector"},
     "ui.live_timeline": {"TimelinePart": "ui.live_timeline.TimelineUpdate", "is_same": "ui.live_timeline.is_same_mark"},
     "ui.log_tailer": {"GrowingFile": "ui.log_tailer.LogTailer"},
@@ -5139,7 +5436,7 @@ NAMES: dict[str, dict[str, str]] = {
     "ui.user_api": {"UserAccess": "ui.user_api.UserApiCredentials", "UserApi": "ui.user_api.UserApiClient"},
     "why.cluster_objects": {
         "NotRead": "why.cluster_objects.ObjectsNotFetchedYet",
-        "complete": "why.cluster_objects.from_documents",
+        "complete": "why.cluster_objects.cluster_objects_from_documents",
         "condition": "why.cluster_objects.find_condition",
         "label": "why.cluster_objects.display_name",
         "names": "why.cluster_objects.object_names",
@@ -5147,7 +5444,10 @@ NAMES: dict[str, dict[str, str]] = {
         "typed": "why.cluster_objects.to_model",
     },
     "why.deletion": {"without_finalizer": "why.deletion.remove_finalizer_command"},
-    "why.devices": {"DeviceChecks": "why.devices.DevicePlacementResults"},
+    "why.devices": {
+        "DeviceChecks": "why.devices.DevicePlacementResults",
+        "device_checks": "why.devices.evaluate_device_placement",
+    },
     "why.diagnosis": {
         "Section": "why.diagnosis.DetailsTable",
         "applied": "why.diagnosis.apply_command",
@@ -5170,6 +5470,7 @@ NAMES: dict[str, dict[str, str]] = {
     },
     "why.pod_template": {"replacement": "why.pod_template.replace_command"},
     "why.previous_revision": {"undo": "why.previous_revision.rollout_undo_command"},
+    "why.probes": {"probe_edits": "why.probes.suggest_probe_fixes"},
     "why.rejected_pods": {"Refusal": "why.rejected_pods.PodCreationRejection"},
     "why.spec_edits": {"Edit": "why.spec_edits.FieldEdit", "operations": "why.spec_edits.patch_operations"},
     "why.unscheduled_pods": {"Scheduling": "why.unscheduled_pods.SchedulerSimulation"},
@@ -5177,10 +5478,15 @@ NAMES: dict[str, dict[str, str]] = {
 ATTRIBUTES: dict[str, dict[str, str]] = {
     "api.fault_injection.fault_files": {
         "ActiveFaultsDirectory.strike": "match_and_record_faults",
-        "FaultFile.look": "read_hit_requests",
-        "FaultFile.strike": "try_hit_request",
+        "FaultFile.look": "read_affected_requests",
+        "FaultFile.read_hit_requests": "read_affected_requests",
+        "FaultFile.strike": "record_and_decide_injection",
+        "FaultFile.try_hit_request": "record_and_decide_injection",
     },
-    "api.fault_injection.faults": {"Fault.is_due": "hits_next_request"},
+    "api.fault_injection.faults": {
+        "Fault.hits_next_request": "should_affect_next_request",
+        "Fault.is_due": "should_affect_next_request",
+    },
     "api.syntax.selectors": {
         "ParsedFieldSelector.renamed": "with_renamed_fields",
         "ParsedFieldSelector.required": "required_value",
@@ -5189,8 +5495,10 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     "cli.store_client": {"StoreClient.snapshot": "stream_snapshot"},
     "client.delegated_access": {"DelegatingAuthorizer.caller_of": "authenticate_token"},
     "cluster.backups.archive": {
-        "ArchiveReader.parts": "read_parts",
-        "ArchiveWriter.add": "add_part",
+        "ArchiveReader.parts": "read_entries",
+        "ArchiveReader.read_parts": "read_entries",
+        "ArchiveWriter.add": "add_entry",
+        "ArchiveWriter.add_part": "add_entry",
         "ArchiveWriter.end": "write_end_marker",
     },
     "cluster.backups.iterable_file": {"IterableFile.skip": "skip_to_end"},
@@ -5213,7 +5521,11 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "ClusterCertificates.user": "component_identity",
     },
     "cluster.doctor": {"MachineFacts.disks_fault": "disks_error", "MachineFacts.namespaces_fault": "namespaces_error"},
-    "cluster.faults.faults": {"ClusterFaultInjector.scheduled": "run_schedule"},
+    "cluster.faults.faults": {
+        "ClusterFaultInjector.cut": "keep_partitioned",
+        "ClusterFaultInjector.paused": "keep_paused",
+        "ClusterFaultInjector.scheduled": "run_schedule",
+    },
     "cluster.faults.outage": {
         "OutageProbe.leader": "wait_for_leader",
         "OutageProbe.members": "member_statuses",
@@ -5281,13 +5593,16 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     "control.apiserver.admission.resource_quota": {"ResourceQuota.charge": "reserve_quota"},
     "control.apiserver.aggregation.aggregated_discovery": {
         "AggregatedDiscovery.all": "group_versions",
-        "AggregatedDiscovery.keep": "retain_only",
-        "AggregatedDiscovery.put": "store_check_result",
+        "AggregatedDiscovery.keep": "retain_group_versions",
+        "AggregatedDiscovery.put": "update_group_version",
+        "AggregatedDiscovery.retain_only": "retain_group_versions",
+        "AggregatedDiscovery.store_check_result": "update_group_version",
     },
     "control.apiserver.aggregation.aggregator": {
         "Aggregator.all": "list_remote_apis",
         "Aggregator.ask": "forward_request",
         "Aggregator.find": "find_remote_api",
+        "Aggregator.has_stand_in": "has_default_backend",
         "Aggregator.switch": "forward_upgrade_request",
     },
     "control.apiserver.aggregation.default_backends": {"DefaultBackend.trust": "build_tls_context"},
@@ -5392,7 +5707,8 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     },
     "control.apiserver.fairness.priority_and_fairness": {
         "AdaptiveRetryAfter.refuse": "record_rejection",
-        "FairQueueing.enqueue_unread": "enqueue_unparsed",
+        "FairQueueing.enqueue_unparsed": "enqueue_unparsed_request",
+        "FairQueueing.enqueue_unread": "enqueue_unparsed_request",
         "FairQueueing.enter": "admit_or_enqueue",
         "FairQueueing.flow_of": "flow_for_request",
         "FairQueueing.forget": "cancel_queued",
@@ -5407,12 +5723,14 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "PriorityLevel.has_room": "has_free_seats",
         "PriorityLevel.in_queues": "requests_by_queue",
     },
+    "control.apiserver.fairness.seat_demand": {"SeatDemandTracker.close_period": "update_period_statistics"},
     "control.apiserver.faults.handler": {
         "FaultInjectingHandler.begin": "inject_request_faults",
         "FaultInjectingHandler.resolve": "authorize_and_resolve",
     },
     "control.apiserver.fields.managed_fields": {
-        "ChangedFields.at": "in_version",
+        "ChangedFields.at": "diff_in_api_version",
+        "ChangedFields.in_version": "diff_in_api_version",
         "FieldManager.entry": "make_entry",
         "FieldManager.owns": "owns_entry",
     },
@@ -5428,7 +5746,7 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "ObjectTopology.names": "declared_fields",
     },
     "control.apiserver.handler": {
-        "AggregatedReads.find": "find_server",
+        "AggregatedApiReader.find": "find_server",
         "KubernetesApi.find": "find_resource",
         "KubernetesApi.look_up": "find_resource_after_sync",
         "UserRequestHandler.connect": "admit_connect",
@@ -5440,7 +5758,11 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "Metrics.terminated": "record_termination",
     },
     "control.apiserver.reads.history": {"StoreHistoryReader.changes": "read_changes"},
-    "control.apiserver.reads.kind_cache": {"KindCache.apply": "apply_change", "KindCache.since": "changes_since"},
+    "control.apiserver.reads.kind_cache": {
+        "KindCache.apply": "apply_change",
+        "KindCache.redefine": "replace_resource_definition",
+        "KindCache.since": "changes_since",
+    },
     "control.apiserver.reads.reader": {"Reader.stored": "get_stored_object"},
     "control.apiserver.reads.watch_cache": {
         "CustomKindTracker.cached": "resources_to_cache",
@@ -5452,6 +5774,7 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     "control.apiserver.reads.watchers": {
         "ObjectChange.seen_as": "event_for_selection",
         "Watcher.bookmark": "send_bookmark",
+        "Watcher.end_after": "end_after_timeout",
     },
     "control.apiserver.request.admission": {
         "AdmissionAttributes.audit": "audit_annotations",
@@ -5464,8 +5787,9 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "Attributes.selects": "field_selector_value",
     },
     "control.apiserver.request.subresource_views": {
+        "SubresourceView.copy_patchable_parts": "copy_patchable_fields",
         "SubresourceView.is_whole": "shows_whole_object",
-        "SubresourceView.patched_by": "copy_patchable_parts",
+        "SubresourceView.patched_by": "copy_patchable_fields",
     },
     "control.apiserver.request.users": {
         "User.authenticated": "with_authenticated_group",
@@ -5530,7 +5854,8 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     },
     "control.apiserver.schemas.structural": {"SchemaNode.default": "default_value", "SchemaNode.nodes": "walk_nodes"},
     "control.apiserver.schemas.validation_result": {
-        "ValidationResult.add_nowhere": "add_without_field",
+        "ValidationResult.add_nowhere": "add_error_without_field_path",
+        "ValidationResult.add_without_field": "add_error_without_field_path",
         "ValidationResult.refuse": "add_invalid_value",
     },
     "control.apiserver.storage.recent_objects": {
@@ -5568,14 +5893,15 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     },
     "control.apiserver.writes.guaranteed_update": {
         "GuaranteedUpdate.at": "registry_for_resource",
+        "GuaranteedUpdate.confirm_unchanged": "respond_to_no_op_write",
         "GuaranteedUpdate.repeat": "retry_on_conflict",
-        "GuaranteedUpdate.unchanged": "confirm_unchanged",
+        "GuaranteedUpdate.unchanged": "respond_to_no_op_write",
     },
     "control.apiserver.writes.pipeline": {"WritePipeline.connect": "admit_connect"},
     "control.apiserver.writes.write_queue": {"QueuedWriter.begin": "wait_for_turn", "WriteQueues.of": "writer_for_key"},
     "control.cloud.node": {"addresses_to_update(found)": "metadata", "initialization_patch(found)": "metadata"},
     "control.cloud.route": {"is_desired_route(wanted)": "desired", "routes_to_delete(wanted)": "desired"},
-    "control.controllers.access.csr_approving": {"has_only_own_names(asked)": "request"},
+    "control.controllers.access.csr_approving": {"has_only_sans_of_own_node(asked)": "request"},
     "control.controllers.autoscaling.metric_proposals": {"ScaledWorkload.wanted": "desired"},
     "control.controllers.autoscaling.metric_sources": {
         "MetricsClient.external": "read_external_metric",
@@ -5616,6 +5942,7 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "PodControl.create": "create_pods",
         "PodControl.delete": "delete_pods",
         "PodControl.forget": "forget_owner",
+        "PodControl.repeat_deletions": "retry_unconfirmed_deletions",
         "PodControl.tell": "emit_event",
     },
     "control.controllers.shared.reconcile_pacing": {
@@ -5628,7 +5955,8 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "OwnerIndex.controlled": "controlled_by",
         "OwnerIndex.keys": "owner_keys",
         "OwnerIndex.orphans": "matching_orphans",
-        "SelectorIndex.keys": "selecting_keys",
+        "SelectorIndex.keys": "keys_of_selecting_objects",
+        "SelectorIndex.selecting_keys": "keys_of_selecting_objects",
     },
     "control.controllers.shared.template_equality": {"find_equivalent_template(wanted)": "template"},
     "control.controllers.shared.volume_directories": {
@@ -5643,7 +5971,10 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     },
     "control.controllers.workloads.deployment_status": {"calculate_status(found)": "rollout_to"},
     "control.controllers.workloads.disruption": {"DisruptionBudgetCounts.allowed": "disruptions_allowed"},
-    "control.controllers.workloads.expected_pod_counts": {"ExpectedPodCounts.of": "workload_sizes"},
+    "control.controllers.workloads.expected_pod_counts": {
+        "ExpectedPodCounts.of": "workload_scales_by_controller",
+        "ExpectedPodCounts.workload_sizes": "workload_scales_by_controller",
+    },
     "control.controllers.workloads.job": {"JobPlan.let_go": "counted", "plan_job(condemned)": "pending_deletions"},
     "control.controllers.workloads.job_pod_counts": {
         "JobPodCounts.all_failed": "total_failed",
@@ -5681,12 +6012,15 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "PodDeviceBinder.holds": "must_wait_for_claims",
         "PodDeviceBinder.notice": "start_caches_if_needed",
         "PodDeviceBinder.prepare": "prepare_cycle",
+        "PodDeviceBinder.rankings": "weighted_score_functions",
         "PodDeviceBinder.restart": "forget_pending_allocations",
-        "PodDeviceBinder.with_classes": "with_class_resources",
+        "PodDeviceBinder.with_class_resources": "with_device_class_resources",
+        "PodDeviceBinder.with_classes": "with_device_class_resources",
     },
     "control.scheduler.devices.allocated_devices": {
         "AllocatedDevices.capacity": "used_capacity",
         "AllocatedDevices.delete": "delete_claim",
+        "AllocatedDevices.is_dedicated": "is_exclusively_allocated",
         "AllocatedDevices.set": "set_claim",
     },
     "control.scheduler.devices.allocator": {
@@ -5720,16 +6054,20 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "NodesWithCachedValues.values": "values_in_range",
     },
     "control.scheduler.nominations": {
+        "PodNominator.as_seen_by_pod": "hide_own_and_lower_nominations",
         "PodNominator.below": "lower_priority_pods",
-        "PodNominator.seen_by": "as_seen_by_pod",
+        "PodNominator.seen_by": "hide_own_and_lower_nominations",
         "PodNominator.set": "nominate",
     },
     "control.scheduler.plugin_functions": {"PluginFunctions.taste": "normalized_score"},
     "control.scheduler.plugins.defaultpreemption": {"CandidateSearch.best": "pick_best_candidate"},
     "control.scheduler.plugins.dynamicresources": {
+        "PodClaimCycleState.extended_claim_on": "extended_resource_claim_for_node",
+        "PodClaimCycleState.is_needed": "is_plugin_needed",
         "PodClaimCycleState.rank": "score_nodes",
         "PodClaimCycleState.selected": "selected_devices",
-        "PodClaimCycleState.with_classes": "with_class_resources",
+        "PodClaimCycleState.with_class_resources": "with_device_class_resources",
+        "PodClaimCycleState.with_classes": "with_device_class_resources",
     },
     "control.scheduler.plugins.podtopologyspread": {
         "Constraint.includes": "includes_node",
@@ -5747,6 +6085,7 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     "control.scheduler.profile": {
         "Profile.guests": "user_plugins",
         "Profile.prepare": "prepare_filters",
+        "Profile.rankings_for": "score_functions_for_pod",
         "Profile.tastes": "normalized_scores",
     },
     "control.scheduler.queue": {
@@ -5779,14 +6118,21 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "UserPluginRunner.waits": "has_permit_plugins",
     },
     "control.scheduler.volume_binder": {"PodVolumeBinder.needs": "volume_needs"},
-    "control.storage.provisioner": {"volume_document(made)": "created", "volume_mismatch(made)": "created"},
+    "control.storage.provisioner": {
+        "created_volume_mismatch_reason(made)": "created",
+        "volume_document(made)": "created",
+    },
     "kit.crypto.jws": {"VerificationKey.jwk": "to_jwk"},
     "kit.data.backoff": {"Backoff.next_s": "next_delay_s"},
     "kit.net.proxies": {"ProxySettings.find": "find_proxy"},
     "kit.net.relay": {"RelayConnection.meet": "start_relaying_to"},
     "kit.process.health": {"HealthIndicators.page": "render_metrics"},
     "kit.rootless.id_mappings": {"IdMappings.is_single": "is_root_only"},
-    "kit.rootless.socket_broker": {"SocketBroker.carry": "start_uplink", "SocketBroker.make": "create_socket"},
+    "kit.rootless.socket_broker": {
+        "SocketBroker.carry": "start_userspace_network",
+        "SocketBroker.make": "create_socket",
+        "SocketBroker.start_uplink": "start_userspace_network",
+    },
     "kit.rootless.userspace_network": {"UserspaceNetwork.check": "check_running"},
     "kit.rpc.client_call": {
         "ClientCall.ask": "call_unary",
@@ -5798,6 +6144,7 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "ClientConnection.has_room": "has_call_slot",
         "ClientConnection.room": "wait_for_call_slot",
     },
+    "kit.rpc.header_cache": {"HeaderDecoder.skip": "decode_and_discard"},
     "kit.rpc.in_process": {
         "InProcessConnection.ask": "call_unary",
         "InProcessConnection.listen": "call_streaming",
@@ -5826,7 +6173,8 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     "kit.rpc.server_connection": {"ServerConnection.refill": "refill_window"},
     "kit.rpc.write_buffer": {
         "SendingCall.pump": "send_pending",
-        "WriteBuffer.cut": "cut_data_frames",
+        "WriteBuffer.cut": "split_into_data_frames",
+        "WriteBuffer.cut_data_frames": "split_into_data_frames",
         "WriteBuffer.hold": "suspend_call",
         "WriteBuffer.pong": "send_ping_ack",
         "WriteBuffer.release": "resume_call",
@@ -5844,6 +6192,7 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "SpdyStream.abandon": "reset_unless_finished",
         "SpdyStream.finish": "half_close",
         "SpdyStream.on_credit": "on_window_update",
+        "SpdyStream.on_loss": "abort_with_reason",
         "SpdyStream.replied": "wait_for_reply",
         "StreamConnection.room": "wait_until_writable",
         "StreamConnection.taken": "on_data_consumed",
@@ -5866,18 +6215,22 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "Discovery.preferred": "preferred_resources",
     },
     "kubectl.connection.errors": {
+        "CommandError.message_in_list": "message_in_error_list",
         "CommandError.told": "message",
-        "CommandError.told_among_others": "message_in_list",
+        "CommandError.told_among_others": "message_in_error_list",
         "ErrorCollector.of_one": "collect_errors",
         "ErrorCollector.settle": "raise_collected",
+        "ServerStatusError.message_in_list": "message_in_error_list",
     },
     "kubectl.connection.rest": {
         "RestClient.call": "request_document",
-        "RestClient.exchange": "request_unchecked",
+        "RestClient.exchange": "request_allowing_error_status",
         "RestClient.pieces": "read_chunks",
+        "RestClient.request_unchecked": "request_allowing_error_status",
         "RestClient.target": "request_target",
         "RestClient.text": "request_bytes",
     },
+    "kubectl.connection.session": {"CommandContext.is_namespace_asked": "has_namespace_flag"},
     "kubectl.describers.description_writer": {
         "DescriptionWriter.annotations": "write_annotations",
         "DescriptionWriter.events": "write_events",
@@ -5898,7 +6251,7 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     "kubectl.wait_for_object": {"Deadline.left_s": "remaining_s"},
     "node.disks.controller": {
         "disk_size_bytes(asked)": "capacity_range",
-        "is_within_range(asked)": "capacity_range",
+        "is_within_capacity_range(asked)": "capacity_range",
         "paginate_volumes(found)": "volumes",
     },
     "node.disks.driver": {"DisksDriver.known": "wait_until_registered"},
@@ -5907,11 +6260,12 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "VolumeStore.id_for": "id_for_name",
         "VolumeStore.make": "create",
     },
-    "node.dns.name_lookup": {"NameDirectory.find": "find_targets", "NameDirectory.names_of": "names_of_address"},
+    "node.dns.name_lookup": {"ClusterNameIndex.find": "find_targets", "ClusterNameIndex.names_of": "names_of_address"},
     "node.dns.records": {"ClusterRecords.answer": "look_up"},
     "node.dns.resolver": {"Resolver.forget": "clear_cache", "Resolver.ready": "cached_response"},
     "node.ingress.gateway.client_validation": {"ClientCaCertificates.fault": "error"},
     "node.ingress.gateway.conditions": {"ConditionReason.condition": "to_condition"},
+    "node.ingress.gateway.crd_informers": {"CrdInformers.has": "has_informer_for"},
     "node.ingress.gateway.http_routes": {
         "HttpRule.choose": "choose_backend",
         "RouteRuleConverter.backend": "resolve_backend",
@@ -5931,10 +6285,12 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "CertificateSources.secret": "resolve_secret",
         "ReferenceGrantIndex.allow": "allows_reference",
     },
-    "node.ingress.gateway.render": {"ClusterState.faults": "bind_errors"},
+    "node.ingress.gateway.render": {"GatewayRoutingInputs.faults": "bind_errors"},
     "node.ingress.gateway.routing_table": {
-        "ListenerRoutes.find": "find_request_entry",
-        "ListenerRoutes.first": "find_stream_entry",
+        "ListenerRoutes.find": "find_route_for_request",
+        "ListenerRoutes.find_request_entry": "find_route_for_request",
+        "ListenerRoutes.find_stream_entry": "find_route_for_connection",
+        "ListenerRoutes.first": "find_route_for_connection",
         "PortRoutes.kind": "server_kind",
         "PortRoutes.listener": "listener_for_host",
         "PortRoutes.with_certificate": "with_client_certificate",
@@ -6009,31 +6365,38 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     "node.kubelet.kubelet": {"Kubelet.stand_by": "keep_node_alive"},
     "node.kubelet.lifecycle.container_attempts": {
         "ContainerStartHistory.fail": "record_failure",
+        "ContainerStartHistory.is_replacing": "plan_replaces_killed_container",
         "ContainerStartHistory.kill": "record_kills",
         "ContainerStartHistory.remove": "record_removal",
         "ContainerStartHistory.start": "record_start",
         "ContainerStartHistory.succeed": "record_success",
     },
+    "node.kubelet.lifecycle.plan": {"StartFailure.backs_off_at_s": "back_off_reported_at_s"},
     "node.kubelet.lifecycle.resizing": {"DeferredResize.order": "sort_key"},
     "node.kubelet.logs.pod_logs": {
         "LogOptions.render": "render_entry",
         "PlainTextToCriConverter.entry": "line_to_entry",
     },
     "node.kubelet.node.certificates": {"CertificateRotation.ensure": "ensure_certificate"},
-    "node.kubelet.node.heartbeat": {"NodeHeartbeatSender.follow": "on_node_changed"},
+    "node.kubelet.node.heartbeat": {
+        "NodeHeartbeatSender.follow": "on_node_changed",
+        "NodeHeartbeatSender.keep_former_lease": "renew_lease_of_previous_run",
+    },
     "node.kubelet.pod_admission.pod_admission": {
         "PodAdmission.inside": "admitted_pods",
         "PodAdmission.room": "resize_shortage",
     },
     "node.kubelet.pod_eviction.pressure": {
-        "PressureTracker.conditions": "true_conditions",
+        "PressureTracker.conditions": "active_pressure_conditions",
         "PressureTracker.see": "observe",
+        "PressureTracker.true_conditions": "active_pressure_conditions",
         "Threshold.least": "minimum_available",
     },
     "node.kubelet.pods.cgroups": {"PodCgroupManager.parent": "cgroup_parent"},
     "node.kubelet.pods.hosts_files": {
-        "EtcHostsWriter.mounts": "write_and_mount",
+        "EtcHostsWriter.mounts": "write_file_and_get_mounts",
         "EtcHostsWriter.services_changed": "on_services_changed",
+        "EtcHostsWriter.write_and_mount": "write_file_and_get_mounts",
     },
     "node.kubelet.pods.launcher": {
         "PodLauncher.home": "pod_directory",
@@ -6050,9 +6413,11 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "MirrorPodStatusReporter.show": "set_status",
     },
     "node.kubelet.pods.pod_worker": {
+        "PodWorker.is_ending": "is_kubelet_terminating_pod",
         "PodWorker.poke": "wake",
         "PodWorker.probe_checks": "probe_counts",
-        "PodWorker.returned": "reappeared_pod",
+        "PodWorker.reappeared_pod": "pod_restored_in_api",
+        "PodWorker.returned": "pod_restored_in_api",
         "PodWorker.takes_room": "uses_node_resources",
     },
     "node.kubelet.pods.resizer": {
@@ -6078,6 +6443,7 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "BackOffEventEmitter.follow": "emit_for_status",
         "StatusUpdater.begin": "start_reporter",
         "StatusUpdater.health_changed": "report_health_change",
+        "StatusUpdater.is_shown_by": "is_last_status_in_pod",
     },
     "node.kubelet.pods.termination": {
         "PodTerminator.follow": "update_pod",
@@ -6133,7 +6499,8 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     },
     "node.kubelet.volumes.csi.sources": {"CsiVolumeSource.capability": "volume_capability"},
     "node.kubelet.volumes.csi.volumes": {
-        "CsiVolumeMounter.load": "load_records",
+        "CsiVolumeMounter.load": "load_volume_use_records",
+        "CsiVolumeMounter.load_records": "load_volume_use_records",
         "CsiVolumeMounter.stats": "volume_stats",
         "CsiVolumeMounter.unstage": "unstage_unused",
     },
@@ -6148,14 +6515,16 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "IscsiTarget.interface_settings": "interface_setup_commands",
         "IscsiTarget.login": "login_commands",
         "IscsiTarget.logout": "logout_commands",
+        "IscsiTarget.manual_mode_commands": "manual_scan_and_login_commands",
         "IscsiTarget.new_discovery": "new_discovery_command",
         "IscsiTarget.new_interface": "new_interface_command",
-        "IscsiTarget.quiet": "manual_mode_commands",
+        "IscsiTarget.quiet": "manual_scan_and_login_commands",
         "IscsiTarget.show_interface": "show_interface_command",
     },
     "node.kubelet.volumes.tokens": {"TokenManager.forget": "forget_pod"},
     "node.policy.allowed_traffic": {
         "PolicyPeerResolver.allowances": "allowed_traffic",
+        "PolicyPeerResolver.is_peer": "matches_any_resolved_peer",
         "PolicyPeerResolver.selected": "selected_pods",
     },
     "node.proxy.balancer": {
@@ -6163,8 +6532,14 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "EndpointBalancer.connected": "record_success",
         "EndpointBalancer.refused": "record_failure",
     },
-    "node.proxy.kernelspace": {"KernelProxy.delay_s": "sync_delay_s"},
-    "node.proxy.nft_changes": {"IncrementalNftRenderer.script": "update_script"},
+    "node.proxy.kernelspace": {
+        "KernelProxy.delay_s": "sync_delay_s",
+        "KernelProxy.reroute_unanswered": "reroute_unanswered_connections",
+    },
+    "node.proxy.nft_changes": {
+        "IncrementalNftRenderer.script": "render_update_script",
+        "IncrementalNftRenderer.update_script": "render_update_script",
+    },
     "node.proxy.node_liveness": {"MissedPingCounter.next": "record_ping"},
     "node.proxy.sockets": {"LocalSocketOpener.make": "create_socket", "SocketOpener.make": "create_socket"},
     "node.proxy.udp_catch_all": {"UdpEgressForwarder.forget": "close_unused_servers"},
@@ -6193,6 +6568,7 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "Container.execute": "exec_sync",
         "Container.launch": "start_exec",
         "Container.resize": "resize_terminal",
+        "Container.summary": "to_cri_container",
         "Container.update": "update_resources",
     },
     "node.runtime.container_output": {
@@ -6267,7 +6643,7 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "OciSandbox.files": "etc_files",
         "OciSandbox.namespaces": "namespace_paths",
     },
-    "node.runtime.engines.oci.spec": {"HostFeatures.has": "has_id"},
+    "node.runtime.engines.oci.spec": {"HostFeatures.has": "has_uid_or_gid", "HostFeatures.has_id": "has_uid_or_gid"},
     "node.runtime.engines.process": {
         "ProcessEngine.adopt": "adopt_program",
         "ProcessEngine.discard": "discard_container",
@@ -6296,8 +6672,10 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     },
     "node.runtime.engines.rootless_images.engine": {
         "RootlessImageEngine.adopt": "adopt_program",
+        "RootlessImageEngine.close_pod": "stop_pod_process_and_network",
         "RootlessImageEngine.discard": "discard_container",
         "RootlessImageEngine.finish": "collect_exit",
+        "RootlessImageEngine.open_pod": "ensure_pod_first_process",
         "RootlessImageEngine.open_socket": "open_pod_socket",
         "RootlessImageEngine.prepare": "prepare_container",
         "RootlessImageEngine.sweep": "remove_orphans",
@@ -6306,15 +6684,19 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     },
     "node.runtime.images.archive": {"ImageArchive.blob": "open_blob", "ImageArchive.manifest": "fetch_manifest"},
     "node.runtime.images.content_store": {
-        "ContentStore.adding": "prevent_collection",
-        "ContentStore.collecting": "try_collection_lock",
+        "ContentStore.adding": "prevent_garbage_collection",
+        "ContentStore.collecting": "try_garbage_collection_lock",
         "ContentStore.document": "read_document",
         "ContentStore.keep": "save_document",
         "ContentStore.layer": "layer_path",
+        "ContentStore.linked_stores": "linked_image_stores",
         "ContentStore.making": "lock_digest",
-        "ContentStore.put_aside": "move_unneeded_away",
+        "ContentStore.move_unneeded_away": "move_garbage_to_scratch",
+        "ContentStore.prevent_collection": "prevent_garbage_collection",
+        "ContentStore.put_aside": "move_garbage_to_scratch",
         "ContentStore.scratch": "make_scratch_directory",
-        "ContentStore.stores": "linked_stores",
+        "ContentStore.stores": "linked_image_stores",
+        "ContentStore.try_collection_lock": "try_garbage_collection_lock",
     },
     "node.runtime.images.layer_fetcher": {
         "LayerFetcher.add": "fetch_layers",
@@ -6331,7 +6713,7 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     },
     "node.runtime.images.manifest": {"Platform.normal": "normalize"},
     "node.runtime.images.records": {
-        "ImageRecords.adding": "prevent_collection",
+        "ImageRecords.adding": "prevent_garbage_collection",
         "ImageRecords.collect": "collect_garbage",
         "ImageRecords.forget": "remove_image",
         "ImageRecords.hold": "hold_layers",
@@ -6339,6 +6721,7 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "ImageRecords.name": "assign_name",
         "ImageRecords.named": "find_by_name",
         "ImageRecords.needed": "needed_content",
+        "ImageRecords.prevent_collection": "prevent_garbage_collection",
         "ImageRecords.release": "release_layers",
     },
     "node.runtime.images.registry": {
@@ -6354,7 +6737,8 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     },
     "node.runtime.images.store": {
         "ImageStore.collect": "collect_garbage",
-        "ImageStore.elsewhere": "copy_for_other_loop",
+        "ImageStore.copy_for_other_loop": "clone_for_other_event_loop",
+        "ImageStore.elsewhere": "clone_for_other_event_loop",
         "ImageStore.hold": "hold_image",
         "ImageStore.place": "content_directory",
         "ImageStore.release": "release_image",
@@ -6371,7 +6755,7 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "RuntimeJournal.network": "load_network",
         "RuntimeJournal.sandboxes": "load_sandboxes",
     },
-    "node.runtime.sandbox": {"Sandbox.summary": "list_entry"},
+    "node.runtime.sandbox": {"Sandbox.list_entry": "to_cri_pod_sandbox", "Sandbox.summary": "to_cri_pod_sandbox"},
     "node.runtime.service": {"RuntimeService.open": "restore_state"},
     "node.runtime.state": {
         "RuntimeStateStore.containers": "load_containers",
@@ -6400,6 +6784,7 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "RaftConfig.members": "member_names",
     },
     "store.raft.core": {
+        "RaftCore.advance": "tick_without_replicating",
         "RaftCore.change": "propose_configuration",
         "RaftCore.hand_over": "send_timeout_now",
         "RaftCore.hurry": "replicate_now",
@@ -6408,13 +6793,15 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     "store.raft.disk": {
         "FileRaftStorage.chunks": "snapshot_chunks",
         "FileRaftStorage.draft": "new_snapshot_draft",
-        "FileRaftStorage.drop": "drop_before",
+        "FileRaftStorage.drop": "drop_entries_before",
+        "FileRaftStorage.drop_before": "drop_entries_before",
         "FileRaftStorage.reader": "open_snapshot",
         "FileSnapshotWriter.check": "verify",
         "FileSnapshotWriter.keep": "make_current",
         "RaftStorage.chunks": "snapshot_chunks",
         "RaftStorage.draft": "new_snapshot_draft",
-        "RaftStorage.drop": "drop_before",
+        "RaftStorage.drop": "drop_entries_before",
+        "RaftStorage.drop_before": "drop_entries_before",
         "RaftStorage.reader": "open_snapshot",
         "SnapshotWriter.check": "verify",
         "SnapshotWriter.keep": "make_current",
@@ -6426,9 +6813,10 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     },
     "store.raft.event_loop_driver": {
         "EventLoopDriver.after": "call_and_schedule",
-        "EventLoopDriver.after_if": "call_and_schedule_if",
+        "EventLoopDriver.after_if": "call_and_schedule_if_true",
         "EventLoopDriver.are_taken": "is_running",
         "EventLoopDriver.begin": "start",
+        "EventLoopDriver.call_and_schedule_if": "call_and_schedule_if_true",
         "EventLoopDriver.end": "stop",
         "EventLoopDriver.soon": "schedule_soon",
         "EventLoopDriver.within": "schedule_within",
@@ -6439,6 +6827,7 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "Journal.entry": "entry_at",
         "Journal.holds": "contains_entry",
         "Journal.install": "install_snapshot",
+        "Journal.state_records": "segment_start_records",
         "Journal.synced": "mark_durable",
         "Journal.take": "take_new_records",
     },
@@ -6448,10 +6837,15 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "RaftMembership.hand_over": "transfer_before_stop",
         "RaftMembership.transfer": "transfer_leadership",
     },
-    "store.raft.network": {"MessageReceiver.has_run": "was_in_cluster", "MessageReceiver.is_blank": "has_no_state"},
+    "store.raft.network": {
+        "MessageReceiver.has_no_state": "has_empty_raft_state",
+        "MessageReceiver.has_run": "was_in_cluster",
+        "MessageReceiver.is_blank": "has_empty_raft_state",
+    },
     "store.raft.node": {
+        "RaftNode.has_no_state": "has_empty_raft_state",
         "RaftNode.has_run": "was_in_cluster",
-        "RaftNode.is_blank": "has_no_state",
+        "RaftNode.is_blank": "has_empty_raft_state",
         "RaftNode.promote": "promote_learner",
     },
     "store.raft.peers": {
@@ -6464,8 +6858,9 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "Proposer.applied": "on_batch_applied",
         "Proposer.expire": "fail_timed_out",
         "Proposer.is_gathering": "is_batching",
-        "Proposer.passed_term": "requeue_before_term",
+        "Proposer.passed_term": "requeue_older_term_batches",
         "Proposer.pump": "send_batches",
+        "Proposer.requeue_before_term": "requeue_older_term_batches",
         "Proposer.skipped": "on_entries_skipped",
     },
     "store.raft.read_index": {
@@ -6501,13 +6896,17 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "SocketNetwork.met": "register_link",
         "SocketNetwork.received": "deliver_message",
     },
-    "store.raft.wal": {"LogSegments.drop": "drop_before"},
+    "store.raft.wal": {"LogSegments.drop": "drop_entries_before", "LogSegments.drop_before": "drop_entries_before"},
     "store.servers.grpc_server": {"Server.find": "method_resolver"},
-    "store.services.autocompaction": {"AutoCompaction.due": "due_revision"},
+    "store.services.autocompaction": {
+        "AutoCompaction.due": "revision_to_compact",
+        "AutoCompaction.due_revision": "revision_to_compact",
+    },
     "store.services.concurrency": {
         "LockQueues.enter": "wait_in_queue",
         "LockQueues.first": "first_in_queue",
         "LockQueues.leave": "leave_queue",
+        "LockQueues.set_value": "put_value_at_position",
     },
     "store.services.lease_timers": {"LeaseTimers.run_out": "expired_leases"},
     "store.services.service": {
@@ -6570,7 +6969,12 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "NamePatterns.pattern": "name_pattern",
     },
     "sweep.observation.cpu_times": {"UncontendedTimeMeter.passed_s": "elapsed_s"},
-    "sweep.observation.outcomes": {"Baseline.renew": "update_expected_values", "RunOutcome.crash": "crash_difference"},
+    "sweep.observation.outcomes": {
+        "Baseline.phase_differences": "differences_after_step",
+        "Baseline.renew": "update_expected_values",
+        "Baseline.without_hidden_fields": "without_secret_fields",
+        "RunOutcome.crash": "crash_difference",
+    },
     "sweep.runs.cluster_pool": {
         "ClusterPool.end": "stop_workers",
         "ClusterPool.grow": "add_worker",
@@ -6590,8 +6994,11 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "ProgramUnderTest.holds": "holds_lease",
         "ProgramUnderTest.new_log": "new_log_lines",
     },
+    "sweep.setup.scenario": {"Scenario.user_prefix": "program_username_prefix"},
     "sweep.sweep": {"Sweep.run_in": "run_in_clusters", "Sweep.run_with": "run_with_pool"},
+    "sweep.verdict.findings": {"Finding.sentence": "cause_and_effect_sentence"},
     "sweep.verdict.reproduction": {
+        "ReproductionTracker.add_planned": "add_planned_disturbances",
         "ReproductionTracker.causes": "confirmed_causes",
         "ReproductionTracker.failed": "failed_trials",
         "ReproductionTracker.leave_out": "skip_disturbance",
@@ -6602,8 +7009,18 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     "timeline.change_attribution": {"ChangeAuthorTracker.next": "next_author"},
     "timeline.object_history": {"ObjectHistory.add": "add_version"},
     "ui.fault_control": {"UiFaultInjector.perform": "perform_action"},
-    "ui.live_objects": {"LiveObjects.missing": "missing_from_list"},
-    "ui.live_timeline": {"LiveTimeline.document": "encode_with_position", "LiveTimeline.parts": "stream_parts"},
+    "ui.live_objects": {
+        "LiveObjects.missing": "keys_absent_from_list_result",
+        "LiveObjects.missing_from_list": "keys_absent_from_list_result",
+    },
+    "ui.live_timeline": {
+        "LiveTimeline.add_component": "add_component_state",
+        "LiveTimeline.add_member": "add_store_member_state",
+        "LiveTimeline.document": "encode_with_update_number",
+        "LiveTimeline.encode_with_position": "encode_with_update_number",
+        "LiveTimeline.parts": "stream_updates",
+        "LiveTimeline.stream_parts": "stream_updates",
+    },
     "ui.recorder": {"TimelineRecorder.timeline": "wait_for_timeline"},
     "ui.user_api": {
         "ApiResource.path": "list_path",
@@ -6628,5 +7045,8 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
         "PodTemplate.scale": "scale_command",
     },
     "why.spec_edits": {"FieldEdit.below": "with_prefix"},
-    "why.unscheduled_pods": {"SchedulerSimulation.results": "evaluate_nodes"},
+    "why.unscheduled_pods": {
+        "SchedulerSimulation.fits_without": "fits_without_other_pod",
+        "SchedulerSimulation.results": "evaluate_nodes",
+    },
 }

@@ -162,7 +162,7 @@ async def ours(directory: Path, victim: str, pause_s: float) -> AsyncIterator[Ta
         def fault() -> None:
             names = record.apiserver_names
             target = "leader" if victim == "leader" else names[next(turns) % len(names)]
-            with faults.paused(target) if pause_s else faults.killed(target):
+            with faults.keep_paused(target) if pause_s else faults.killed(target):
                 time.sleep(pause_s or 1.0)
 
         yield Target(lambda _: RestTransport(record.api_url, tls=tls, timeout_s=60), lambda: asyncio.to_thread(fault))

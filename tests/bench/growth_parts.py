@@ -59,7 +59,9 @@ def policies(count: int) -> dict[str, float]:
     peers = PolicyPeerResolver(pods, namespaces)
     render(peers, rules, "node-1", "")
     return {
-        "a pod changes that no rule of the node refers to": _cpu_ms(lambda _: peers.is_peer(pods[2]), 1000),
+        "a pod changes that no rule of the node refers to": _cpu_ms(
+            lambda _: peers.matches_any_resolved_peer(pods[2]), 1000
+        ),
         "a pod of the rules changes": _cpu_ms(
             lambda _: render(PolicyPeerResolver(pods, namespaces), rules, "node-1", "")
         ),
@@ -81,10 +83,12 @@ def nftables(count: int) -> dict[str, float]:
 
     services, host = list(map(service, range(count))), ProxyNodeSets()
     renderer, changes = RuleRenderer(), IncrementalNftRenderer("10.0.0.0/12")
-    changes.update_script(renderer.render(services, [slice_(number, 10 * number) for number in range(count)], host))
+    changes.render_update_script(
+        renderer.render(services, [slice_(number, 10 * number) for number in range(count)], host)
+    )
 
     def change(number: int) -> None:
-        assert changes.update_script(renderer.update({"d/s0": (services[0], [slice_(0, number + 1)])}, host))
+        assert changes.render_update_script(renderer.update({"d/s0": (services[0], [slice_(0, number + 1)])}, host))
 
     return {"an endpoint changes": _cpu_ms(change)}
 

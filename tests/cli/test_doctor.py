@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.cli.engine_smoke_test import try_engine
+from minik8s.cli.engine_smoke_test import run_engine_smoke_test
 
 pytestmark = pytest.mark.slow
 
@@ -14,7 +14,7 @@ def test_engine_check_passes_for_the_process_engine_and_leaves_no_files(
 ) -> None:
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "kubeconfig"))
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
-    assert try_engine("process") == ""
+    assert run_engine_smoke_test("process") == ""
     assert list(tmp_path.iterdir()) == []
 
 
@@ -23,4 +23,4 @@ def test_engine_check_reports_an_import_error_of_a_broken_python_installation(
 ) -> None:
     (tmp_path / "msgspec.py").write_text("raise ImportError('msgspec is damaged')")
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
-    assert try_engine("fake") == "minik8s up: ImportError: msgspec is damaged"
+    assert run_engine_smoke_test("fake") == "minik8s up: ImportError: msgspec is damaged"

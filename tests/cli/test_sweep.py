@@ -17,7 +17,7 @@ from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.setup.scenario import Scenario
 from minik8s.sweep.sweep import Sweep
 from minik8s.sweep.verdict.findings import Finding
-from minik8s.sweep.verdict.results import SkippedSweepPart, SweepResult
+from minik8s.sweep.verdict.results import SkippedCheck, SweepResult
 from minik8s.testing import sweep
 from minik8s.testing.cluster_handle import KubectlError
 
@@ -55,7 +55,7 @@ def test_unknown_fault_kinds_and_kinds_without_their_required_flags_are_rejected
     [
         (SweepResult(), 0),
         (SweepResult([FOUND]), 1),
-        (SweepResult([FOUND], not_tried=[SkippedSweepPart("a", "the store is busy")]), 3),
+        (SweepResult([FOUND], not_tried=[SkippedCheck("a", "the store is busy")]), 3),
         (SweepResult([FOUND], error="KeyError: 1"), 3),
         (SweepResult([FOUND], is_interrupted=True), 130),
     ],
@@ -69,7 +69,7 @@ def test_exit_code_is_1_for_findings_and_3_for_an_incomplete_sweep(
     monkeypatch.chdir(tmp_path)
     done = CliRunner().invoke(command, [*flags, "--", "true"])
     assert done.exit_code == exit_code
-    assert (FOUND.sentence in done.output) == bool(result.findings)
+    assert (FOUND.cause_and_effect_sentence in done.output) == bool(result.findings)
     assert ("the store is busy" in done.output) == bool(result.not_tried)
 
 
@@ -77,7 +77,7 @@ def test_sweep_decorator_fails_the_test_if_a_fault_could_not_be_injected(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
-    monkeypatch.setattr(Sweep, "run", lambda sweep: SweepResult(not_tried=[SkippedSweepPart("a", "the store is busy")]))
+    monkeypatch.setattr(Sweep, "run", lambda sweep: SweepResult(not_tried=[SkippedCheck("a", "the store is busy")]))
 
     @sweep("true")
     def test_it(cluster: object) -> None: ...

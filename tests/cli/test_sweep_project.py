@@ -2,13 +2,13 @@
 
 from pathlib import Path
 
-from minik8s.cli.sweep_project import clusters_in_memory
+from minik8s.cli.sweep_project import max_clusters_fitting_memory
 
 
 def test_the_memory_limit_of_a_container_limits_the_clusters(tmp_path: Path) -> None:
     limit = tmp_path / "memory.max"
-    of_machine = clusters_in_memory(limit)
+    of_machine = max_clusters_fitting_memory(limit)
     limit.write_text("max\n")
-    assert clusters_in_memory(limit) == of_machine
+    assert max_clusters_fitting_memory(limit) == of_machine
     limit.write_text(f"{2**29}\n")
-    assert clusters_in_memory(limit) == 1
+    assert max_clusters_fitting_memory(limit) == 1

@@ -16,11 +16,11 @@ from tests.cluster.factories import wanted
 def test_force_new_cluster_seeds_renamed_store_members_from_the_surviving_member(tmp_path: Path) -> None:
     made = resolve_settings(tmp_path / "a", wanted(stores=2))
     with pytest.raises(StartError, match=r"store-0 has no data; .*store-1 has no data"):
-        force_new_cluster.rebuild_store_locally(tmp_path / "a", restore_member_data.create_from_members)
+        force_new_cluster.rebuild_store_locally(tmp_path / "a", restore_member_data.create_from_stopped_members)
     assert load_cluster(tmp_path / "a") == made
 
     restore_member_data.write_member_data(StoreStateMachine(), tmp_path / "a/store-1")  # The other one's is gone.
-    loss = force_new_cluster.rebuild_store_locally(tmp_path / "a", restore_member_data.create_from_members)
+    loss = force_new_cluster.rebuild_store_locally(tmp_path / "a", restore_member_data.create_from_stopped_members)
     assert (loss.before, loss.best, loss.machines) == (made, "store-1", {})
     found = resolve_settings(tmp_path / "a", wanted())
     assert found.store_names == ["store-2", "store-3"]
@@ -36,4 +36,4 @@ def test_force_new_cluster_seeds_renamed_store_members_from_the_surviving_member
 
 def test_missing_member_data_cannot_start_a_new_cluster(tmp_path: Path) -> None:
     with pytest.raises(ClusterError, match="cluster a is not on this machine"):
-        force_new_cluster.rebuild_store_locally(tmp_path / "a", restore_member_data.create_from_members)
+        force_new_cluster.rebuild_store_locally(tmp_path / "a", restore_member_data.create_from_stopped_members)

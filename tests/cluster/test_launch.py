@@ -48,7 +48,7 @@ def test_network_of_a_starting_cluster_is_reserved(tmp_path: Path) -> None:
             made = load_cluster(tmp_path / "a")
             assert made
             with pytest.raises(addresses.NoFreeAddressError):
-                addresses.free_network(set(addresses.NETWORKS) - {made.network}, random.Random(1))
+                addresses.find_free_network_number(set(addresses.NETWORKS) - {made.network}, random.Random(1))
             raise StartupError("not today")
 
     with pytest.raises(StartupError, match="not today"):

@@ -12,7 +12,7 @@ import pytest
 from minik8s.cluster.clients.membership import StoreMembership
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import ClusterError, load_cluster, save_cluster
-from minik8s.cluster.directory.requested_settings import reserve_replica, resolve_settings
+from minik8s.cluster.directory.requested_settings import reserve_new_store_member, resolve_settings
 from minik8s.cluster.processes.process_identity import find_process
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState
 from minik8s.cluster.replicas import StoreReplicas
@@ -79,7 +79,7 @@ def test_next_command_finishes_an_interrupted_membership_change(cluster: Cluster
     assert made
     identity = ClusterCertificates(made, cluster.directory / "pki").store_client_identity()
     store = StoreMembership(made.store_urls, identity)
-    reserved, name = reserve_replica(made, cluster.directory)
+    reserved, name = reserve_new_store_member(made, cluster.directory)
     store.add_learner(name, reserved.linked_url(f"{name}/peer"))
     cluster.up()
     assert [member.name for member in store.list_members()] == ["store-0"]

@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.install.cert_manager import with_certificates
 from minik8s.install.errors import InstallError
-from minik8s.install.manifest_lookup import client_configs
+from minik8s.install.manifest_lookup import webhook_client_configs
 from minik8s.install.manifest_rendering import render
 from tests.install import greeter
 
@@ -22,7 +22,7 @@ def test_a_certificate_becomes_a_secret_whose_ca_is_injected() -> None:
     (secret,) = (each for each in documents if each["kind"] == "Secret")
     assert secret["metadata"] == {"name": "webhook-server-cert", "namespace": "greeter-system"}
     assert base64.b64decode(secret["data"]["tls.crt"]) == b"greeter-webhook-service.greeter-system.svc"
-    assert [config["caBundle"] for each in documents for config in client_configs(each)] == ["Y2E=", "Y2E="]
+    assert [config["caBundle"] for each in documents for config in webhook_client_configs(each)] == ["Y2E=", "Y2E="]
     assert not [each for each in documents if each["apiVersion"].startswith("cert-manager.io/")]
 
 
@@ -41,4 +41,4 @@ def test_a_mounted_serving_certificate_that_nothing_provides_is_issued() -> None
     (secret,) = (each for each in documents if each["kind"] == "Secret")
     assert secret["metadata"] == {"name": "webhook-server-cert", "namespace": "greeter-system"}
     assert base64.b64decode(secret["data"]["tls.crt"]) == b"greeter-webhook-service.greeter-system.svc"
-    assert [config["caBundle"] for each in documents for config in client_configs(each)] == ["Y2E=", "Y2E="]
+    assert [config["caBundle"] for each in documents for config in webhook_client_configs(each)] == ["Y2E=", "Y2E="]

@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.kubectl.configmap_secret_data import configmap_data, of_env_file
+from minik8s.kubectl.configmap_secret_data import configmap_data, parse_env_file
 from minik8s.kubectl.connection.errors import CommandError
 
 
@@ -10,7 +10,7 @@ from minik8s.kubectl.connection.errors import CommandError
 @pytest.mark.parametrize("end", ["\n", "\r\n", "\r"])
 def test_env_file_is_read_in_any_encoding_and_line_ending(encoding, end):
     text = end.join(["# ü", "A=ü=1", "", "  B=x\u2028y", "C", "D="])
-    found = dict(of_env_file(text.encode(encoding), "e.env", {"C": "c"}))
+    found = dict(parse_env_file(text.encode(encoding), "e.env", {"C": "c"}))
     assert found == {"A": "ü=1".encode(), "B": "x\u2028y".encode(), "C": b"c", "D": b""}
 
 
@@ -25,7 +25,7 @@ def test_env_file_is_read_in_any_encoding_and_line_ending(encoding, end):
 )
 def test_invalid_env_file_is_reported(text, expected):
     with pytest.raises(CommandError, match=expected):
-        list(of_env_file(text, "e.env", {}))
+        list(parse_env_file(text, "e.env", {}))
 
 
 def test_non_utf8_content_becomes_binary_data():

@@ -38,7 +38,7 @@ class Place:
             kernel.enter_namespace(self.path)
             return function()
 
-        return kernel.in_new_thread(inside)
+        return kernel.call_in_new_thread(inside)
 
     def ip(self, *lines: str) -> None:
         self.call(lambda: subprocess.run(["ip", "-batch", "-"], input="\n".join(lines), text=True, check=True))

@@ -148,7 +148,9 @@ def test_sweep_finds_the_bug_in_the_broken_example_and_none_in_the_fixed_one(
     new_cluster: NewCluster, name: str
 ) -> None:
     disturbance, sentence = CLASSES[name]
-    assert [found.sentence for found in swept(new_cluster, name, "broken", disturbance).findings] == [sentence]
+    assert [found.cause_and_effect_sentence for found in swept(new_cluster, name, "broken", disturbance).findings] == [
+        sentence
+    ]
     assert not swept(new_cluster, name, "fixed", disturbance).findings
 
 
@@ -159,7 +161,7 @@ def test_sweep_finds_example_bugs_that_need_disturbances_beyond_failed_requests(
     disturbance, sentence = OTHER_CLASSES[name]
     timeouts = replace_fields(TIMEOUTS, loop_s=3.0)
     result = swept(new_cluster, name, "broken", disturbance, timeouts=timeouts)
-    assert [found.sentence for found in result.findings] == [sentence]
+    assert [found.cause_and_effect_sentence for found in result.findings] == [sentence]
 
 
 def test_each_disturbance_class_is_applied_without_findings_for_a_correct_operator(new_cluster: NewCluster) -> None:
@@ -189,7 +191,7 @@ def test_endless_writes_are_found_without_a_disturbance(new_cluster: NewCluster)
     # The pauses between the writes of a busy operator must not count as the end.
     patient = RunTimeouts(settle_s=5.0, loop_s=1.0)
     (found,) = swept(new_cluster, "endless", "broken", *ANY, timeouts=patient).findings
-    assert found.sentence.endswith(
+    assert found.cause_and_effect_sentence.endswith(
         "the changes of Website home never end: changes of `status.published` by the program."
     )
     assert {each.resource for each in found.requests} == {"websites/status"}
@@ -213,7 +215,7 @@ def test_sweep_still_finds_the_bug_when_clusters_die_during_runs(new_cluster: Ne
             new_cluster, mark
         )
     (found,) = result.findings
-    assert (found.sentence, result.is_complete) == (sentence, True)
+    assert (found.cause_and_effect_sentence, result.is_complete) == (sentence, True)
     assert [request.verb for request in found.requests][:2] == ["create", "create"]
     assert "RemoteDisconnected" in found.outcome.log[0]
     assert found.outcome.timeline

@@ -68,7 +68,7 @@ def swept(program: Program | InstantPool, **settings: Any) -> SweepResult:
 
 
 def sentences(result: SweepResult) -> list[str]:
-    return [each.sentence for each in result.findings]
+    return [each.cause_and_effect_sentence for each in result.findings]
 
 
 def test_correct_program_has_no_findings_and_the_report_shows_its_final_state() -> None:

@@ -7,9 +7,9 @@ import pytest
 
 from minik8s.cluster.clients.revisions import ObjectVersion
 from minik8s.timeline.object_versions import (
-    as_it_was,
     find_store_key,
     records_for_key,
+    version_at_revision_or_time,
     versions_of,
     with_resource_version,
 )
@@ -92,5 +92,7 @@ def test_version_without_an_audit_entry_takes_its_time_from_neighbouring_revisio
 def test_object_version_is_looked_up_by_revision_or_time(
     revision: int | None, second: int, expected: int | None
 ) -> None:
-    found = as_it_was(versions_of(records_for_key(RECORDS, WEB)), revision=revision, at_ms=parse_time_ms(at(second)))
+    found = version_at_revision_or_time(
+        versions_of(records_for_key(RECORDS, WEB)), revision=revision, at_ms=parse_time_ms(at(second))
+    )
     assert (found and found.change.revision) == expected

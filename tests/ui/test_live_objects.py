@@ -42,8 +42,8 @@ def test_object_recreated_with_a_new_uid_is_tracked_as_a_new_object() -> None:
 
 def test_objects_absent_from_a_relist_are_detected_as_deleted() -> None:
     objects = LiveObjects(PAST, lambda secret: secret)
-    assert objects.missing_from_list("configmaps", "", []) == [ObjectKey("configmaps", "b", "c")]
-    assert objects.missing_from_list("configmaps", "other", []) == []
-    assert objects.missing_from_list("configmaps", "b", [config_map()]) == []
+    assert objects.keys_absent_from_list_result("configmaps", "", []) == [ObjectKey("configmaps", "b", "c")]
+    assert objects.keys_absent_from_list_result("configmaps", "other", []) == []
+    assert objects.keys_absent_from_list_result("configmaps", "b", [config_map()]) == []
     change = objects.delete(ObjectKey("configmaps", "b", "c"), 9, 5)
     assert change and (change.type, change.object) == ("delete", 0)

@@ -24,7 +24,7 @@ class _Time:
 
 def _parts(live: LiveTimeline, after: int, count: int) -> list[dict[str, Any]]:
     async def read() -> list[dict[str, Any]]:
-        stream = live.stream_parts(after)
+        stream = live.stream_updates(after)
         return [json.loads((await anext(stream))[1]) for _ in range(count)]
 
     return asyncio.run(read())
@@ -59,7 +59,7 @@ def test_changes_of_one_object_are_published_in_revision_order() -> None:
         live.add_request(LoggedRequest("patch", "pods", "a", "b", user, at=AT, revisions=(revision,)))
         live.flush()
         time.now_ms += 1000
-    timeline = json.loads(live.encode_with_position()[1])
+    timeline = json.loads(live.encode_with_update_number()[1])
     authors = [(each["revision"], timeline["requests"][each["request"]]["user"]) for each in timeline["changes"]]
     assert authors == [(5, "alice"), (6, "bob")]
 
@@ -67,7 +67,7 @@ def test_changes_of_one_object_are_published_in_revision_order() -> None:
 def test_incremental_updates_do_not_repeat_the_initial_timeline() -> None:
     live = LiveTimeline(Timeline(cluster="", start_ms=0, end_ms=1000), _Time(), Redactor(b""), has_requests=False)
     live.add_object(OBJECT)
-    position, document = live.encode_with_position()
+    position, document = live.encode_with_update_number()
     live.add_mark(TimelineMarker(at_ms=1, type="note", text="later"))
     live.flush()
     assert len(json.loads(document)["objects"]) == 1
@@ -78,7 +78,7 @@ def test_ended_fault_replaces_its_open_timeline_mark() -> None:
     live = LiveTimeline(Timeline(cluster="", start_ms=0, end_ms=1000), _Time(), Redactor(b""), has_requests=False)
     live.add_mark(TimelineMarker(at_ms=1, type="fault", component="store-0", text="paused"))
     live.add_mark(TimelineMarker(at_ms=1, until_ms=2, type="fault", component="store-0", text="paused"))
-    position, document = live.encode_with_position()
+    position, document = live.encode_with_update_number()
     assert position == 1 and [mark["untilMs"] for mark in json.loads(document)["marks"]] == [2]
 
 
@@ -86,7 +86,7 @@ def test_update_stream_ends_for_a_client_that_has_missed_updates() -> None:
     live = LiveTimeline(Timeline(cluster="", start_ms=0, end_ms=1000), _Time(), Redactor(b""), has_requests=False)
 
     async def read(after: int) -> list[tuple[int, bytes]]:
-        return [part async for part in live.stream_parts(after)]
+        return [part async for part in live.stream_updates(after)]
 
     assert asyncio.run(read(7)) == []
     live.close()

@@ -60,8 +60,8 @@ def test_recorder_loses_no_changes_between_stored_history_and_its_initial_lists(
             cluster.kubectl("create", "configmap", "early")
             cluster.kubectl("label", "configmap", "early", "step=second")
             api.may_list.set()
-            await until(lambda: b'"step":"second"' in live.encode_with_position()[1])
-            return dict(json.loads(live.encode_with_position()[1]))
+            await until(lambda: b'"step":"second"' in live.encode_with_update_number()[1])
+            return dict(json.loads(live.encode_with_update_number()[1]))
         finally:
             recording.cancel()
             await asyncio.wait([recording])

@@ -8,7 +8,12 @@ from typing import Any
 import pytest
 
 from minik8s.api.patches.json_patch import apply_json_patch
-from minik8s.why.cluster_objects import ClusterObjects, ObjectsNotFetchedYet, from_documents, similar_name
+from minik8s.why.cluster_objects import (
+    ClusterObjects,
+    ObjectsNotFetchedYet,
+    cluster_objects_from_documents,
+    similar_name,
+)
 from minik8s.why.diagnosis import Diagnosis
 from minik8s.why.diagnosis_dispatch import diagnose
 from minik8s.why.spec_edits import APPEND, FieldEdit, patch_operations
@@ -127,7 +132,7 @@ EVICTED = "The node was low on resource: memory. Container c was using 900Mi, re
     ],
 )
 def test_pod_problems_are_diagnosed(document: Document, others: list[Document], cause: str, change: str) -> None:
-    diagnosis = diagnose("pods", document, from_documents([document, *others]))
+    diagnosis = diagnose("pods", document, cluster_objects_from_documents([document, *others]))
     assert cause in diagnosis.cause
     assert change in (diagnosis.fix.command_line() if diagnosis.fix else "")
     assert bool(change) == bool(diagnosis.fix)
@@ -146,14 +151,14 @@ def test_pod_problems_are_diagnosed(document: Document, others: list[Document], 
 def test_stuck_pod_deletions_are_diagnosed(finalizers: list[str], others: list[Document], cause: str) -> None:
     document = pod({})
     document["metadata"] |= {"deletionTimestamp": "t", "deletionGracePeriodSeconds": 30, "finalizers": finalizers}
-    assert cause in diagnose("pods", document, from_documents([document, *others])).cause
+    assert cause in diagnose("pods", document, cluster_objects_from_documents([document, *others])).cause
 
 
 def test_fix_for_a_bare_pod_replaces_it_without_server_added_fields() -> None:
     token = {"name": "kube-api-access-x", "projected": {"sources": []}}
     mount = {"name": "kube-api-access-x", "mountPath": "/t"}
     document = pod(ended("OOMKilled", 137), {**LIMITS, "volumeMounts": [mount]}, volumes=[token])
-    fix = diagnose("pods", document, from_documents([document])).fix
+    fix = diagnose("pods", document, cluster_objects_from_documents([document])).fix
     assert fix is not None and fix.runs == (("replace", "--force", "-f", "-"),)
     assert json.loads(fix.stdin) == {
         "apiVersion": "v1",
@@ -166,7 +171,7 @@ def test_fix_for_a_bare_pod_replaces_it_without_server_added_fields() -> None:
 def test_suggested_commands_are_shell_quoted() -> None:
     name = "it's $(reboot) `reboot`"
     document = pod(waiting("InvalidImageName"), {"image": name})
-    fix = diagnose("pods", document, from_documents([document])).fix
+    fix = diagnose("pods", document, cluster_objects_from_documents([document])).fix
     assert fix is not None
     words = shlex.split(fix.command_line(["--context=a b"]))
     assert words[:2] == ["kubectl", "--context=a b"]
@@ -200,7 +205,7 @@ def test_unschedulable_pod_on_a_full_node_gets_no_scale_down_fix() -> None:
     other = pod({})
     other["metadata"] = {"name": "other", "namespace": "shop", "uid": "o"}
     document = pod({"phase": "Pending", "conditions": [{"type": "PodScheduled", "status": "False"}]}, nodeName="")
-    diagnosis = diagnose("pods", document, from_documents([document, other, full]))
+    diagnosis = diagnose("pods", document, cluster_objects_from_documents([document, other, full]))
     assert "has room for no more than 1 pods" in diagnosis.cause
     assert diagnosis.fix is None
 
@@ -209,7 +214,7 @@ def test_ready_pod_with_restarts_gets_advice_to_read_logs_but_no_rollback() -> N
     state = {"state": {"running": {}}, "ready": True, "lastState": {"terminated": {"exitCode": 2}}}
     document = pod(state)
     document["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
-    diagnosis = diagnose("pods", document, from_documents([document]))
+    diagnosis = diagnose("pods", document, cluster_objects_from_documents([document]))
     assert "is ready, but has restarted: container c ended with exit code 2" in diagnosis.cause
     assert diagnosis.fix is None and "logs web -c c --previous" in diagnosis.advice
 
@@ -246,7 +251,7 @@ def test_pod_that_waits_for_devices_is_diagnosed(classes: list[str], cause: str)
     status = {"phase": "Pending", "conditions": [{"type": "PodScheduled", "status": "False"}]}
     waiting_pod = pod(status, nodeName="", resourceClaims=[{"name": "gpu", "resourceClaimName": "one"}])
     roomy = node() | {"status": node()["status"] | {"allocatable": {"pods": "9"}}}
-    diagnosis = diagnose("pods", waiting_pod, from_documents([waiting_pod, roomy, claim, *offered]))
+    diagnosis = diagnose("pods", waiting_pod, cluster_objects_from_documents([waiting_pod, roomy, claim, *offered]))
     assert cause in diagnosis.cause
 
 
@@ -254,7 +259,7 @@ def test_pod_that_waits_for_a_claim_template_is_diagnosed() -> None:
     claims = [{"name": "gpu", "resourceClaimTemplateName": "one-gpu"}]
     waiting_pod = pod({"phase": "Pending"}, nodeName="", resourceClaims=claims)
     roomy = node() | {"status": node()["status"] | {"allocatable": {"pods": "9"}}}
-    diagnosis = diagnose("pods", waiting_pod, from_documents([waiting_pod, roomy]))
+    diagnosis = diagnose("pods", waiting_pod, cluster_objects_from_documents([waiting_pod, roomy]))
     assert "the ResourceClaimTemplate one-gpu does not exist" in diagnosis.cause
 
 
@@ -265,7 +270,7 @@ def test_pod_that_waits_for_an_extended_resource_is_diagnosed() -> None:
     status = {"phase": "Pending", "conditions": [{"type": "PodScheduled", "status": "False"}]}
     waiting_pod = pod(status, nodeName="", containers=containers)
     roomy = node() | {"status": node()["status"] | {"allocatable": {"pods": "9"}}}
-    diagnosis = diagnose("pods", waiting_pod, from_documents([waiting_pod, roomy, offered]))
+    diagnosis = diagnose("pods", waiting_pod, cluster_objects_from_documents([waiting_pod, roomy, offered]))
     assert "cannot allocate all claims" in diagnosis.cause
 
 
@@ -300,7 +305,7 @@ def test_exceeded_quota_is_diagnosed_from_the_resource_quota_status(used: str, h
     status = {"observedGeneration": 2, "conditions": [{"type": "ReplicaFailure", "status": "True", "message": message}]}
     replicaset = of_kind("apps/v1", "ReplicaSet", spec={"replicas": 2}, status=status)
     quota = of_kind("v1", "ResourceQuota", "few", spec={"hard": {"pods": hard}}, status={"used": {"pods": used}})
-    diagnosis = diagnose("replicasets.apps", replicaset, from_documents([replicaset, quota]))
+    diagnosis = diagnose("replicasets.apps", replicaset, cluster_objects_from_documents([replicaset, quota]))
     if command:
         assert diagnosis.fix and command in diagnosis.fix.command_line()
     else:
@@ -340,7 +345,7 @@ READY = {"type": "Ready", "status": "True"}
 )
 def test_custom_resource_is_healthy_only_with_an_up_to_date_condition(status: Any, verdict: str) -> None:
     document = of_kind("example.com/v1", "Bucket", status=status)
-    diagnosis = diagnose("buckets.example.com", document, from_documents([]))
+    diagnosis = diagnose("buckets.example.com", document, cluster_objects_from_documents([]))
     assert getattr(diagnosis, verdict) and bool(diagnosis.checked) == diagnosis.is_healthy
 
 

@@ -53,8 +53,8 @@ class Redactor:
         """Remember the values of the Secrets among these objects, in order to find their copies."""
         for each in objects:
             if each.get("kind") == "Secret":
-                for value in _values_to_find(each):
-                    self._add_value(value)
+                for value in _secret_values_to_redact(each):
+                    self._remember_secret_value(value)
 
     def redact_secret(self, secret: dict[str, Any]) -> dict[str, Any]:
         """Remember the values of a Secret, and return it without them."""
@@ -109,7 +109,7 @@ class Redactor:
     def _placeholder_text(self, value: bytes) -> str:
         return f"hidden: {len(value)} bytes, {blake2b(value, digest_size=_DIGEST_BYTES, key=self._salt).hexdigest()}"
 
-    def _add_value(self, value: bytes) -> None:
+    def _remember_secret_value(self, value: bytes) -> None:
         if value in self._values:
             return
         self._values.add(value)
@@ -163,7 +163,7 @@ class Redactor:
                         yield after, end, form
 
 
-def _values_to_find(secret: Mapping[str, Any]) -> Iterator[bytes]:
+def _secret_values_to_redact(secret: Mapping[str, Any]) -> Iterator[bytes]:
     """Yield the values of a Secret whose copies are hidden: not its namespace, the default one, or its name."""
     metadata = secret.get("metadata") or {}
     name, namespace = str(metadata.get("name", "")), str(metadata.get("namespace", ""))

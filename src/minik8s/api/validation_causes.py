@@ -30,7 +30,9 @@ class _CollectedCauses:
 _collected: ContextVar[_CollectedCauses | None] = ContextVar("causes", default=None)
 
 
-def stop_when_full(validate: Callable[[], list[Cause]], *, chars_max: int = CAUSES_CHARS_MAX) -> list[Cause]:
+def validate_until_cause_limit(
+    validate: Callable[[], list[Cause]], *, chars_max: int = CAUSES_CHARS_MAX
+) -> list[Cause]:
     """Runs a validation, and stops it when its causes fill a response, because clients do not receive any more.
 
     The validation must return every cause that it creates.
@@ -46,7 +48,7 @@ def stop_when_full(validate: Callable[[], list[Cause]], *, chars_max: int = CAUS
 
 
 def new_cause(reason: str, message: str, path: str) -> Cause:
-    """Creates a cause, and counts it. Raises an exception for `stop_when_full` if the response is full."""
+    """Creates a cause, and counts it. Raises an exception for `validate_until_cause_limit` if the response is full."""
     cause = Cause(reason, message, path)
     if (collected := _collected.get()) is not None:
         collected.causes.append(cause)

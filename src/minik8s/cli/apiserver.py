@@ -12,14 +12,14 @@ from minik8s.api import releases
 from minik8s.cli.options.admission import admission_flags, build_admission_config
 from minik8s.cli.options.aggregation import (
     aggregation_flags,
-    default_backends,
+    default_backends_from_flags,
     extension_auth_configmap,
     front_proxy_identity,
 )
 from minik8s.cli.options.apiserver_operations import operations_flags, server_config_from_flags
 from minik8s.cli.options.authentication import authentication_flags, build_authentication_config
 from minik8s.cli.options.authorization import authorization_flags, build_authorization_config
-from minik8s.cli.options.component import ComponentGroup, runs_component
+from minik8s.cli.options.component import ComponentGroup, as_component_command
 from minik8s.cli.options.option_types import FILE, PORT_OR_0, option_group
 from minik8s.control.apiserver.core import CoreConfig
 from minik8s.control.apiserver.server import ApiServer, ApiServerConfig
@@ -204,7 +204,7 @@ def build_apiserver(
             event_ttl_s=flags["event_ttl"],
             compaction_interval_s=flags["etcd_compaction_interval"],
             extension_authentication=authentication_data,
-            stand_ins=default_backends(flags),
+            stand_ins=default_backends_from_flags(flags),
             kubernetes_release=_parse_kubernetes_version(kubernetes_version),
             has_running_pods=not flags.pop("pods_run_nothing"),
         ),
@@ -236,7 +236,7 @@ def _build_store(servers: str, identity: Identity | None, follows_members: bool,
 
 @click.command()
 @apiserver_flags
-@runs_component
+@as_component_command
 def command(**flags: Any) -> Component:
     """Run an API server, which serves the Kubernetes API over REST and gRPC. All its state is in the store.
 

@@ -9,16 +9,16 @@ from pathlib import Path
 import click
 
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
-from minik8s.cli.options.option_types import DURATION, FILE, errors_as_messages
+from minik8s.cli.options.option_types import DURATION, FILE, exit_with_message_on_error
 from minik8s.cluster.backups import backup
 from minik8s.cluster.backups.archive import ArchiveError
 from minik8s.cluster.backups.volumes import VolumesError
-from minik8s.cluster.clients.store_members import CallError
+from minik8s.cluster.clients.store_members import StoreCallError
 from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.kit.time.clock import SystemClock
 
-BACKUP_ERRORS = (ArchiveError, CallError, ClusterError, VolumesError)
+BACKUP_ERRORS = (ArchiveError, StoreCallError, ClusterError, VolumesError)
 
 
 def read_passphrase_file(ctx: click.Context, param: click.Parameter, value: Path | None) -> str:
@@ -101,7 +101,7 @@ def command(
     if only_check:
         if has_volumes or every_s is not None or keep:
             raise click.UsageError("--check cannot be used with --volumes, --every or --keep")
-        with errors_as_messages(*BACKUP_ERRORS):
+        with exit_with_message_on_error(*BACKUP_ERRORS):
             click.echo(backup.verify_backup(file, restore_member_data.check_backup, secret))
         return
     if (every_s is not None or keep) and not file.is_dir():
@@ -134,11 +134,11 @@ def command(
     while every_s is not None:
         begun_s = SystemClock().monotonic_s()
         try:
-            with errors_as_messages(*BACKUP_ERRORS):
+            with exit_with_message_on_error(*BACKUP_ERRORS):
                 save()
         except click.ClickException as error:
             error.show()  # Continue: the next backup may succeed.
         with suppress(ValueError):
             time.sleep(every_s - (SystemClock().monotonic_s() - begun_s))
-    with errors_as_messages(*BACKUP_ERRORS):
+    with exit_with_message_on_error(*BACKUP_ERRORS):
         save()

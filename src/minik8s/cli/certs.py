@@ -6,7 +6,7 @@ import click
 
 from minik8s.api.syntax.duration import human_duration
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
-from minik8s.cli.options.option_types import errors_as_messages
+from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cli.options.table import format_table
 from minik8s.cluster.directory import certificate_renewal
 from minik8s.cluster.directory.certificate_renewal import LATE, list_certificates, parse_certificate
@@ -37,7 +37,7 @@ def check(name: str | None, data_dir: Path | None) -> None:
     \b
     minik8s certs check
     """
-    with errors_as_messages(ClusterError, kubeconfig.KubeconfigError):
+    with exit_with_message_on_error(ClusterError, kubeconfig.KubeconfigError):
         directory = select_cluster_directory(name, data_dir)
         listed = list_certificates(directory / "pki")
         if cluster := load_cluster(directory):
@@ -91,7 +91,7 @@ def renew(name: str | None, data_dir: Path | None, names: tuple[str, ...], due: 
     minik8s certs renew
     minik8s certs renew apiserver admin
     """
-    with errors_as_messages(ClusterError, kubeconfig.KubeconfigError):
+    with exit_with_message_on_error(ClusterError, kubeconfig.KubeconfigError):
         directory = select_cluster_directory(name, data_dir)
         pki = directory / "pki"
         own = [cert.name for cert in list_certificates(pki) if cert.renewed_by == _OWN]

@@ -5,7 +5,7 @@ from pathlib import Path
 import click
 
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
-from minik8s.cli.options.option_types import DURATION, errors_as_messages
+from minik8s.cli.options.option_types import DURATION, exit_with_message_on_error
 from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 from minik8s.kit.time.clock import rfc3339
 
@@ -35,7 +35,7 @@ def command(name: str | None, data_dir: Path | None, later: str | None, step_s: 
     from minik8s.cluster.faults import clock_skip
     from minik8s.cluster.faults.outage import FaultError
 
-    with errors_as_messages(FaultError, ClusterError):
+    with exit_with_message_on_error(FaultError, ClusterError):
         directory = select_cluster_directory(name, data_dir)
         cluster = load_cluster(directory)
         if cluster is None:

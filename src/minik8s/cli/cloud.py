@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, TextIO
 import click
 
 from minik8s.cli.options.client import build_grpc_transport, client_flags
-from minik8s.cli.options.component import leader_election_flags, runs_component
+from minik8s.cli.options.component import as_component_command, leader_election_flags
 from minik8s.cli.options.option_types import POSITIVE_DURATION, parse_named_addresses
 from minik8s.kit.data import ids
 from minik8s.kit.net.ip_ranges import parse_ranges
@@ -112,7 +112,7 @@ Example:
     "without a machine are deleted; nodes whose machine is shut down get the taint "
     "node.cloudprovider.kubernetes.io/shutdown.",
 )
-@runs_component
+@as_component_command
 def command(
     leader_elect: bool,
     timing: "LeaderElectionTiming",

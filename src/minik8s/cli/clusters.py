@@ -6,7 +6,7 @@ import click
 import msgspec
 
 from minik8s.cli.options.cluster_selection import current_context
-from minik8s.cli.options.option_types import errors_as_messages
+from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cli.options.table import format_table
 from minik8s.cluster.directory import node_record
 from minik8s.cluster.directory.cluster import (
@@ -83,7 +83,7 @@ def command(data_dir: Path | None, as_json: bool) -> None:
     minik8s clusters
     minik8s clusters --json
     """
-    with errors_as_messages(ClusterError):
+    with exit_with_message_on_error(ClusterError):
         data_dir = (data_dir or default_data_directory()).absolute()
         clusters = list_clusters(data_dir)
     if as_json:

@@ -8,7 +8,7 @@ import click
 
 from minik8s.cli.options.autoscaling import autoscaling_flags
 from minik8s.cli.options.client import build_grpc_transport, client_flags
-from minik8s.cli.options.component import leader_election_flags, runs_component
+from minik8s.cli.options.component import as_component_command, leader_election_flags
 from minik8s.cli.options.option_types import DURATION, FILE, POSITIVE_DURATION, parse_named_directories
 from minik8s.kit.data import ids
 from minik8s.kit.process.run import Component
@@ -149,7 +149,7 @@ Example:
     "of its Service. 0s: do not check these servers.",
 )
 @autoscaling_flags
-@runs_component
+@as_component_command
 def command(
     leader_elect: bool,
     timing: "LeaderElectionTiming",

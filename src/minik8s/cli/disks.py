@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from minik8s.cli.options.component import runs_component
+from minik8s.cli.options.component import as_component_command
 from minik8s.cli.options.option_types import parse_key_value_pairs
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
@@ -81,7 +81,7 @@ Example:
     "the machine on which they were created. Do not change the name later: the nodes keep their label, and the driver "
     "no longer works on them. If the host name may change, set this flag.  [default: this machine's host name]",
 )
-@runs_component
+@as_component_command
 def command(kubelets: str, root_dir: Path, machine: str) -> Component:
     """Run the CSI driver disks.minik8s.io, whose volumes are ext4 file systems in files. It needs root and e2fsprogs.
 

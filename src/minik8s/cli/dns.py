@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from minik8s.cli.options.client import build_grpc_transport, client_flags
-from minik8s.cli.options.component import runs_component
+from minik8s.cli.options.component import as_component_command
 from minik8s.cli.options.option_types import PORT, validate_ip_address
 from minik8s.kit.data import ids
 from minik8s.kit.net import resolv
@@ -74,7 +74,7 @@ Example:
     "absolute path of a file like /etc/resolv.conf that contains them. The file is only read at the start. "
     '"": such names are not resolved.',
 )
-@runs_component
+@as_component_command
 def command(
     bind_address: str,
     port: int,

@@ -24,17 +24,19 @@ def command() -> None:
     For each engine that has what it needs, a temporary cluster starts and runs a pod. This takes a few seconds. Exits
     with 1 if an engine cannot run.
     """
-    from minik8s.cli.engine_smoke_test import try_engine
+    from minik8s.cli.engine_smoke_test import run_engine_smoke_test
     from minik8s.cluster.doctor import collect_machine_facts, find_missing_requirements, find_userspace_network
     from minik8s.node.disks import loop_devices
 
     is_whole, machine = (
         True,
-        replace(collect_machine_facts(), disks_error=loop_devices.support_error(Path(tempfile.gettempdir()))),
+        replace(
+            collect_machine_facts(), disks_error=loop_devices.why_loop_mounts_unsupported(Path(tempfile.gettempdir()))
+        ),
     )
     for engine, missing in find_missing_requirements(machine).items():
         has_requirements = not any(each.is_needed for each in missing)
-        failure = try_engine(engine) if has_requirements else ""
+        failure = run_engine_smoke_test(engine) if has_requirements else ""
         is_supported = has_requirements and not failure
         is_whole &= is_supported
         click.echo(f"--engine {engine:<8} {'works' if is_supported else 'does not work'}: {_ENGINES[engine]}")

@@ -5,7 +5,7 @@ from pathlib import Path
 import click
 
 from minik8s.cli.options.cluster_selection import DEFAULT, cluster_flags, select_cluster_directory
-from minik8s.cli.options.option_types import errors_as_messages
+from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster.directory import deletion, node_record
 from minik8s.cluster.directory.cluster import ClusterError, default_data_directory, load_cluster
 from minik8s.cluster.machines import node_components
@@ -32,7 +32,7 @@ def command(name: str | None, data_dir: Path | None, delete: bool) -> None:
     minik8s down --name b --delete
     """
     progress = StartupProgress()
-    with errors_as_messages(ClusterError, KubeconfigError):
+    with exit_with_message_on_error(ClusterError, KubeconfigError):
         remains = (data_dir or default_data_directory()).absolute() / (name or DEFAULT)
         if delete and deletion.has_only_leftovers(remains):
             stop_cluster(remains)

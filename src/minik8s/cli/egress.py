@@ -5,7 +5,7 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.options.component import allow_open_files, runs_component
+from minik8s.cli.options.component import as_component_command, raise_open_files_limit
 from minik8s.cli.options.option_types import PORT
 from minik8s.kit.process.run import Component
 from minik8s.kit.rootless.userspace_network import CARRIERS
@@ -51,7 +51,7 @@ Example:
     "Nothing else in the cluster may use it. Required with --way pasta and slirp4netns, and ignored with own.  "
     "[default: none; --way auto does not use these programs]",
 )
-@runs_component
+@as_component_command
 def command(gate: Path, port: int, way: str, link_cidr: str) -> Component:
     """Forward outgoing connections and DNS queries of a rootless cluster to this machine's network."""
     from minik8s.kit.rootless.socket_broker import SocketBroker
@@ -63,7 +63,7 @@ def command(gate: Path, port: int, way: str, link_cidr: str) -> Component:
         _check_link_cidr(link_cidr)
     elif way in CARRIERS:
         raise click.UsageError(f"--way {way} needs --link-cidr")
-    allow_open_files()
+    raise_open_files_limit()
     there = SocketBroker(gate)
     return EgressRelay(
         port, there, UserspaceUplink(there, carriers if link_cidr else [], link_cidr), clock=SystemClock()

@@ -18,7 +18,7 @@ class _SmokeTestStepFailed(Exception):
     """A command of the trial has failed."""
 
 
-def try_engine(engine: str) -> str:
+def run_engine_smoke_test(engine: str) -> str:
     """Returns what failed; "" if a pod has run. No cluster, file or kubeconfig of the user changes."""
     with tempfile.TemporaryDirectory(prefix="minik8s-", ignore_cleanup_errors=True) as name:
         directory = Path(name)

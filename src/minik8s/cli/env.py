@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
-from minik8s.cli.options.option_types import errors_as_messages
+from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.cluster.processes.supervisor_state import is_running
@@ -35,7 +35,7 @@ def command(name: str | None, data_dir: Path | None, as_json: bool) -> None:
     eval "$(minik8s env)"; etcdctl endpoint status
     minik8s env --name b --json
     """
-    with errors_as_messages(ClusterError, kubeconfig.KubeconfigError):
+    with exit_with_message_on_error(ClusterError, kubeconfig.KubeconfigError):
         directory = select_cluster_directory(name, data_dir)
         cluster = load_cluster(directory)
         if cluster is None:
@@ -43,7 +43,9 @@ def command(name: str | None, data_dir: Path | None, as_json: bool) -> None:
         if not is_running(directory):
             raise ClusterError(f"cluster {cluster.name} is not running: minik8s up --name {cluster.name}")
         file = (Path(cluster.kubeconfig) if cluster.kubeconfig else kubeconfig.user_kubeconfig_path()).absolute()
-        values = cluster_env_variables(cluster, ClusterCertificates(cluster, directory / "pki"), _kubeconfig_list(file))
+        values = cluster_env_variables(
+            cluster, ClusterCertificates(cluster, directory / "pki"), _kubeconfig_env_value(file)
+        )
         if kubeconfig.read_file(file).get("current-context") != cluster.context:
             remedy = f"minik8s up --name {cluster.name} selects it"
             click.echo(f"Warning: {cluster.context} is not the current context of {file}: {remedy}", err=True)
@@ -81,7 +83,7 @@ def render_shell_exports(values: dict[str, str]) -> str:
     )
 
 
-def _kubeconfig_list(file: Path) -> str:
+def _kubeconfig_env_value(file: Path) -> str:
     """Returns the value for KUBECONFIG. A list of files that begins with the cluster's file is kept."""
     listed = os.environ.get("KUBECONFIG", "")
     return listed if listed and kubeconfig.user_kubeconfig_path() == file else str(file)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.options.option_types import errors_as_messages
+from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster.directory.cluster import ClusterError, default_data_directory
 from minik8s.kit.process.python_command import PYTHON
 
@@ -52,7 +52,7 @@ def command(has_controllers: bool, data_dir: Path | None) -> None:
     With --controllers, Deployments get ReplicaSets and pods, and dependents of deleted owners are deleted. Pods never
     run.
     """
-    with errors_as_messages(ClusterError):
+    with exit_with_message_on_error(ClusterError):
         folder = (data_dir or default_data_directory()).absolute() / _FOLDER
         folder = folder / _CONTROLLERS if has_controllers else folder / "plain"
         folder.mkdir(parents=True, exist_ok=True)

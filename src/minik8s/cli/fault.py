@@ -12,7 +12,7 @@ import click
 
 from minik8s.cli.fault_api import command as api
 from minik8s.cli.options.cluster_selection import cluster_flags, running_components, select_cluster_directory
-from minik8s.cli.options.option_types import DURATION, errors_as_messages
+from minik8s.cli.options.option_types import DURATION, exit_with_message_on_error
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.cluster.faults import schedule as fault_schedule
 from minik8s.kit.time.clock import SystemClock
@@ -68,7 +68,7 @@ def _with_cluster_flags(function: Callable[..., None]) -> Callable[..., None]:
         from minik8s.cluster.faults.faults import ClusterFaultInjector
         from minik8s.cluster.faults.outage import FaultError
 
-        with errors_as_messages(FaultError, ClusterError):
+        with exit_with_message_on_error(FaultError, ClusterError):
             directory = select_cluster_directory(name, data_dir)
             cluster = load_cluster(directory)
             if cluster is None:
@@ -129,7 +129,7 @@ def pause(faults: "ClusterFaultInjector", cluster: Cluster, target: str, lasts_s
     \b
     minik8s fault pause apiserver-0 --for 5s
     """
-    _hold_fault_and_report(faults.paused(target), lasts_s)
+    _hold_fault_and_report(faults.keep_paused(target), lasts_s)
 
 
 @command.command()
@@ -177,7 +177,7 @@ def cut(faults: "ClusterFaultInjector", cluster: Cluster, target: str, lasts_s: 
     \b
     minik8s fault cut leader --for 10s
     """
-    _hold_fault_and_report(faults.cut(target), lasts_s)
+    _hold_fault_and_report(faults.keep_partitioned(target), lasts_s)
 
 
 @command.command()

@@ -10,7 +10,7 @@ import click
 from minik8s.api.fault_injection.faults import KINDS, Fault
 from minik8s.api.fault_injection.request_filter import RequestFilter
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
-from minik8s.cli.options.option_types import DURATION, errors_as_messages
+from minik8s.cli.options.option_types import DURATION, exit_with_message_on_error
 from minik8s.cli.options.request import request_filter_flags
 from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 
@@ -92,7 +92,7 @@ def command(
     from minik8s.cluster.faults.api_faults import inject_api_fault
     from minik8s.cluster.faults.outage import FaultError  # imported late, because it loads gRPC
 
-    with errors_as_messages(FaultError, ClusterError, ValueError):
+    with exit_with_message_on_error(FaultError, ClusterError, ValueError):
         directory = select_cluster_directory(name, data_dir)
         cluster = load_cluster(directory)
         if cluster is None:

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.options.component import runs_component
+from minik8s.cli.options.component import as_component_command
 from minik8s.cluster.directory.cluster import Cluster, load_cluster
 from minik8s.cluster.faults.fault_relay import FaultRelay, RelayedPort
 from minik8s.kit.process.run import Component
@@ -12,7 +12,7 @@ from minik8s.kit.process.run import Component
 
 @click.command()
 @click.argument("directory", type=click.Path(path_type=Path, file_okay=False, exists=True))
-@runs_component
+@as_component_command
 def command(directory: Path) -> Component:
     """Relay connections between store members, and from API servers to them, so that `minik8s fault cut` can cut them.
 

@@ -13,11 +13,11 @@ import msgspec
 from minik8s.api.redaction import Redactor
 from minik8s.api.syntax.duration import parse_duration_s
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
-from minik8s.cli.options.option_types import errors_as_messages
+from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster.clients.api import ApiClient
-from minik8s.cluster.clients.request_log import logged_until_now
+from minik8s.cluster.clients.request_log import read_requests_logged_so_far
 from minik8s.cluster.clients.revisions import to_object_version
-from minik8s.cluster.clients.store_members import CallError, watch_key_range
+from minik8s.cluster.clients.store_members import StoreCallError, watch_key_range
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.cluster.processes.supervisor_state import is_running
@@ -28,13 +28,13 @@ from minik8s.kubectl.connection.session import GLOBAL_FLAGS, CommandContext
 from minik8s.kubectl.connection.yaml_text import dump_yaml
 from minik8s.kubectl.output.tabwriter import align_columns
 from minik8s.timeline.build import TimelineSources
-from minik8s.timeline.collect import read_records
+from minik8s.timeline.collect import read_timeline_sources
 from minik8s.timeline.field_changes import field_changes
 from minik8s.timeline.object_versions import (
     VersionWithPredecessor,
-    as_it_was,
     find_store_key,
     records_for_key,
+    version_at_revision_or_time,
     versions_of,
     with_resource_version,
 )
@@ -122,7 +122,7 @@ def command(
     if follow and (at or output):
         raise click.UsageError("--follow cannot be used with --at or --output")
     try:
-        with errors_as_messages(ClusterError, CallError):
+        with exit_with_message_on_error(ClusterError, StoreCallError):
             directory = select_cluster_directory(name, data_dir)
             cluster = load_cluster(directory)
             if cluster is None:
@@ -130,8 +130,8 @@ def command(
             if not is_running(directory):
                 raise ClusterError(f"cluster {cluster.name} is not running: minik8s up --name {cluster.name}")
             kubectl = _kubectl_context(cluster, kubeconfig, context, namespace)
-            everything = read_records(cluster, directory)
-            records, redactor = _object_records(kubectl, everything, words), new_redactor()
+            everything = read_timeline_sources(cluster, directory)
+            records, redactor = _object_timeline_sources(kubectl, everything, words), new_redactor()
             if not show_secrets:
                 redactor.remember_secret_values(read_secrets(cluster, directory, everything.versions))
             if at or output:
@@ -139,19 +139,21 @@ def command(
                     [_find_version_at(records, at)] if at else [each for each in versions_of(records) if each.after]
                 )
                 is_complete = show_secrets or any(each.identity.kind == "Secret" for each in versions)
-                shown = versions if is_complete else [_redact_version(each, redactor) for each in versions]
+                shown = versions if is_complete else [_redact_object_version(each, redactor) for each in versions]
                 click.echo(_format_versions(shown, output or "yaml"), nl=False)
                 if shown != versions:
                     click.echo("Warning: values of Secrets are hidden; --show-secrets prints them", err=True)
                 return
             widths: list[int] = []
-            rows = [format_version_row(_redact_version(each, redactor)) for each in versions_of(records)]
+            rows = [format_version_row(_redact_object_version(each, redactor)) for each in versions_of(records)]
             click.echo(align_columns("\n".join([_HEADER, *rows]), remembered=widths))
             if follow:
                 api = ApiClient(cluster.api_url, ClusterCertificates(cluster, directory / "pki").admin_identity())
                 for version in _watch_new_versions(cluster, directory, records):
                     redactor.remember_secret_values([] if show_secrets else list_secrets(api))
-                    click.echo(align_columns(format_version_row(_redact_version(version, redactor)), remembered=widths))
+                    click.echo(
+                        align_columns(format_version_row(_redact_object_version(version, redactor)), remembered=widths)
+                    )
     except CommandError as error:
         click.echo(error.message(), err=True)
         sys.exit(error.code)
@@ -166,7 +168,9 @@ def _kubectl_context(cluster: Cluster, kubeconfig: str, context: str, namespace:
     return CommandContext(parsed)
 
 
-def _object_records(kubectl: CommandContext, records: TimelineSources, words: tuple[str, ...]) -> TimelineSources:
+def _object_timeline_sources(
+    kubectl: CommandContext, records: TimelineSources, words: tuple[str, ...]
+) -> TimelineSources:
     """Return the records of one object. Raises CommandError if there are none, or if the user may not read it."""
     parts = words[0].split("/") if len(words) == 1 else list(words)
     if len(parts) != 2 or not all(parts) or "/" in "".join(parts):
@@ -199,7 +203,7 @@ def _check_permission(kubectl: CommandContext, resource: DiscoveredResource, nam
         raise CommandError(f'you may not get {resource.plural} "{name}"{place}, so you cannot see its history')
 
 
-def _redact_version(version: VersionWithPredecessor, redactor: Redactor) -> VersionWithPredecessor:
+def _redact_object_version(version: VersionWithPredecessor, redactor: Redactor) -> VersionWithPredecessor:
     return version._replace(
         before=redactor.redact_document(version.before), after=redactor.redact_document(version.after)
     )
@@ -228,7 +232,7 @@ def _find_version_at(records: TimelineSources, at: str) -> VersionWithPredecesso
     """Return the version at a revision or a time. Raises CommandError if there was no object."""
     revision = int(at) if at.isdecimal() else None
     at_ms = records.now_ms if revision is not None else _parse_time_ms(at, records.now_ms)
-    version = as_it_was(versions_of(records), revision=revision, at_ms=at_ms)
+    version = version_at_revision_or_time(versions_of(records), revision=revision, at_ms=at_ms)
     if version is None:
         raise CommandError(f"no version from {at} or earlier is known")
     if version.after is None:
@@ -272,7 +276,7 @@ def _watch_new_versions(
             records = msgspec.structs.replace(
                 records,
                 versions=[*records.versions, *new],
-                requests=logged_until_now(cluster, directory) if cluster.logs_requests else (),
+                requests=read_requests_logged_so_far(cluster, directory) if cluster.logs_requests else (),
                 seen_ms={**records.seen_ms, **{version.revision: now_ms for version in new}},
                 now_ms=now_ms,
             )

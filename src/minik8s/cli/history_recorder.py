@@ -7,7 +7,7 @@ from pathlib import Path
 
 import click
 
-from minik8s.cluster.clients.store_members import CallError
+from minik8s.cluster.clients.store_members import StoreCallError
 from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.kit.process.log import get_logger
 from minik8s.timeline.version_recording import archive_new_versions
@@ -26,5 +26,5 @@ def command(name: str, data_dir: Path) -> None:
     assert cluster
     try:
         archive_new_versions(cluster, data_dir / name)
-    except (CallError, OSError) as error:  # The next run continues at the same revision.
+    except (StoreCallError, OSError) as error:  # The next run continues at the same revision.
         log.warning("cannot save old versions of objects", error=str(error))

@@ -48,7 +48,7 @@ def _with_image_store(command: Callable[..., None]) -> Callable[..., None]:
     )
     @wraps(command)
     def with_store(*args: Any, name: str | None, data_dir: Path | None, root: Path | None, **options: Any) -> None:
-        from minik8s.node.runtime.images.content_store import own_subdirectory
+        from minik8s.node.runtime.images.content_store import current_user_subdirectory
         from minik8s.node.runtime.images.store import ImageStore
 
         try:
@@ -58,7 +58,7 @@ def _with_image_store(command: Callable[..., None]) -> Callable[..., None]:
                 raise SystemExit(run_as_namespace_root.run([*PYTHON, "-c", _AGAIN, *sys.argv[1:]]))
         except ClusterError as error:
             raise click.ClickException(str(error)) from error
-        pool = None if root else own_subdirectory(image_pool_directory(directory))
+        pool = None if root else current_user_subdirectory(image_pool_directory(directory))
         command(*args, open_store=partial(ImageStore, directory / "images", pool=pool), **options)
 
     return with_store
@@ -254,10 +254,10 @@ def build_archive(image: str, items: tuple[str, ...], output: Path, line: str) -
     minik8s image build site:1 busybox ./html:/www --command "httpd -f -h /www" --output site.tar
     minik8s image build py:1 /usr/bin/python3 /usr/lib/python3.11:/usr/lib/python3.11 --output py.tar
     """
-    from minik8s.node.runtime.images.build import build_image, parse_item
+    from minik8s.node.runtime.images.build import build_image, parse_host_path_argument
 
     async def write() -> None:
-        build_image(output, image, [parse_item(item) for item in items], shlex.split(line))
+        build_image(output, image, [parse_host_path_argument(item) for item in items], shlex.split(line))
 
     _run_and_report_errors(write())
     click.echo(f"wrote {output} ({output.stat().st_size / _MB:.1f}MB)")

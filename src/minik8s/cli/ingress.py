@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from minik8s.cli.options.client import build_grpc_transport, client_flags
-from minik8s.cli.options.component import allow_open_files, leader_election_flags, runs_component
+from minik8s.cli.options.component import as_component_command, leader_election_flags, raise_open_files_limit
 from minik8s.cli.options.option_types import PORT, validate_ip_address
 from minik8s.kit.data import ids
 from minik8s.kit.process.run import Component
@@ -71,7 +71,7 @@ Example:
     "handles several times as many requests as the built-in proxy. Ignored without --gateway-cidr.  [default: the "
     "built-in proxy serves all ports]",
 )
-@runs_component
+@as_component_command
 def command(
     leader_elect: bool,
     timing: "LeaderElectionTiming",
@@ -94,7 +94,7 @@ def command(
     from minik8s.client.leader import LeaderElection
     from minik8s.node.ingress.ingress import Config, IngressController
 
-    allow_open_files()
+    raise_open_files_limit()
     client = Client(build_grpc_transport(**server), field_manager="ingress-controller")
     try:
         IPv4Network(gateway_cidr or "0.0.0.0/0")

@@ -13,7 +13,7 @@ import msgspec
 
 from minik8s.api.errors import StatusError
 from minik8s.cli.options.extra_config import extra_config_of_joining
-from minik8s.cli.options.option_types import errors_as_messages
+from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster import control_plane_membership, doctor
 from minik8s.cluster.control_plane_membership import JoinRequest
 from minik8s.cluster.directory import certificate_renewal, deletion, node_record
@@ -162,7 +162,9 @@ def command(
     minik8s token create --control-plane            prints the command to join the control plane
     """
     progress = StartupProgress()
-    with errors_as_messages(ClusterError, StartupError, DiscoveryError, BundleError, StatusError, KubeconfigError):
+    with exit_with_message_on_error(
+        ClusterError, StartupError, DiscoveryError, BundleError, StatusError, KubeconfigError
+    ):
         if os.getuid() != 0:
             raise StartupError("this machine cannot join as a node: root is required")
         if error := doctor.engine_unavailable_reason("oci", doctor.collect_machine_facts()):

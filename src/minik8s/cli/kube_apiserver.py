@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from minik8s.cli.apiserver import apiserver_flags, build_apiserver
-from minik8s.cli.options.component import runs_component
+from minik8s.cli.options.component import as_component_command
 from minik8s.kit.process.run import Component
 
 if TYPE_CHECKING:
@@ -104,7 +104,7 @@ class _ApiServerWithControllers:
     is_flag=True,
     help="Run controllers and garbage collection in the same process.  [default: run only the API server]",
 )
-@runs_component
+@as_component_command
 def command(with_controllers: bool, **flags: Any) -> Component:
     """An API server that takes kube-apiserver's command line."""
     server = build_apiserver(**flags)

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from minik8s.cli.options.client import build_grpc_transport, client_flags
-from minik8s.cli.options.component import runs_component
+from minik8s.cli.options.component import as_component_command
 from minik8s.cli.options.eviction import eviction_flags
 from minik8s.cli.options.node import (
     allowed_unsafe_sysctls_flag,
@@ -242,7 +242,7 @@ Example:
     help="Cgroup driver of the container runtime. Ignored if the runtime reports its driver, as containerd does from "
     "2.0 on.",
 )
-@runs_component
+@as_component_command
 def command(
     hostname_override: str,
     node_ip: str,
@@ -322,7 +322,7 @@ def command(
             machine.name, [machine.name, machine.ip]
         )
     is_root = os.geteuid() == 0
-    has_memory_volumes = _should_enable_feature("--memory-volumes", memory_volumes and is_root, kernel.may_mount)
+    has_memory_volumes = _is_wanted_and_supported("--memory-volumes", memory_volumes and is_root, kernel.may_mount)
     config = Config(
         machine=machine,
         root=root_dir.absolute(),
@@ -350,7 +350,7 @@ def command(
         runs_as_root=is_root and not kernel.is_in_user_namespace(),
         has_memory_volumes=has_memory_volumes,
         propagates_mounts=has_memory_volumes,  # Otherwise it cannot mount, or pods are programs of this machine.
-        has_pod_cgroups=_should_enable_feature(
+        has_pod_cgroups=_is_wanted_and_supported(
             "--cgroups-per-qos", cgroups_per_qos and is_root, kernel.may_create_cgroups
         ),
         cgroup_parents=tuple(filter(None, cgroup_root.split("/"))),
@@ -371,7 +371,7 @@ def host_component_watcher(cluster_dir: str, node: str) -> "Follow | None":
     )
 
 
-def _should_enable_feature(flag: str, is_wanted: bool, may: Callable[[], bool]) -> bool:
+def _is_wanted_and_supported(flag: str, is_wanted: bool, may: Callable[[], bool]) -> bool:
     """Whether to enable a feature that is the default for root.
 
     In a container that forbids it, the feature is disabled, and pods run as for users without root.

@@ -5,7 +5,7 @@ from pathlib import Path
 import click
 
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
-from minik8s.cli.options.option_types import errors_as_messages
+from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster import control_plane_membership
 from minik8s.cluster.directory import deletion, node_record
 from minik8s.cluster.directory.cluster import ClusterError, load_cluster
@@ -28,7 +28,7 @@ def command(name: str | None, data_dir: Path | None) -> None:
     minik8s leave
     """
     progress = StartupProgress()
-    with errors_as_messages(ClusterError, StartupError, KubeconfigError):
+    with exit_with_message_on_error(ClusterError, StartupError, KubeconfigError):
         directory = select_cluster_directory(name, data_dir)
         if cluster := load_cluster(directory):
             control_plane_membership.leave_control_plane(cluster, directory, progress)

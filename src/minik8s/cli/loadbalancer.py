@@ -4,7 +4,7 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.options.component import runs_component
+from minik8s.cli.options.component import as_component_command
 from minik8s.cli.options.option_types import FILE
 from minik8s.cluster.loadbalancer.apiservers import Address
 from minik8s.cluster.loadbalancer.balancer import ApiServerBalancer, LoadBalancerConfig
@@ -98,7 +98,7 @@ def _parse_host_port(text: str) -> Address:
     "it does not exist. Ignored without --client-certificate, and with --fixed-backends.  [default: start with "
     "--backends]",
 )
-@runs_component
+@as_component_command
 def command(
     listen: str,
     advertise: str,

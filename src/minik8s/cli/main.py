@@ -137,9 +137,9 @@ def _import_without_gc(module: str, *, is_component: bool) -> None:
     gc.disable()
     try:
         if is_component:  # The others may not need aiohttp at all.
-            from minik8s.kit.crypto.lazy_trust_store import import_aiohttp
+            from minik8s.kit.crypto.lazy_trust_store import import_aiohttp_with_lazy_ca_load
 
-            import_aiohttp()
+            import_aiohttp_with_lazy_ca_load()
         importlib.import_module(module)
     finally:
         if is_collecting:

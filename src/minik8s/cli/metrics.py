@@ -6,7 +6,7 @@ from typing import Any
 import click
 
 from minik8s.cli.options.client import build_grpc_transport, client_flags
-from minik8s.cli.options.component import runs_component
+from minik8s.cli.options.component import as_component_command
 from minik8s.cli.options.option_types import DURATION, FILE, PORT
 from minik8s.kit.crypto.tls import Identity
 from minik8s.kit.process.run import Component
@@ -66,7 +66,7 @@ Example:
     show_default=True,
     help="Interval at which the metrics are read from each kubelet, while clients request them. At least 100ms.",
 )
-@runs_component
+@as_component_command
 def command(
     bind_address: str,
     secure_port: int,

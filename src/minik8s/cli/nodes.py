@@ -15,7 +15,7 @@ from minik8s.api.syntax import quantity
 from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.cli import kubelet as kubelets_command
 from minik8s.cli.options.client import build_grpc_transport
-from minik8s.cli.options.component import allow_open_files, runs_component
+from minik8s.cli.options.component import as_component_command, raise_open_files_limit
 from minik8s.cli.options.node import (
     allowed_unsafe_sysctls_flag,
     cloud_provider_flag,
@@ -34,7 +34,7 @@ from minik8s.node.simulated_nodes import CONCURRENT_STARTS, SimulatedNodes
 _CAPACITY = {"cpu": "32", "memory": "256Gi", "pods": "110", "ephemeral-storage": "1Ti"}
 
 
-def _others_of_kubelets(command: click.Command) -> click.Command:
+def _accept_ignored_kubelet_flags(command: click.Command) -> click.Command:
     """Makes the command accept the other flags of `minik8s kubelet`, and print that they have no effect."""
 
     def pass_over(context: click.Context, option: click.Parameter, value: object) -> None:
@@ -51,7 +51,7 @@ def _others_of_kubelets(command: click.Command) -> click.Command:
     return command
 
 
-@_others_of_kubelets
+@_accept_ignored_kubelet_flags
 @click.command(
     epilog="""\b
 Example:
@@ -169,7 +169,7 @@ Example:
     "`short`, for large simulations: a pod is running and ready with its first status, is deleted without a last "
     "one, and has events only about problems.",
 )
-@runs_component
+@as_component_command
 def command(
     instances: str,
     root_dir: Path,
@@ -203,7 +203,7 @@ def command(
     from minik8s.node.kubelet.node.node_object import StaticNodeInfo
     from minik8s.node.runtime import server as runtime
 
-    allow_open_files()
+    raise_open_files_limit()
     capacity = _parse_node_capacity(node_capacity)
     labels = parse_key_value_pairs("--node-labels", node_labels, has_empty_values=True)
     clock, rng = SystemClock(), ids.system_random()

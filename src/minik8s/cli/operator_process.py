@@ -22,13 +22,13 @@ from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.install import apply_objects
 from minik8s.install.errors import InstallError
 from minik8s.install.installation_plan import InstallationPlan
-from minik8s.install.local_pod import why_shared_ports
+from minik8s.install.local_pod import host_network_fallback_reason
 from minik8s.install.operator_runner import log_path_of, run_operators
 from minik8s.kit.process.python_command import PYTHON
 from minik8s.testing import exit_guard
 from minik8s.testing.cluster import existing
 from minik8s.testing.cluster_handle import KubectlError
-from minik8s.timeline.secret_collection import redactor_of
+from minik8s.timeline.secret_collection import build_cluster_secret_redactor
 
 _READY = "ready"
 _POLL_EVERY_S, _STOP_S = 0.2, 10.0
@@ -45,11 +45,13 @@ def install_operator(directory: Path, installation: InstallationPlan, report: Ca
         if installation.containers:
             with suppress(KubectlError):  # Without a program, they would refuse requests.
                 apply_objects.delete_webhooks(cluster, installation)
-        redactor = redactor_of(cluster.record, directory)  # The error quotes the program's log, or a manifest.
+        redactor = build_cluster_secret_redactor(
+            cluster.record, directory
+        )  # The error quotes the program's log, or a manifest.
         redactor.remember_secret_values(installation.documents)
         text = redactor.redact_text(str(error))
         raise click.ClickException(f"the cluster runs, but the operator does not: {text}") from error
-    if installation.containers and (reason := why_shared_ports(installation, cluster.record.engine)):
+    if installation.containers and (reason := host_network_fallback_reason(installation, cluster.record.engine)):
         report(f"the operator uses the ports of this machine, because {reason}")
     for container in installation.containers:
         report(f"{container} runs as `{' '.join(container.command)}`; its log: {log_path_of(directory, container)}")

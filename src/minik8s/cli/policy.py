@@ -6,7 +6,7 @@ from typing import Any
 import click
 
 from minik8s.cli.options.client import build_grpc_transport, client_flags
-from minik8s.cli.options.component import runs_component
+from minik8s.cli.options.component import as_component_command
 from minik8s.kit.data import ids
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
@@ -40,7 +40,7 @@ Example:
     show_default=True,
     help="Also enforce NetworkPolicies for the IPv6 addresses of pods. Needs a kernel with IPv6.",
 )
-@runs_component
+@as_component_command
 def command(hostname_override: str, cluster_dns: str, ipv6: bool, **server: Any) -> Component:
     """Enforce NetworkPolicies for the pods of a node, with nftables in the node's network.
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from minik8s.cli.options.client import build_grpc_transport, client_flags
-from minik8s.cli.options.component import allow_open_files, runs_component
+from minik8s.cli.options.component import as_component_command, raise_open_files_limit
 from minik8s.kit.data import ids
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
@@ -82,7 +82,7 @@ Example:
     "address go to the second. With --proxy-mode nftables or iptables, the first one must not be a loopback address, "
     "which is not forwarded.  [default: none]",
 )
-@runs_component
+@as_component_command
 def command(
     proxy_mode: str,
     nodeport_address: str,
@@ -110,7 +110,7 @@ def command(
                 raise ValueError("the mode iptables supports no IPv6")
         except ValueError as error:
             raise click.BadParameter(f"{proxy_mode} needs one of IPv4: {error}", param_hint="--cluster-cidr") from error
-    allow_open_files()
+    raise_open_files_limit()
     client = Client(build_grpc_transport(**server), field_manager="kube-proxy")
     config = Config(
         mode=proxy_mode,

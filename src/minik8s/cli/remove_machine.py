@@ -5,7 +5,7 @@ from pathlib import Path
 import click
 
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
-from minik8s.cli.options.option_types import errors_as_messages
+from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster import control_plane_membership
 from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 
@@ -28,12 +28,12 @@ def command(machine: str, name: str | None, data_dir: Path | None, force: bool) 
     \b
     minik8s remove-machine 192.0.2.1
     """
-    with errors_as_messages(ClusterError):
+    with exit_with_message_on_error(ClusterError):
         directory = select_cluster_directory(name, data_dir)
         cluster = load_cluster(directory)
         if cluster is None:
             raise ClusterError(
                 f"{directory} is a node without a control plane: run this command on a control plane machine"
             )
-        control_plane_membership.evict_machine(cluster, directory, machine, force=force)
+        control_plane_membership.remove_lost_machine(cluster, directory, machine, force=force)
     click.echo(f"removed {machine} from the control plane of cluster {directory.name}")

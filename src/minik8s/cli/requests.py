@@ -6,7 +6,7 @@ import click
 
 from minik8s.api.fault_injection.request_filter import RequestFilter
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
-from minik8s.cli.options.option_types import errors_as_messages
+from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cli.options.request import request_filter_flags
 from minik8s.cli.options.table import format_table
 from minik8s.cluster.clients.request_log import LoggedRequest, read_logged_requests
@@ -26,7 +26,7 @@ def command(name: str | None, data_dir: Path | None, meant: RequestFilter) -> No
     minik8s requests --user-agent 'kopf*' --namespace shop
     minik8s requests --verbs update,patch --resources 'deployments*'
     """
-    with errors_as_messages(ClusterError):
+    with exit_with_message_on_error(ClusterError):
         directory = select_cluster_directory(name, data_dir)
         cluster = load_cluster(directory)
         if cluster is None:

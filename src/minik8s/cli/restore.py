@@ -5,7 +5,7 @@ from pathlib import Path
 import click
 
 from minik8s.cli.backup import BACKUP_ERRORS, read_passphrase_file
-from minik8s.cli.options.option_types import FILE, errors_as_messages
+from minik8s.cli.options.option_types import FILE, exit_with_message_on_error
 from minik8s.cluster import launch
 from minik8s.cluster.backups.restore import RestoreOptions, restore_cluster
 from minik8s.cluster.directory.cluster import check_name_and_size, default_data_directory
@@ -91,7 +91,7 @@ def command(
     from minik8s.store.backups import restore_member_data
 
     progress = StartupProgress()
-    with errors_as_messages(*BACKUP_ERRORS, StartupError, KubeconfigError):
+    with exit_with_message_on_error(*BACKUP_ERRORS, StartupError, KubeconfigError):
         directory = (data_dir or default_data_directory()).absolute() / name
         check_name_and_size(name, directory, stores=1, apiservers=1, nodes=0)
         options = RestoreOptions(

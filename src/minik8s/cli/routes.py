@@ -7,7 +7,7 @@ from typing import Any
 import click
 
 from minik8s.cli.options.client import build_grpc_transport, client_flags
-from minik8s.cli.options.component import runs_component
+from minik8s.cli.options.component import as_component_command
 from minik8s.kit.data import ids
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
@@ -58,7 +58,7 @@ Example:
     "Machines on the same link then use the tunnel, too. Requires the program `wg`. Refused without --network.  "
     "[default: the tunnel is not encrypted]",
 )
-@runs_component
+@as_component_command
 def command(
     cluster_cidr: str, network: str, node_ip: str, gateway: str, key_file: Path | None, **server: Any
 ) -> Component:

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from minik8s.cli.options.component import runs_component
+from minik8s.cli.options.component import as_component_command
 from minik8s.cli.options.option_types import parse_key_value_pairs
 from minik8s.cli.options.registry import image_limit_flags, registry_flags
 from minik8s.kit.data import ids
@@ -107,7 +107,7 @@ Example:
     show_default=True,
     help="Seconds that containers get to stop after SIGTERM when the runtime itself stops. Then they are killed.",
 )
-@runs_component
+@as_component_command
 def command(
     listen: str,
     root: Path,
@@ -129,7 +129,7 @@ def command(
     after its next start.
     """
     from minik8s.node.runtime.engines.engine import EngineOptions
-    from minik8s.node.runtime.images.content_store import own_subdirectory
+    from minik8s.node.runtime.images.content_store import current_user_subdirectory
     from minik8s.node.runtime.server import Config, RuntimeServer
 
     if not listen.startswith("unix:///"):
@@ -147,7 +147,7 @@ def command(
             image_limits=limits,
             registry_network=registry_network,
             image_dir=image_dir.absolute() if image_dir else None,
-            image_pool=own_subdirectory(image_pool.absolute()) if image_pool else None,
+            image_pool=current_user_subdirectory(image_pool.absolute()) if image_pool else None,
         ),
         stop_grace_s=stop_grace,
     )

@@ -8,7 +8,7 @@ import click
 from click.core import ParameterSource
 
 from minik8s.cli.options.client import build_grpc_transport, client_flags
-from minik8s.cli.options.component import leader_election_flags, runs_component
+from minik8s.cli.options.component import as_component_command, leader_election_flags
 from minik8s.kit.data import ids
 from minik8s.kit.net.proxies import settings_from_environment
 from minik8s.kit.process.run import Component
@@ -72,7 +72,7 @@ Example:
     "--config instead, with a leaderElection.resourceName of its own: otherwise both share a Lease, and one of them "
     "only stands by. Cannot be used with --config, whose profiles have names.",
 )
-@runs_component
+@as_component_command
 def command(
     leader_elect: bool,
     timing: "LeaderElectionTiming",

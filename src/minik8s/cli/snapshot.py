@@ -7,7 +7,7 @@ import click
 import msgspec
 
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
-from minik8s.cli.options.option_types import errors_as_messages
+from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cli.options.table import format_table
 from minik8s.cluster.directory import node_record
 from minik8s.cluster.directory.certificates import ClusterCertificates
@@ -71,12 +71,12 @@ def save_snapshot(snapshot_name: str, name: str | None, data_dir: Path | None) -
 
     A process waits in the background for forks, until you delete the snapshot.
     """
-    from minik8s.cluster.clients.store_members import CallError  # Loads gRPC, which a fork does not need.
+    from minik8s.cluster.clients.store_members import StoreCallError  # Loads gRPC, which a fork does not need.
     from minik8s.cluster.snapshots import snapshot
     from minik8s.cluster.teardown import stop_cluster
 
     progress = StartupProgress()
-    with errors_as_messages(CallError, *_ERRORS):
+    with exit_with_message_on_error(StoreCallError, *_ERRORS):
         directory = select_cluster_directory(name, data_dir)
         cluster = load_cluster(directory)
         if cluster is None or not is_running(directory):
@@ -99,7 +99,7 @@ def save_snapshot(snapshot_name: str, name: str | None, data_dir: Path | None) -
 @_data_dir_flag
 def list_snapshots(data_dir: Path | None) -> None:
     """List the snapshots on this machine."""
-    with errors_as_messages(*_ERRORS):
+    with exit_with_message_on_error(*_ERRORS):
         folder = _snapshot_directory("", data_dir)
         rows = [("NAME", "NODES", "STATUS")]
         for name in list_cluster_names(folder):
@@ -115,7 +115,7 @@ def delete_snapshot(snapshot_name: str, data_dir: Path | None) -> None:
     """Delete SNAPSHOT. Its forks are stopped; `minik8s up --name NAME` starts them again with their data."""
     from minik8s.cluster.teardown import stop_cluster
 
-    with errors_as_messages(*_ERRORS):
+    with exit_with_message_on_error(*_ERRORS):
         target, _ = _load_snapshot(snapshot_name, data_dir)
         stop_cluster(target)
         delete_files(target)
@@ -142,7 +142,7 @@ def delete_snapshot(snapshot_name: str, data_dir: Path | None) -> None:
 def fork_snapshot(snapshot_name: str, name: str, data_dir: Path | None, kubeconfig_file: Path | None) -> None:
     """Start a new cluster with the state of SNAPSHOT. `minik8s down` stops it."""
     progress = StartupProgress()
-    with errors_as_messages(*_ERRORS):
+    with exit_with_message_on_error(*_ERRORS):
         source, saved = _load_snapshot(snapshot_name, data_dir)
         directory = (data_dir or default_data_directory()).absolute() / name
         check_name_and_size(name, directory, stores=1, apiservers=1, nodes=0)

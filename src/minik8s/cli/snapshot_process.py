@@ -48,7 +48,7 @@ def command(store_port: int, store_identity: tuple[Path, Path, Path], components
         state = backup.read(file)
     for key, end in keys_dropped_on_restore.machine_address_keys():
         state.apply(commands.DELETE_RANGE + rpc_pb2.DeleteRangeRequest(key=key, range_end=end).SerializeToString())
-    backup.for_new_cluster(state)
+    backup.clear_old_cluster_identity(state)
     store.restore(state)
     together = ComponentGroup(store=InProcessStore(store, EtcdError))
     for each in components:

@@ -9,7 +9,7 @@ import click
 import msgspec
 
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
-from minik8s.cli.options.option_types import errors_as_messages
+from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cli.options.table import format_table
 from minik8s.cluster.clients.store_members import StoreMemberStatus
 from minik8s.cluster.directory import node_record
@@ -79,7 +79,7 @@ def command(name: str | None, data_dir: Path | None, as_json: bool) -> None:
     minik8s status
     minik8s status --name b --json
     """
-    with errors_as_messages(ClusterError):
+    with exit_with_message_on_error(ClusterError):
         directory = select_cluster_directory(name, data_dir)
         if cluster := load_cluster(directory):
             status = collect_cluster_status(cluster, directory)

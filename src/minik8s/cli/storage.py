@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from minik8s.cli.options.client import build_grpc_transport, client_flags
-from minik8s.cli.options.component import leader_election_flags, runs_component
+from minik8s.cli.options.component import as_component_command, leader_election_flags
 from minik8s.kit.data import ids
 from minik8s.kit.process.run import Component
 from minik8s.kit.time.clock import SystemClock
@@ -29,7 +29,7 @@ Example:
 )
 @client_flags
 @leader_election_flags
-@runs_component
+@as_component_command
 def command(
     leader_elect: bool, timing: "LeaderElectionTiming", identity: str, csi_address: str, **server: Any
 ) -> Component:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from minik8s.cli.options.component import runs_component
+from minik8s.cli.options.component import as_component_command
 from minik8s.cli.options.option_types import DURATION, POSITIVE_DURATION
 from minik8s.kit.crypto import tls
 from minik8s.kit.data import ids
@@ -259,7 +259,7 @@ Example, a cluster of one without certificates:
     help="Do not sync the Raft log to the disk. Writes are faster, but acknowledged ones are lost if the machine "
     "fails. For stores whose data is temporary.",
 )
-@runs_component
+@as_component_command
 def command(
     name: str,
     data_dir: Path | None,

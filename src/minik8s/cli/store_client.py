@@ -10,7 +10,7 @@ from typing import Any
 
 import click
 
-from minik8s.cli.options.option_types import errors_as_messages, option_group
+from minik8s.cli.options.option_types import exit_with_message_on_error, option_group
 from minik8s.kit.crypto.tls import Identity
 
 _FILE = click.Path(path_type=Path, dir_okay=False)
@@ -69,7 +69,7 @@ class StoreClient:
         from minik8s.cluster.clients import store_members
 
         urls = [f"https://{endpoint}" for endpoint in self._endpoints]
-        with errors_as_messages(store_members.CallError):
+        with exit_with_message_on_error(store_members.StoreCallError):
             return store_members.call_any_member(
                 urls, self._identity, method, request, kind, timeout_s=timeout_s, silence_s=self._silence_s
             )
@@ -79,7 +79,7 @@ class StoreClient:
         from minik8s.cluster.clients import store_members
 
         url = f"https://{self._endpoints[0]}"
-        with errors_as_messages(store_members.CallError):
+        with exit_with_message_on_error(store_members.StoreCallError):
             yield from store_members.stream_from_member(
                 url, self._identity, method, request, kind, silence_s=self._silence_s
             )
@@ -88,21 +88,21 @@ class StoreClient:
         """Yields a snapshot of the first endpoint's data in pieces."""
         from minik8s.cluster.clients import store_members
 
-        with errors_as_messages():
+        with exit_with_message_on_error():
             try:
                 yield from store_members.stream_snapshot(
                     f"https://{self._endpoints[0]}", self._identity, silence_s=self._silence_s
                 )
-            except store_members.CallError as error:
+            except store_members.StoreCallError as error:
                 raise click.ClickException(f"{error}: nothing was written") from error
 
 
 def with_store_client(function: Callable[..., None]) -> Callable[..., None]:
     """Adds etcdctl's flags to a command, which gets a StoreClient as `client`."""
-    return store_client_with()(function)
+    return make_store_client_decorator()(function)
 
 
-def store_client_with(
+def make_store_client_decorator(
     *, endpoints: str = ENDPOINTS, tls_note: str = ""
 ) -> Callable[[Callable[..., None]], Callable[..., None]]:
     """As `with_store_client`, for commands that use the flags in another way.

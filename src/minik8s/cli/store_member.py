@@ -11,8 +11,8 @@ import click
 from click.core import ParameterSource
 
 from minik8s.cli.options.cluster_selection import complete_cluster_name, running_components, select_cluster_directory
-from minik8s.cli.options.option_types import errors_as_messages, option_group
-from minik8s.cli.store_client import ENDPOINTS, StoreClient, store_client_with, with_store_client
+from minik8s.cli.options.option_types import exit_with_message_on_error, option_group
+from minik8s.cli.store_client import ENDPOINTS, StoreClient, make_store_client_decorator, with_store_client
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.cluster.processes.supervisor_state import is_running
@@ -91,7 +91,7 @@ def command() -> None:
 def list_members(client: StoreClient, cluster: str | None, data_dir: Path | None) -> None:
     """List the members: ID, status, name, peer URLs, client URLs, and whether each is a learner."""
     if directory := _selected_cluster_directory(cluster, data_dir) if cluster or data_dir else _running_cluster():
-        with errors_as_messages(ClusterError):
+        with exit_with_message_on_error(ClusterError):
             record = _load_cluster_record(directory)
             if not is_running(directory):
                 raise ClusterError(f"cluster {record.name} is not running: minik8s up --name {record.name}")
@@ -119,7 +119,7 @@ def list_members(client: StoreClient, cluster: str | None, data_dir: Path | None
     help="Seconds to wait until the new member has all data. After that, the command fails, and removes the member "
     "again. Ignored with the argument NAME.",
 )
-@store_client_with(endpoints=f"{ENDPOINTS} {_REFUSED}", tls_note=_REFUSED)
+@make_store_client_decorator(endpoints=f"{ENDPOINTS} {_REFUSED}", tls_note=_REFUSED)
 def add(
     client: StoreClient,
     name: str,
@@ -177,7 +177,7 @@ def _complete_member(ctx: click.Context, param: click.Parameter, incomplete: str
 @command.command()
 @click.argument("name", shell_complete=_complete_member)
 @_shrunk_cluster
-@store_client_with(
+@make_store_client_decorator(
     endpoints="Client addresses of the members of a store that you started yourself, separated by commas. If you leave "
     "it out, the command first looks for the member in the cluster that `minik8s status` shows. Ignored with --name or "
     "--data-dir.",
@@ -200,7 +200,7 @@ def remove(client: StoreClient, name: str, cluster: str | None, data_dir: Path |
 
 def _apply_membership_change(directory: Path, change: Callable[[StoreReplicas], object], wait_s: float = 60.0) -> None:
     """Adds or removes store members of the cluster in `directory`."""
-    with errors_as_messages(ClusterError, StartupError):
+    with exit_with_message_on_error(ClusterError, StartupError):
         change(StoreReplicas(_load_cluster_record(directory), directory, StartupProgress(), wait_s))
 
 

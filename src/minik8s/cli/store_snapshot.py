@@ -5,7 +5,7 @@ from pathlib import Path
 
 import click
 
-from minik8s.cli.store_client import StoreClient, store_client_with
+from minik8s.cli.store_client import StoreClient, make_store_client_decorator
 
 _FILE = click.Path(path_type=Path, dir_okay=False)
 
@@ -23,7 +23,7 @@ def command() -> None:
 
 @command.command()
 @click.argument("file", type=_FILE)
-@store_client_with(
+@make_store_client_decorator(
     endpoints="Client address of the member that sends the snapshot. If you pass several, only the first one is used."
 )
 def save(client: StoreClient, file: Path) -> None:
@@ -116,7 +116,7 @@ def restore(file: Path, name: str, data_dir: Path | None, bump_revision: int, ma
     from minik8s.store.backups import backup, restore_member_data
 
     machine = _read_snapshot_file(file)
-    backup.for_new_cluster(machine, skipped_revisions=bump_revision)
+    backup.clear_old_cluster_identity(machine, skipped_revisions=bump_revision)
     directory = data_dir or Path(f"{name}.etcd")
     try:
         restore_member_data.write_member_data(machine, directory)
@@ -128,13 +128,13 @@ def restore(file: Path, name: str, data_dir: Path | None, bump_revision: int, ma
 
 
 def _read_snapshot_file(file: Path):  # type: ignore[no-untyped-def]  # a Machine, which is not imported until it is needed
-    from minik8s.kit.process.format_versions import NewerFormat
+    from minik8s.kit.process.format_versions import DataFormatTooNewError
     from minik8s.store.backups import backup
 
     try:
         with file.open("rb") as source:
             return backup.read(source)
-    except (backup.BackupUnreadable, NewerFormat) as error:
+    except (backup.BackupUnreadable, DataFormatTooNewError) as error:
         raise click.ClickException(f"{file}: {error}") from error
     except OSError as error:
         raise click.ClickException(f"cannot read {file}: {error.strerror}") from error

@@ -11,7 +11,7 @@ import click
 
 from minik8s.cli.options.extra_config import parse_extra_config
 from minik8s.cli.options.installation import InstallFlags, install_flags
-from minik8s.cli.options.option_types import DURATION, POSITIVE_DURATION, errors_as_messages
+from minik8s.cli.options.option_types import DURATION, POSITIVE_DURATION, exit_with_message_on_error
 from minik8s.cli.sweep_config_file import NAME as FILE_NAME
 from minik8s.cli.sweep_config_file import SweepConfigFile, read_sweep_file
 from minik8s.cluster.directory.cluster import ClusterError
@@ -261,7 +261,9 @@ def command(
     from minik8s.sweep.verdict.schedule import Shard
     from minik8s.testing.cluster_handle import KubectlError
 
-    with errors_as_messages(ClusterError, InstallError, KubectlError, StartupError, SweepError, ValueError, OSError):
+    with exit_with_message_on_error(
+        ClusterError, InstallError, KubectlError, StartupError, SweepError, ValueError, OSError
+    ):
         if file.path.exists():
             click.echo(f"using {file.path}", err=True)
         elif file.is_named and not (save or accept):
@@ -286,7 +288,7 @@ def command(
         )
         scenario = sweep_project.add_project_programs(scenario, project, instances)
         scenario = sweep_disturbance_flags.add_scenario_inputs(scenario, project.program, upgrade_from)
-        wanted = clusters or min(max(_CLUSTERS, sweep_project.clusters_in_memory()), _CLUSTERS_MAX)
+        wanted = clusters or min(max(_CLUSTERS, sweep_project.max_clusters_fitting_memory()), _CLUSTERS_MAX)
         clusters_max = sweep_project.max_parallel_clusters(scenario, wanted)
         known = known_findings.findings_file(scenario)
         if report:
@@ -303,7 +305,7 @@ def command(
             exemptions=Exemptions(ignore, file.accepted),
             budget_s=budget_s or inf,
             shard=Shard(*shard),
-            runs_file=known_findings.runs_file(known),
+            runs_file=known_findings.baseline_cache_path(known),
             secrets=secrets_in([*given, *project.steps]),
             report=lambda line: click.echo(line, err=True),
         )
@@ -323,7 +325,7 @@ def command(
             click.echo(problem, err=True)
     output = SweepOutput(result, ["minik8s", *sys.argv[1:]], sweep.secrets)
     output.print_result(is_json=is_json)
-    with errors_as_messages():  # At last: if a file cannot be written, the findings are printed nevertheless.
+    with exit_with_message_on_error():  # At last: if a file cannot be written, the findings are printed nevertheless.
         output.write_report_files(junit, report)
         output.accept_findings(file, accept)
     if result.is_interrupted:

@@ -7,14 +7,14 @@ from dataclasses import replace
 from itertools import takewhile
 
 from minik8s.install.manifest_rendering import render
-from minik8s.sweep.disturbances.catalog import GROUPS, selected_kinds
+from minik8s.sweep.disturbances.catalog import GROUPS, expand_disturbance_kinds
 from minik8s.sweep.disturbances.faults_during_recovery import SECOND_FAULT
 from minik8s.sweep.setup.scenario import Scenario
 
 
 def check_disturbance_flags(kinds: Sequence[str], only: Sequence[str], *, has_changes: bool, has_upgrade: bool) -> None:
     """Raise ValueError if the values of --kinds or --only do not fit the other flags."""
-    if selected_kinds(kinds) == [SECOND_FAULT]:
+    if expand_disturbance_kinds(kinds) == [SECOND_FAULT]:
         raise ValueError(f"--kinds {SECOND_FAULT} needs a first one, such as --kinds requests")
     for kind in kinds:
         if kind in ("spec", *GROUPS["spec"]) and not (has_changes or only):

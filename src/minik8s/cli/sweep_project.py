@@ -13,10 +13,10 @@ from typing import NamedTuple
 import click
 from click.core import ParameterSource
 
-from minik8s.cli.options.installation import InstallFlags, split_programs
+from minik8s.cli.options.installation import InstallFlags, split_program_command_lines
 from minik8s.install import manifest_discovery
 from minik8s.install.errors import InstallError
-from minik8s.install.local_pod import why_shared_ports
+from minik8s.install.local_pod import host_network_fallback_reason
 from minik8s.install.manifest_rendering import Document, render
 from minik8s.sweep.setup.scenario import Scenario
 
@@ -79,7 +79,7 @@ def infer_missing_flags(given: ProjectUnderTest, namespace: str, *, has_crds: bo
 
 def add_project_programs(scenario: Scenario, project: ProjectUnderTest, instances: int) -> Scenario:
     """Return a scenario with the project's programs and installation, and print what replaces its containers."""
-    programs: Sequence[Sequence[str]] = split_programs(project.program)
+    programs: Sequence[Sequence[str]] = split_program_command_lines(project.program)
     if installation := project.install.load_installation(programs, scenario.namespace):
         programs = [container.command for container in installation.containers]
         for container in installation.containers:
@@ -93,7 +93,7 @@ def add_project_programs(scenario: Scenario, project: ProjectUnderTest, instance
     )
 
 
-def clusters_in_memory(cgroup_limit: Path = Path("/sys/fs/cgroup/memory.max")) -> int:
+def max_clusters_fitting_memory(cgroup_limit: Path = Path("/sys/fs/cgroup/memory.max")) -> int:
     """Return for how many clusters the memory of this machine or container suffices."""
     memory_bytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
     with suppress(OSError, ValueError):  # There may be no limit.
@@ -104,7 +104,7 @@ def clusters_in_memory(cgroup_limit: Path = Path("/sys/fs/cgroup/memory.max")) -
 def max_parallel_clusters(scenario: Scenario, wanted: int) -> int:
     """Return how many clusters can run at the same time, and print why if they are fewer. Raises InstallError."""
     installation = scenario.installation
-    if not installation or not (reason := why_shared_ports(installation, scenario.engine)):
+    if not installation or not (reason := host_network_fallback_reason(installation, scenario.engine)):
         return wanted
     if all("{port}" in " ".join(each.command) and not each.has_fixed_ports for each in installation.containers):
         return wanted

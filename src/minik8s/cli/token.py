@@ -10,12 +10,12 @@ from typing import Any
 import click
 
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
-from minik8s.cli.options.option_types import DURATION, errors_as_messages
+from minik8s.cli.options.option_types import DURATION, exit_with_message_on_error
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.cluster.machines import tokens
-from minik8s.cluster.machines.control_plane_bundle import bundle_of_cluster
+from minik8s.cluster.machines.control_plane_bundle import build_control_plane_bundle
 
 _NODE_S, _CONTROL_PLANE_S = 24 * 3600.0, 2 * 3600.0
 
@@ -55,7 +55,7 @@ def _with_cluster_flags(function: Callable[..., None]) -> Callable[..., None]:
 
 def _find_joinable_cluster(name: str | None, data_dir: Path | None) -> tuple[Cluster, ClusterCertificates]:
     """Returns the cluster that machines can join, and its certificates."""
-    with errors_as_messages(ClusterError):
+    with exit_with_message_on_error(ClusterError):
         directory = select_cluster_directory(name, data_dir)
         cluster = load_cluster(directory)
     if cluster is None or not cluster.advertise_address:
@@ -109,7 +109,9 @@ def create(
     with _api_client(cluster, certificates) as api:
         token = tokens.create(api, ttl_s=ttl, description=description)
         if control_plane:
-            key = tokens.publish_control_plane_bundle(api, token, bundle_of_cluster(cluster, certificates.directory))
+            key = tokens.publish_control_plane_bundle(
+                api, token, build_control_plane_bundle(cluster, certificates.directory)
+            )
             more = f" --control-plane --certificate-key {key}"
     address = cluster.advertised_url.removeprefix("https://")
     pin = (

@@ -9,7 +9,7 @@ from pathlib import Path
 import click
 
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
-from minik8s.cli.options.option_types import errors_as_messages
+from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.kubectl.connection.command_line import parse
 from minik8s.kubectl.connection.errors import CommandError
@@ -54,13 +54,13 @@ def command(name: str | None, data_dir: Path | None, port: int, kubeconfig: str,
     minik8s ui
     minik8s ui --name b --port 8080
     """
-    with errors_as_messages(ClusterError, OSError):
+    with exit_with_message_on_error(ClusterError, OSError):
         directory = select_cluster_directory(name, data_dir)
         cluster = load_cluster(directory)
         if cluster is None:
             raise ClusterError(f"{directory.name} is a node of a cluster on another machine: run this command there")
         try:
-            access, namespace = _load_user_access(cluster, kubeconfig, context)
+            access, namespace = _load_context_credentials(cluster, kubeconfig, context)
         except CommandError as error:
             raise ClusterError(error.message()) from error
         with suppress(KeyboardInterrupt, asyncio.CancelledError):
@@ -75,7 +75,7 @@ async def _serve_page(watched: WatchedCluster, access: UserApiCredentials, names
     await serve(watched, access, namespace, secrets.token_urlsafe(_TOKEN_BYTES), port, click.echo)
 
 
-def _load_user_access(cluster: Cluster, kubeconfig: str, context: str) -> tuple[UserApiCredentials, str]:
+def _load_context_credentials(cluster: Cluster, kubeconfig: str, context: str) -> tuple[UserApiCredentials, str]:
     """Return the credentials of a context, and its namespace. Raises CommandError."""
     flags = [f"--context={context or cluster.context}"]
     if file := kubeconfig or cluster.kubeconfig:

@@ -10,8 +10,8 @@ from minik8s.cli.options.cluster_selection import complete_cluster_name
 from minik8s.cli.options.external_store import external_store_flags
 from minik8s.cli.options.extra_config import extra_config
 from minik8s.cli.options.flag_groups import CommandWithFlagGroups
-from minik8s.cli.options.installation import InstallFlags, install_flags, split_programs
-from minik8s.cli.options.option_types import SIZE, RenamedOption, errors_as_messages
+from minik8s.cli.options.installation import InstallFlags, install_flags, split_program_command_lines
+from minik8s.cli.options.option_types import SIZE, RenamedOption, exit_with_message_on_error
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, ExternalStore, default_data_directory, load_cluster
 from minik8s.cluster.directory.requested_settings import (
     ENGINES,
@@ -255,7 +255,7 @@ def command(
         raise click.UsageError(f"Got unexpected extra argument ({program[0]}){hint}")
     if program and engine == "oci":
         raise click.UsageError("the nodes of --engine oci cannot reach a PROGRAM of this machine: use --engine fake")
-    installation = install.load_installation(split_programs(program), "default")
+    installation = install.load_installation(split_program_command_lines(program), "default")
     progress = StartupProgress()
     settings = RequestedSettings(
         name=name,
@@ -277,7 +277,7 @@ def command(
         advertise_address=advertise_address,
         control_plane_endpoint=control_plane_endpoint,
     )
-    with errors_as_messages(ClusterError, kubeconfig.KubeconfigError, StartupError, StartError):
+    with exit_with_message_on_error(ClusterError, kubeconfig.KubeconfigError, StartupError, StartError):
         directory = (data_dir or default_data_directory()).absolute() / name
         if wait_s is None:
             existing = load_cluster(directory)
@@ -320,7 +320,7 @@ def _restart_store(directory: Path, progress: StartupProgress) -> "ForceNewClust
     from minik8s.cluster import force_new_cluster
     from minik8s.store.backups import restore_member_data
 
-    lost = force_new_cluster.rebuild_store_locally(directory, restore_member_data.create_from_members)
+    lost = force_new_cluster.rebuild_store_locally(directory, restore_member_data.create_from_stopped_members)
     progress.print_line(f"the store starts with the data of {lost.best}; data that only other members had is lost")
     return lost
 

@@ -5,7 +5,7 @@ from pathlib import Path
 import click
 
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
-from minik8s.cli.options.option_types import errors_as_messages
+from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError
@@ -34,7 +34,7 @@ def command(name: str | None, data_dir: Path | None, wait_s: float) -> None:
     minik8s upgrade
     """
     progress = StartupProgress()
-    with errors_as_messages(ClusterError, StartupError, KubeconfigError):
+    with exit_with_message_on_error(ClusterError, StartupError, KubeconfigError):
         directory = select_cluster_directory(name, data_dir)
         upgrade_cluster(directory, progress, wait_s)
     progress.print_line(

@@ -18,7 +18,7 @@ log = get_logger(__name__)
 _LOOK_S_MIN, _LOOK_S_MAX = 0.1, 10.0  # The approver may be a program or a person.
 
 
-class RefusedError(Exception):
+class CertificateRefusedError(Exception):
     """The request was denied, or the certificate could not be issued. The message contains the reason."""
 
 
@@ -44,7 +44,7 @@ def kubelet_certificate_spec(node: str, hosts: Iterable[str] = ()) -> Certificat
 async def request_certificate(client: Client, wish: CertificateSpec) -> bytes:
     """Request a certificate, and wait for its approval without a time limit.
 
-    Returns certificate and key in one PEM file. Raises StatusError, RefusedError.
+    Returns certificate and key in one PEM file. Raises StatusError, CertificateRefusedError.
     """
     key, request = await asyncio.to_thread(tls.new_key_and_csr, user=wish.user, groups=wish.groups, hosts=wish.hosts)
     spec = {
@@ -62,6 +62,8 @@ async def request_certificate(client: Client, wish: CertificateSpec) -> bytes:
             return base64.b64decode(current.status.certificate) + key
         for condition in (current.status and current.status.conditions) or ():
             if condition.type in ("Denied", "Failed"):
-                raise RefusedError(f"{wish.signer}: {condition.type}: {condition.message or condition.reason}")
+                raise CertificateRefusedError(
+                    f"{wish.signer}: {condition.type}: {condition.message or condition.reason}"
+                )
         await asyncio.sleep(delay_s)
         delay_s = min(_LOOK_S_MAX, 1.5 * delay_s)

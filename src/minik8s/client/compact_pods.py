@@ -120,14 +120,14 @@ def _decode_spec(text: bytes) -> PodSpec:
     # The same texts can stand elsewhere, such as in a nodeSelector or a command. Such a spec is decoded as it is.
     if node and spec.nodeName != _PLACEHOLDER:
         return _template(text)
-    if volume and _name_token_volume(spec, volume[1].decode()) != text.count(volume[1]):
+    if volume and _fill_in_token_volume_name(spec, volume[1].decode()) != text.count(volume[1]):
         return _template(text)
     if node:
         spec.nodeName = intern_string(node[1].decode())
     return spec
 
 
-def _name_token_volume(spec: PodSpec, name: str) -> int:
+def _fill_in_token_volume_name(spec: PodSpec, name: str) -> int:
     """Replaces the placeholder in the volumes and mounts of a spec, and returns how often. The template is kept."""
     count = 0
 

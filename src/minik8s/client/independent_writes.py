@@ -19,7 +19,7 @@ OVERLOADED = ("ServiceUnavailable", "Timeout", "TooManyRequests")
 
 
 @contextmanager
-def one_by_one() -> Iterator[Callable[[], AbstractContextManager[None]]]:
+def defer_write_errors() -> Iterator[Callable[[], AbstractContextManager[None]]]:
     """Collect the StatusErrors of the `attempt` blocks, and raise the first one at the end."""
     refusals: list[StatusError] = []
 

@@ -20,8 +20,8 @@ from minik8s.api.coordination_v1 import LEASES, Lease
 from minik8s.api.errors import StatusError
 from minik8s.client.client import Client
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.time.aligned_ticks import until_tick_s
-from minik8s.kit.time.clock import Clock, micro_timestamp, without_offset
+from minik8s.kit.time.aligned_ticks import seconds_until_next_tick
+from minik8s.kit.time.clock import Clock, clock_without_offset, micro_timestamp
 
 log = get_logger(__name__)
 
@@ -101,7 +101,7 @@ class LeaderElection:
         self._name = name
         self._namespace = namespace
         self._identity = identity
-        self._clock, self._timer = clock, without_offset(clock)
+        self._clock, self._timer = clock, clock_without_offset(clock)
         self._rng = rng
         self._timing = timing or LeaderElectionTiming()
         self._seen = LeaseObservation()
@@ -136,7 +136,7 @@ class LeaderElection:
     async def _renew_until_lost(self) -> None:
         deadline_s = self._timer.monotonic_s() + self._timing.renew_deadline_s
         # Leaders on the same machine renew at the same moment, so that the store writes their Leases together.
-        pause_s = until_tick_s(self._timer.monotonic_s(), self._timing.renewal_s)
+        pause_s = seconds_until_next_tick(self._timer.monotonic_s(), self._timing.renewal_s)
         while (left_s := deadline_s - self._timer.monotonic_s()) > 0:
             await sleep(min(left_s, pause_s))
             asked_s = self._timer.monotonic_s()
@@ -144,7 +144,7 @@ class LeaderElection:
             if await self._try_acquire_or_renew(min(self._timing.attempt_s, max(deadline_s - asked_s, 0.01))):
                 # Counted from before the request: other candidates count from its arrival, which is later.
                 deadline_s = asked_s + self._timing.renew_deadline_s
-                pause_s = until_tick_s(self._timer.monotonic_s(), self._timing.renewal_s)
+                pause_s = seconds_until_next_tick(self._timer.monotonic_s(), self._timing.renewal_s)
             else:
                 pause_s = self._timing.retry_period_s / 5
 

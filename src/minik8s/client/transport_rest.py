@@ -15,7 +15,7 @@ import msgspec
 from minik8s.api import errors
 from minik8s.api.request import JSON, Request, Response, WatchEvent
 from minik8s.kit.crypto.tls import system_trust_context
-from minik8s.kit.net.http_client import open_session, send_writes_once
+from minik8s.kit.net.http_client import no_write_retry_middleware, open_session
 
 _METHODS = {
     "get": "GET",
@@ -96,7 +96,10 @@ class RestTransport:
         if self._session is None:
             connector = aiohttp.TCPConnector(ssl=self._tls or system_trust_context(), limit=0)
             self._session = open_session(
-                connector, headers=self._headers, read_bufsize=_LINE_BYTES_MAX // 64, middlewares=(send_writes_once,)
+                connector,
+                headers=self._headers,
+                read_bufsize=_LINE_BYTES_MAX // 64,
+                middlewares=(no_write_retry_middleware,),
             )
         headers = {"Accept": JSON}
         if request.body:

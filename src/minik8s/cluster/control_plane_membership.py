@@ -22,7 +22,7 @@ import msgspec
 from minik8s.cluster import supervisor_plan
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.clients.membership import StoreMembership
-from minik8s.cluster.clients.store_members import CallError, fetch_member_status
+from minik8s.cluster.clients.store_members import StoreCallError, fetch_member_status
 from minik8s.cluster.directory import deletion, node_record
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, save_cluster
@@ -101,7 +101,7 @@ def join_control_plane(
                 f"the disk of {directory} is full, and the cluster was removed: free some space, or give a "
                 f"--data-dir on another one, and join again ({error})"
             ) from error
-        if isinstance(error, CallError):
+        if isinstance(error, StoreCallError):
             raise ClusterError(f"the cluster's store does not accept a new member: {error}") from error
         raise
     return launch.cluster
@@ -121,7 +121,7 @@ def join_as_node(cluster: Cluster, directory: Path, credentials: JoinCredentials
     except TimeoutError:
         raise StartupError(f"waited {wait_s:g} s for the cluster to accept this machine as a node") from None
     node_record.save(node, directory)
-    node_components.write_pod_network(node, directory)
+    node_components.write_cni_config(node, directory)
     subprocess.run(["ip", *node_components.blackhole_route(node).split()], capture_output=True, check=False)
     supervisor_plan.apply_plan(cluster, directory)
     api = ApiClient(cluster.api_url, node_record.node_client_identity(directory))
@@ -190,7 +190,7 @@ def _prepare_for_new_member(store: StoreMembership, machine: str, ip: str) -> No
 
 def _remove_unready_member(store: StoreMembership, url: str) -> None:
     """Remove a member that did not become ready, if the store responds."""
-    with contextlib.suppress(CallError):
+    with contextlib.suppress(StoreCallError):
         for member in store.list_members():
             if url in member.peerURLs:
                 store.remove(member.ID)
@@ -208,7 +208,7 @@ def leave_control_plane(cluster: Cluster, directory: Path, progress: StartupProg
     return ClusterTeardown(cluster, directory).run(delete=True)
 
 
-def evict_machine(cluster: Cluster, directory: Path, machine: str, *, force: bool) -> None:
+def remove_lost_machine(cluster: Cluster, directory: Path, machine: str, *, force: bool) -> None:
     """Remove another machine that is lost, by its name or address. Raises ClusterError, OSError."""
     identity = _store_client_identity(cluster, directory)
     store = StoreMembership([*cluster.store_urls, *(place.client for place in cluster.others.values())], identity)
@@ -230,7 +230,7 @@ def evict_machine(cluster: Cluster, directory: Path, machine: str, *, force: boo
                 raise ClusterError(f"{machine} is running: run minik8s leave there, or use --force")
         for member in matches:
             store.remove(member.ID)
-    except CallError as error:
+    except StoreCallError as error:
         raise ClusterError(f"the remaining members of the store cannot remove {machine}: {error}") from error
     api = ApiClient(cluster.api_url, ClusterCertificates(cluster, directory / "pki").admin_identity())
     delete_machine_objects(api, cluster, _member_ip(matches[0]), _member_machine_name(matches[0]))

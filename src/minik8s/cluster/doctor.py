@@ -146,7 +146,7 @@ def collect_machine_facts() -> MachineFacts:
         ),
         users=sum(count for *_, count in id_mappings.current_user_mappings().users) if uid else kernel.ALL_IDS,
         has_cgroups=cgroup is not None if uid else kernel.may_create_cgroups(),
-        unlimited=cgroup_delegation.unlimited_resources(cgroup) if cgroup else (),
+        unlimited=cgroup_delegation.missing_cgroup_controllers(cgroup) if cgroup else (),
         delegates_cgroups=(cgroup_delegation.ROOT / "cgroup.controllers").exists()
         and bool(shutil.which("systemd-run")),
         carriers=[program for program in userspace_network.CARRIERS if shutil.which(program)],

@@ -21,8 +21,8 @@ from minik8s.cluster.directory.addresses import is_local_address
 from minik8s.cluster.directory.certificate_renewal import renew_due_certificates
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
-from minik8s.cluster.directory.kubelet_directories import claim_chosen_directory
-from minik8s.cluster.directory.requested_settings import RequestedSettings, has_its_addresses, resolve_settings
+from minik8s.cluster.directory.kubelet_directories import claim_custom_root_directory
+from minik8s.cluster.directory.requested_settings import RequestedSettings, are_addresses_still_free, resolve_settings
 from minik8s.cluster.plan import network
 from minik8s.cluster.processes import store_data_loss_guard, supervisor_pool
 from minik8s.cluster.processes.component_locks import lock_data_directory
@@ -64,7 +64,7 @@ def start_cluster(
             try:
                 return launch, launch.start(wait_s, follow_parent=follow_parent, keep_supervisor=keep_supervisor)
             except StartupError:
-                if is_last or not is_new or has_its_addresses(cluster):
+                if is_last or not is_new or are_addresses_still_free(cluster):
                     raise
                 progress.print_line(
                     "another program took an address of the new cluster; trying again with other addresses"
@@ -145,7 +145,7 @@ class ClusterLauncher:
         stop_cluster(directory)  # processes that a killed supervisor may have left
         if error := full_disk_message(directory):
             raise StartupError(error)
-        claim_chosen_directory(directory)
+        claim_custom_root_directory(directory)
         supervisor = supervisor_pool.acquire_supervisor(directory)
         assert supervisor.stdin is not None
         try:
@@ -154,7 +154,7 @@ class ClusterLauncher:
                 self._progress.print_line(f"renewed certificates that were about to expire: {', '.join(renewed)}")
             certificates.issue_all()
             if cluster.has_networks:
-                network.write_pod_networks(cluster, directory)
+                network.write_node_cni_configs(cluster, directory)
             plan = supervisor_plan.build_supervisor_plan(
                 cluster, directory, supervisor.pid, follow_parent=follow_parent
             )

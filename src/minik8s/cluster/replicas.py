@@ -18,7 +18,7 @@ import msgspec
 
 from minik8s.cluster import supervisor_plan
 from minik8s.cluster.clients.membership import StoreMembership
-from minik8s.cluster.clients.store_members import CallError
+from minik8s.cluster.clients.store_members import StoreCallError
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import (
     STORES_MAX,
@@ -28,7 +28,7 @@ from minik8s.cluster.directory.cluster import (
     load_cluster,
     save_cluster,
 )
-from minik8s.cluster.directory.requested_settings import reserve_replica
+from minik8s.cluster.directory.requested_settings import reserve_new_store_member
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.cluster.startup.progress import StartupProgress
@@ -87,7 +87,7 @@ class StoreReplicas:
             try:
                 if member := self._find_member(name):
                     self._membership_client().remove(member.ID)
-            except CallError as error:
+            except StoreCallError as error:
                 self._save_cluster_record(changing="")
                 raise ClusterError(_removal_refused_message(name, str(error))) from error
 
@@ -118,7 +118,7 @@ class StoreReplicas:
         """Update the addresses of the members on other machines."""
         try:
             members = self._membership_client().list_members()
-        except CallError as error:
+        except StoreCallError as error:
             raise ClusterError(f"no majority of the store's members responds: {error}") from error
         own = set(map(self._peer_url, self.cluster.store_names))
         remote_members = {
@@ -134,10 +134,10 @@ class StoreReplicas:
         cluster = self.cluster
         if len(cluster.store_names) >= STORES_MAX:
             raise ClusterError(f"cluster {cluster.name} has {STORES_MAX} stores, and more would only slow it down")
-        self.cluster, name = reserve_replica(cluster, self._directory)
+        self.cluster, name = reserve_new_store_member(cluster, self._directory)
         try:
             self._membership_client().add_learner(name, self._peer_url(name))
-        except CallError as error:
+        except StoreCallError as error:
             self._finish_interrupted_change()
             raise ClusterError(f"the store does not accept a new member: {error}") from error
         self._save_cluster_record(members=[*self.cluster.store_names, name])
@@ -157,7 +157,7 @@ class StoreReplicas:
         try:
             if member := self._find_member(name):
                 self._membership_client().remove(member.ID)
-        except CallError as error:
+        except StoreCallError as error:
             refusal = str(error)
         self._finish_interrupted_change()
         if name in self.cluster.store_names:
@@ -177,7 +177,7 @@ class StoreReplicas:
                 self._stop_and_delete_member(name)
             elif member.isLearner:
                 self._promote_learner(name, member.ID)
-        except CallError as error:
+        except StoreCallError as error:
             raise ClusterError(
                 f"cannot get the state of {name} from the store, after a change was interrupted: {error}"
             ) from error
@@ -187,9 +187,9 @@ class StoreReplicas:
         """Wait until a learner has caught up, and make it a voter. If it does not catch up, remove it."""
 
         def has_vote() -> bool:
-            with suppress(CallError):
+            with suppress(StoreCallError):
                 self._membership_client().promote(id)
-            with suppress(CallError):
+            with suppress(StoreCallError):
                 member = self._find_member(name)
                 return member is not None and not member.isLearner
             return False

@@ -4,8 +4,8 @@ Changed and deleted objects are written again, and new ones are deleted. Clients
 watches. Nodes, mirror pods, Leases and events are kept, as they describe running components.
 """
 
-from minik8s.cluster.clients.revisions import read_range
-from minik8s.cluster.clients.store_members import ask_in_turn
+from minik8s.cluster.clients.revisions import read_key_range
+from minik8s.cluster.clients.store_members import send_requests_sequentially
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.wire.etcd import rpc_pb2 as rpc
@@ -44,19 +44,21 @@ def is_excluded_from_rewind(kv: KeyValue) -> bool:
 
 
 def read_restorable_objects(cluster: Cluster, certificates: ClusterCertificates) -> Objects:
-    """Read all objects that can be restored. Raises CallError."""
-    all_objects = read_range(cluster.store_urls, certificates.store_client_identity(), ROOT, END, timeout_s=_TIMEOUT_S)
+    """Read all objects that can be restored. Raises StoreCallError."""
+    all_objects = read_key_range(
+        cluster.store_urls, certificates.store_client_identity(), ROOT, END, timeout_s=_TIMEOUT_S
+    )
     return {kv.key: kv for kv in all_objects if not is_excluded_from_rewind(kv)}
 
 
 def restore_objects(cluster: Cluster, certificates: ClusterCertificates, before: Objects) -> None:
-    """Restore the objects `before`. Raises CallError."""
+    """Restore the objects `before`. Raises StoreCallError."""
     # One change at a time: watchers expect that a revision changes only one object, and would miss the others.
     writes = [
         rpc.TxnRequest(success=[each])
         for each in rewind_operations(before, read_restorable_objects(cluster, certificates))
     ]
-    ask_in_turn(
+    send_requests_sequentially(
         cluster.store_urls,
         certificates.store_client_identity(),
         "KV/Txn",

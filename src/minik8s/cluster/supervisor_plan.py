@@ -8,7 +8,7 @@ import msgspec
 
 from minik8s.cluster.clients import health
 from minik8s.cluster.directory import node_record
-from minik8s.cluster.directory.addresses import may_listen
+from minik8s.cluster.directory.addresses import has_permission_to_listen
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.machines import node_components
@@ -33,7 +33,7 @@ def build_supervisor_plan(
         directory,
         ClusterCertificates(cluster, directory / "pki"),
         follow_parent=follow_parent,
-        has_dns_port=cluster.is_rootless or may_listen(cluster.dns_ip, 53),
+        has_dns_port=cluster.is_rootless or has_permission_to_listen(cluster.dns_ip, 53),
         host_network=f"/proc/{1 if cluster.is_rootless else supervisor}/ns/net",
     )
     node = node_record.load(directory)
@@ -91,12 +91,12 @@ def apply_plan(cluster: Cluster, directory: Path) -> None:
         (old,) = (task.process for task in before.tasks if task.name == "proxy")
         if old:
             old.kill(signal.SIGTERM)
-        wait(lambda: _is_new_and_well("proxy", old, cluster, directory), "the proxy to use the new ports")
+        wait(lambda: _is_restarted_and_ready("proxy", old, cluster, directory), "the proxy to use the new ports")
     gone: list[Process] = [task.process for task in before.tasks if task.process and task.name not in names]
     stop_processes(gone, GRACE_S)
 
 
-def _is_new_and_well(component: str, old: Process | None, cluster: Cluster, directory: Path) -> bool:
+def _is_restarted_and_ready(component: str, old: Process | None, cluster: Cluster, directory: Path) -> bool:
     state = read_state(directory)
     processes = [task.process for task in state.tasks if task.name == component] if state else []
     return processes not in ([], [None], [old]) and health.check_readyz(cluster.ports[f"{component}/health"]) == "ok"

@@ -7,7 +7,7 @@ import msgspec
 
 from minik8s.cluster.directory import deletion
 from minik8s.cluster.directory.cluster import Cluster
-from minik8s.cluster.directory.kubelet_directories import release_chosen_directory
+from minik8s.cluster.directory.kubelet_directories import unmount_custom_root_volumes
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.processes.failure_diagnosis import full_disk_message
 from minik8s.cluster.processes.leftover_resources import (
@@ -79,7 +79,7 @@ def stop_cluster(directory: Path, grace_s: float = GRACE_S) -> list[Process]:
 
 def _release_mounts(directory: Path) -> None:
     release_mounts_and_cgroups(directory)
-    release_chosen_directory(directory)
+    unmount_custom_root_volumes(directory)
 
 
 def remove_routes_and_rules(network: str) -> None:

@@ -31,7 +31,7 @@ from minik8s.cluster.machines import node_components
 from minik8s.cluster.plan import network
 from minik8s.cluster.plan.tasks import STAGE_CLIENT
 from minik8s.cluster.processes import supervisor_state
-from minik8s.cluster.processes.component_locks import hold_shared_lock, keep_down_lock_path, lock_data_directory
+from minik8s.cluster.processes.component_locks import hold_shared_lock, lock_data_directory, no_restart_lock_path
 from minik8s.cluster.processes.process_identity import Process, parent_pid, wait_for_exit
 from minik8s.cluster.processes.supervisor import GRACE_S
 from minik8s.cluster.processes.supervisor_state import (
@@ -60,7 +60,7 @@ def upgrade_cluster(directory: Path, progress: StartupProgress, wait_s: float) -
     if state is None or not state.supervisor.is_alive():
         name = directory.name
         raise ClusterError(f"cluster {name} is not running: minik8s up --name {name} starts it with this release")
-    if caller := _foreground_up_pid(state.supervisor):
+    if caller := _foreground_up_command_pid(state.supervisor):
         raise ClusterError(
             f"the cluster ends with process {caller}, which started it: stop that process, then start it again"
         )
@@ -102,26 +102,29 @@ class MachineUpgrade(ABC):
             for task in self.replacement_order([task for task in plan.tasks if task.name not in taken]):
                 while obsolete and task.stage == STAGE_CLIENT:
                     # New clients may need the ports of components that this release does not have any more.
-                    held.enter_context(hold_shared_lock(keep_down_lock_path(self.directory, obsolete[-1])))
+                    held.enter_context(hold_shared_lock(no_restart_lock_path(self.directory, obsolete[-1])))
                     self._stop_component(obsolete.pop(), signal.SIGTERM)
                 taken.add(task.name)
                 tasks = [each for each in plan.tasks if each.name in taken]
                 self._replace_process(task, msgspec.structs.replace(taking, tasks=tasks))
             supervisor_state.send_new_plan(self.directory, plan)
-            self._wait_until(lambda: not self._is_under_way(), "the old supervisor to end")
+            self._wait_until(lambda: not self._is_handover_in_progress(), "the old supervisor to end")
 
     def _replace_process(self, task: SupervisedTask, plan: SupervisorPlan) -> None:
         """Stop the old process of a task, and let the new supervisor start another one."""
         with ExitStack() as held:
             for name in task.component_names:
-                held.enter_context(hold_shared_lock(keep_down_lock_path(self.directory, name)))
+                held.enter_context(hold_shared_lock(no_restart_lock_path(self.directory, name)))
             for name in task.component_names:
                 self._stop_component(name, signal.SIGKILL if task.module in _KEEP_CONTAINERS else signal.SIGTERM)
             supervisor_state.send_new_plan(self.directory, plan)
-            is_well = partial(self._is_replaced, task)
+            is_well = partial(self._is_task_replaced_and_healthy, task)
             try:
                 self._wait_until(
-                    is_well, f"{task.name} to be healthy", self._is_under_way, components=task.component_names
+                    is_well,
+                    f"{task.name} to be healthy",
+                    self._is_handover_in_progress,
+                    components=task.component_names,
                 )
             except StartupError:
                 # Return to the component of the old release, which was healthy.
@@ -149,7 +152,7 @@ class MachineUpgrade(ABC):
         successor.stdin.close()
         try:
             self._wait_until(
-                self._is_under_way, "the new supervisor", lambda: successor.poll() is None, patience=_IMPORTS
+                self._is_handover_in_progress, "the new supervisor", lambda: successor.poll() is None, patience=_IMPORTS
             )
         except BaseException:
             successor.kill()  # It has no components yet.
@@ -166,7 +169,7 @@ class MachineUpgrade(ABC):
             stubborn.kill(signal.SIGKILL)
             wait_for_exit([stubborn], GRACE_S)
 
-    def _is_replaced(self, task: SupervisedTask) -> bool:
+    def _is_task_replaced_and_healthy(self, task: SupervisedTask) -> bool:
         process = self._component_process(task.component_names[0])
         return (
             process is not None
@@ -174,7 +177,7 @@ class MachineUpgrade(ABC):
             and self.is_component_healthy(task, process)
         )
 
-    def _is_under_way(self) -> bool:
+    def _is_handover_in_progress(self) -> bool:
         return self._read_supervisor_state().successor is not None
 
     def _component_process(self, name: str) -> Process | None:
@@ -224,14 +227,14 @@ class _ControlPlaneUpgrade(MachineUpgrade):
     def upgrade(self) -> None:
         self._certificates.issue_all()  # Certificates that only this release needs.
         if self._cluster.has_networks:
-            network.write_pod_networks(self._cluster, self.directory)
+            network.write_node_cni_configs(self._cluster, self.directory)
         super().upgrade()
         ClusterLauncher(self._cluster, self.directory, self.progress).ensure_ready(self.wait_s)
 
     def replacement_order(self, tasks: list[SupervisedTask]) -> list[SupervisedTask]:
         if self._cluster.store:
             return tasks
-        self._wait_until(self._is_store_settled, "all members of the store to be up to date")
+        self._wait_until(self._store_has_stable_leader, "all members of the store to be up to date")
         leader = stable_leader(self._store_member_statuses())
         name = leader.name if leader else ""
         stores = [task for task in tasks if task.name in self._cluster.store_names]
@@ -243,9 +246,9 @@ class _ControlPlaneUpgrade(MachineUpgrade):
             for n in task.component_names
         ):
             return False
-        return task.name not in self._cluster.store_names or self._is_store_settled()
+        return task.name not in self._cluster.store_names or self._store_has_stable_leader()
 
-    def _is_store_settled(self) -> bool:
+    def _store_has_stable_leader(self) -> bool:
         """Whether the store can lose another member for a moment."""
         return stable_leader(self._store_member_statuses()) is not None
 
@@ -269,7 +272,7 @@ class _NodeUpgrade(MachineUpgrade):
         return node_components.build_node_plan(self._node, self.directory)
 
     def upgrade(self) -> None:
-        node_components.write_pod_network(self._node, self.directory)
+        node_components.write_cni_config(self._node, self.directory)
         super().upgrade()
         self._wait_until(partial(node_components.is_ready, self._node, self._api), node_components.READY)
 
@@ -277,7 +280,7 @@ class _NodeUpgrade(MachineUpgrade):
         return task.name != "kubelet" or health.check_readyz(node_components.KUBELET_HEALTH_PORT) == "ok"
 
 
-def _foreground_up_pid(supervisor: Process) -> int:
+def _foreground_up_command_pid(supervisor: Process) -> int:
     """Return the pid of `minik8s up --foreground`, which waits for this supervisor and ends with the cluster; 0 if
     there is none."""
     pid = parent_pid(supervisor.pid)

@@ -16,8 +16,8 @@ from minik8s.install.manifest_lookup import (
     CRD,
     WEBHOOK_CONFIGURATIONS,
     Document,
-    called_services,
     namespace_and_name,
+    services_called_by_apiserver,
     workloads,
 )
 from minik8s.kit.crypto.tls import CertificateAuthority
@@ -82,7 +82,7 @@ def without_unserved_apis(documents: Sequence[Document], unserved: Sequence[str]
         each
         for each in documents
         if each["kind"] != "APIService"
-        or not any(f"{namespace}/{name}" in unserved for namespace, name, _ in called_services([each]))
+        or not any(f"{namespace}/{name}" in unserved for namespace, name, _ in services_called_by_apiserver([each]))
     ]
 
 

@@ -11,9 +11,9 @@ from minik8s.install.errors import InstallError
 from minik8s.install.manifest_lookup import (
     Document,
     api_group_of,
-    called_services,
-    client_configs,
     namespace_and_name,
+    services_called_by_apiserver,
+    webhook_client_configs,
     workloads,
 )
 
@@ -51,12 +51,12 @@ def _with_implied_certificate(documents: Sequence[Document], namespace: str) -> 
     """Add a Certificate if a pod mounts one that nothing provides. Projects for OLM leave that to it."""
     present = {namespace_and_name(each, namespace) for each in documents if each["kind"] == "Secret"}
     missing = [place for place in _serving_secrets(documents, namespace) if place not in present]
-    configs = [config for each in documents for config in client_configs(each)]
+    configs = [config for each in documents for config in webhook_client_configs(each)]
     has_source = any(api_group_of(each) == _GROUP for each in documents) or any(c.get("caBundle") for c in configs)
     if has_source or not (missing and configs):
         return documents
     own, name = missing[0]
-    hosts = sorted({f"{service}.{place}.svc" for place, service, _ in called_services(documents)})
+    hosts = sorted({f"{service}.{place}.svc" for place, service, _ in services_called_by_apiserver(documents)})
     certificate = {
         "apiVersion": f"{_GROUP}/v1",
         "kind": "Certificate",
@@ -64,7 +64,7 @@ def _with_implied_certificate(documents: Sequence[Document], namespace: str) -> 
         "spec": {"secretName": name, "dnsNames": hosts},
     }
     documents = copy.deepcopy(documents)
-    for metadata in (each["metadata"] for each in documents if any(client_configs(each))):
+    for metadata in (each["metadata"] for each in documents if any(webhook_client_configs(each))):
         metadata["annotations"] = {_FROM_CERTIFICATE: f"{own}/{name}"} | (metadata.get("annotations") or {})
     return [certificate, *documents]
 
@@ -96,7 +96,7 @@ def _certificate_secret(spec: Document, namespace: str, issue: Issue) -> Documen
 def _inject_ca_bundle(document: Document, sources: dict[tuple[str, str], str]) -> Document:
     annotations = document["metadata"].get("annotations") or {}
     key = next((key for key in (_FROM_CERTIFICATE, _FROM_SECRET) if key in annotations), None)
-    if key is None or not any(client_configs(document)):
+    if key is None or not any(webhook_client_configs(document)):
         return document
     if (key, annotations[key]) not in sources:
         if document["kind"] == "CustomResourceDefinition" and len(document["spec"]["versions"]) == 1:
@@ -106,6 +106,6 @@ def _inject_ca_bundle(document: Document, sources: dict[tuple[str, str], str]) -
             "manifests contain no such Certificate. The API server could not call this webhook"
         )
     document = copy.deepcopy(document)
-    for config in client_configs(document):
+    for config in webhook_client_configs(document):
         config["caBundle"] = sources[key, annotations[key]]
     return document

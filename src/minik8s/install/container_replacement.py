@@ -51,8 +51,8 @@ def containers_replaced_by(
             raise InstallError(f"the manifests have no Deployment {name}; their containers are: {listed or 'none'}")
     if not candidates:
         raise InstallError(f"the manifests have no Deployment or StatefulSet whose image {program[0]} could replace")
-    best = max(_match_likelihood(program, each) for each in candidates)
-    programs = {each.program for each in candidates if _match_likelihood(program, each) == best}
+    best = max(_program_match_rank(program, each) for each in candidates)
+    programs = {each.program for each in candidates if _program_match_rank(program, each) == best}
     if len(programs) > 1:
         raise InstallError(f"which container does {program[0]} replace? Name it with --deployment: {listed}")
     return [each for each in candidates if each.program in programs]
@@ -80,7 +80,7 @@ def command_line(program: Sequence[str], container: Document) -> list[str]:
     return [*head, *rest, *program[len(head) :]]
 
 
-def _match_likelihood(program: Sequence[str], candidate: WorkloadContainer) -> tuple[bool, ...]:
+def _program_match_rank(program: Sequence[str], candidate: WorkloadContainer) -> tuple[bool, ...]:
     own, (image, executable) = _base_name(program[0]), candidate.program
     name = candidate.container["name"]
     return (

@@ -16,7 +16,7 @@ from minik8s.install.container_replacement import (
     containers_replaced_by,
 )
 from minik8s.install.errors import InstallError
-from minik8s.install.manifest_lookup import Document, called_services, namespace_and_name
+from minik8s.install.manifest_lookup import Document, namespace_and_name, services_called_by_apiserver
 
 
 class ReplacedServicePort(msgspec.Struct, frozen=True):
@@ -94,7 +94,7 @@ def _build_installation(
         replaced = containers_replaced_by(program, free, deployments[number] if number < len(deployments) else "")
         chosen += [(each, program) for each in replaced]
         free = [each for each in free if each not in replaced]
-    called = called_services(documents)
+    called = services_called_by_apiserver(documents)
     ports: dict[str, list[ReplacedServicePort]] = {str(each): [] for each, _ in chosen}
     for service in (each for each in documents if (each["apiVersion"], each["kind"]) == ("v1", "Service")):
         own, name = namespace_and_name(service, namespace)

@@ -29,7 +29,7 @@ from minik8s.install.sandbox import ProgramSandbox, open_sandbox, why_no_sandbox
 from minik8s.kit.crypto.tls import unverified_context
 from minik8s.node.kubelet.spec import env
 from minik8s.node.kubelet.spec.configmap_secret_refs import ObjectReference
-from minik8s.node.kubelet.spec.downward_api import ConfigError, NodeFieldValues
+from minik8s.node.kubelet.spec.downward_api import ContainerConfigError, NodeFieldValues
 from minik8s.node.kubelet.spec.variable_expansion import expand
 from minik8s.node.kubelet.volumes.files import VolumeFile, write_files
 from minik8s.node.kubelet.volumes.volumes import VolumeError, referenced_objects, token_sources, volume_files
@@ -40,7 +40,7 @@ _KINDS: dict[str, type[ConfigMap | Secret]] = {"ConfigMap": ConfigMap, "Secret":
 _POD_S, _PROBE_S, _WATCH_S, _RETRY_S = 30, 1.0, 30, 0.5
 
 
-def why_shared_ports(installation: InstallationPlan, engine: str) -> str:
+def host_network_fallback_reason(installation: InstallationPlan, engine: str) -> str:
     """Return why the programs of an installation use the ports of this machine; empty if each has its own network."""
     if reason := why_no_sandbox():
         return (
@@ -85,7 +85,7 @@ class LocalPodEnvironment:
                 self._read_pod()
                 self._write_volumes()
                 self._set_up_sandbox(stack)
-            except ConfigError as error:
+            except ContainerConfigError as error:
                 raise InstallError(
                     f"the container {self._replaced.name} of {self._replaced} cannot start: {error}. The manifests "
                     "must contain it, or a Certificate of cert-manager that leads to it"
@@ -136,18 +136,20 @@ class LocalPodEnvironment:
             metadata: Document = event["object"]["metadata"]
             if event["type"] == "ADDED" and "deletionTimestamp" not in metadata:
                 # Further programs get names of their own, as they are the identity in an election.
-                return metadata | ({"name": f"{metadata['name']}-{self._number}"} if self._is_replica else {})
+                return metadata | (
+                    {"name": f"{metadata['name']}-{self._number}"} if self._is_additional_replica else {}
+                )
         reasons = self._cluster.kubectl("events", f"--namespace={self._replaced.namespace}", "--types=Warning")
         raise InstallError(f"{self._replaced} has no pod after {_POD_S} s:\n{reasons}")
 
     @property
-    def _is_replica(self) -> bool:
+    def _is_additional_replica(self) -> bool:
         return self._number >= len(self._installation.containers)
 
     def _write_volumes(self) -> None:
         assert self._pod.spec
         tokens = dict.fromkeys(token_sources(self._pod), self._token)
-        for volume in filter(pod_files.has_api_content, self._pod.spec.volumes or ()):
+        for volume in filter(pod_files.is_volume_from_api_objects, self._pod.spec.volumes or ()):
             files = volume_files(self._pod, volume, self._objects, tokens, _ADDRESSES)
             write_files(self._directory / "volumes" / volume.name, files)
 
@@ -163,7 +165,7 @@ class LocalPodEnvironment:
         command = [expand(word, variables) for word in self._replaced.command]
         mounts = self._prepare_mounts(name, command[0], variables)
         ports = sorted({port.target for port in self._replaced.ports} | {self._probe_port()} - {0})
-        has_network = not why_shared_ports(self._installation, self._cluster.record.engine)
+        has_network = not host_network_fallback_reason(self._installation, self._cluster.record.engine)
         if why_no_sandbox():
             self._sandbox = ProgramSandbox({port: port for port in ports})
             command = [
@@ -196,7 +198,7 @@ class LocalPodEnvironment:
         (directory / "hosts").write_text(f"{_LOOPBACK} localhost {hostname}\n::1 localhost\n")
         needed = [directory, Path.cwd(), Path(sys.prefix), Path(shutil.which(program) or program).absolute()]
         mounts = {pod_files.ACCOUNT: directory / "account", pod_files.SERVING_CERTS: directory / "serving-certs"}
-        if not why_shared_ports(self._installation, self._cluster.record.engine):
+        if not host_network_fallback_reason(self._installation, self._cluster.record.engine):
             mounts[Path("/etc/hosts")] = directory / "hosts"
         mounts |= pod_files.host_paths_by_mount(self._pod, self._container, variables, directory / "volumes", needed)
         for number, (path, source) in enumerate(mounts.items()):
@@ -297,7 +299,7 @@ class LocalPodEnvironment:
                 for event in self._api.watch(
                     f"{self._api_path(reference)}&watch=1&timeoutSeconds={_WATCH_S}", 2 * _WATCH_S
                 ):
-                    with self._lock, suppress(ConfigError):
+                    with self._lock, suppress(ContainerConfigError):
                         if self._has_ended.is_set():
                             return
                         if event["type"] in ("ADDED", "MODIFIED"):

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from minik8s.install.container_replacement import WorkloadContainer, all_containers, containers_replaced_by
 from minik8s.install.errors import InstallError
 from minik8s.install.installation_plan import plan_installation
-from minik8s.install.manifest_lookup import CRD, Document, api_group_of, defined_kinds, workloads
+from minik8s.install.manifest_lookup import CRD, Document, api_group_of, kinds_defined_by_crds, workloads
 from minik8s.install.manifest_rendering import is_kustomization, render
 
 _KUSTOMIZATIONS = ("config/default", "*/config/default")
@@ -92,7 +92,7 @@ def require_complete_objects(path: Path, documents: Sequence[Document]) -> Seque
 
 def find_sample(root: Path, documents: Sequence[Document]) -> Path:
     """Return a manifest with a custom resource of the operator that needs nothing else. Raises InstallError."""
-    kinds = defined_kinds(documents)
+    kinds = kinds_defined_by_crds(documents)
     if not kinds:
         raise InstallError("the manifests define no custom resources: name a manifest with --apply")
     namespaces = {"default", *(each["metadata"]["name"] for each in documents if each["kind"] == "Namespace")}
@@ -124,7 +124,7 @@ def find_program(root: Path, documents: Sequence[Document]) -> list[str]:
             return [str(found) if len(found.parts) > 1 else f"./{found}"]
     if command := _installed_command(root, main.container):
         return command
-    raise InstallError(f"found no built program for the container {main}: {_how_to_build(root, executable)}")
+    raise InstallError(f"found no built program for the container {main}: {_build_instructions_hint(root, executable)}")
 
 
 def is_sample(objects: Sequence[Document], kinds: set[tuple[str, str]], namespaces: set[str]) -> bool:
@@ -133,14 +133,16 @@ def is_sample(objects: Sequence[Document], kinds: set[tuple[str, str]], namespac
     known = namespaces | {each["metadata"]["name"] for each in objects if each["kind"] == "Namespace"}
     return (
         bool(own)
-        and all(each.keys() - {"apiVersion", "kind", "metadata", "spec"} or _has_spec(each) for each in own)
+        and all(
+            each.keys() - {"apiVersion", "kind", "metadata", "spec"} or _has_non_scaffold_spec(each) for each in own
+        )
         and all(each in own or "." not in api_group_of(each).removesuffix(".authorization.k8s.io") for each in objects)
         and all((each["metadata"].get("namespace") or "default") in known for each in objects)
         and not any(re.search(r"[$<{]", each["metadata"]["name"]) for each in objects)
     )
 
 
-def _has_spec(document: Document) -> bool:
+def _has_non_scaffold_spec(document: Document) -> bool:
     """Whether a custom resource is more than what Kubebuilder generates, whose `spec` is null or has only `foo`."""
     spec = document.get("spec", {})
     return isinstance(spec, dict) and spec.keys() != {"foo"}
@@ -148,7 +150,7 @@ def _has_spec(document: Document) -> bool:
 
 def _with_crds(root: Path, found: FoundManifests) -> FoundManifests:
     """Add the project's CustomResourceDefinitions to manifests that have none."""
-    if not defined_kinds(found.documents):
+    if not kinds_defined_by_crds(found.documents):
         for path in _matching_paths(root, _DEFINITIONS):
             if (documents := _read_objects(path)) and all(each["kind"] == CRD for each in documents):
                 return FoundManifests([path, *found.paths], [*documents, *found.documents])
@@ -195,7 +197,7 @@ def _repository_path(root: Path, word: str) -> str:
     return str(next((path for path in ends if path.is_file()), word))
 
 
-def _how_to_build(root: Path, executable: str) -> str:
+def _build_instructions_hint(root: Path, executable: str) -> str:
     if (root / "go.mod").is_file() and (main := next(_matching_paths(root, _MAINS), None)):
         package = main.parent if main.is_file() else main
         place = "." if package == Path() else f"./{package}"

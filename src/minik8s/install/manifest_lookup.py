@@ -25,12 +25,12 @@ def workloads(documents: Iterable[Document]) -> list[Document]:
     ]
 
 
-def defined_kinds(documents: Iterable[Document]) -> set[tuple[str, str]]:
+def kinds_defined_by_crds(documents: Iterable[Document]) -> set[tuple[str, str]]:
     """Return the group and the kind that each CustomResourceDefinition defines."""
     return {(each["spec"]["group"], each["spec"]["names"]["kind"]) for each in documents if each["kind"] == CRD}
 
 
-def client_configs(document: Document) -> Iterator[Document]:
+def webhook_client_configs(document: Document) -> Iterator[Document]:
     """Yield the parts of an object that tell the API server how to call a server: `service` and `caBundle`."""
     spec = document.get("spec") or {}
     if document["kind"] in WEBHOOK_CONFIGURATIONS:
@@ -41,7 +41,7 @@ def client_configs(document: Document) -> Iterator[Document]:
         yield spec["conversion"]["webhook"]["clientConfig"]
 
 
-def called_services(documents: Iterable[Document]) -> set[tuple[str, str, int]]:
+def services_called_by_apiserver(documents: Iterable[Document]) -> set[tuple[str, str, int]]:
     """Return the namespace, name and port of the Services that the API server calls.
 
     The conversion webhook of a kind with one version is never called.
@@ -50,6 +50,6 @@ def called_services(documents: Iterable[Document]) -> set[tuple[str, str, int]]:
         (service["namespace"], service["name"], service.get("port") or 443)
         for document in documents
         if document["kind"] != CRD or len(document["spec"]["versions"]) > 1
-        for config in client_configs(document)
+        for config in webhook_client_configs(document)
         if (service := config.get("service"))
     }

@@ -73,7 +73,7 @@ def _render_chart(path: Path, namespace: str, values: Sequence[Path]) -> list[Do
         )
     line = [helm, "template", _release_name(path), str(path.absolute()), f"--namespace={namespace}", "--include-crds"]
     documents = _run_renderer(path, [*line, "--kube-version=1.36.0", *(f"--values={file}" for file in values)])
-    return [document for document in documents if _is_created_by_install(document)]
+    return [document for document in documents if _is_created_by_helm_install(document)]
 
 
 def _release_name(path: Path) -> str:
@@ -86,7 +86,7 @@ def _release_name(path: Path) -> str:
         raise InstallError(f"{path / 'Chart.yaml'} does not name the chart: {error}") from error
 
 
-def _is_created_by_install(document: Document) -> bool:
+def _is_created_by_helm_install(document: Document) -> bool:
     """Whether `helm install` creates an object: hooks for tests, upgrades and the deletion are left out."""
     hooks = ((document.get("metadata") or {}).get("annotations") or {}).get("helm.sh/hook")
     return not hooks or not _INSTALL_HOOKS.isdisjoint(hooks.replace(",", " ").split())

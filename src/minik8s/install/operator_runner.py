@@ -53,7 +53,7 @@ class RunningOperator:
     def start(self) -> None:
         """Start the program. Raises OSError."""
         self.log.write_bytes(b"")
-        self._thread = threading.Thread(target=self._keep_running, args=(self._spawn(),), daemon=True)
+        self._thread = threading.Thread(target=self._restart_on_exit_until_stopped, args=(self._spawn(),), daemon=True)
         self._thread.start()
 
     def stop(self) -> None:
@@ -69,15 +69,15 @@ class RunningOperator:
             self.check_crash_loop()
             passed_s = clock.monotonic_s() - begun_s
             if patience.is_exhausted(passed_s, cpu_s(self._pid)):
-                raise self._install_error(f"is not ready after {passed_s:.0f} s: {reason}")
+                raise self._error_with_log_tail(f"is not ready after {passed_s:.0f} s: {reason}")
             self._is_stopped.wait(min(_POLL_EVERY_S + passed_s / 20, _POLL_MAX_S))
 
     def check_crash_loop(self) -> None:
         """Raise InstallError if the program ends again and again."""
         if len(self._exit_codes) >= _FAILED_STARTS:
-            raise self._install_error(f"ends again and again, with the exit code {self._exit_codes[-1]}")
+            raise self._error_with_log_tail(f"ends again and again, with the exit code {self._exit_codes[-1]}")
 
-    def _install_error(self, what: str) -> InstallError:
+    def _error_with_log_tail(self, what: str) -> InstallError:
         with self.log.open("rb") as log:
             log.seek(max(0, self.log.stat().st_size - _LOG_BYTES))
             lines = log.read().decode(errors="replace").splitlines()
@@ -98,7 +98,7 @@ class RunningOperator:
         self._pid = process.pid
         return process
 
-    def _keep_running(self, process: "subprocess.Popen[bytes]") -> None:
+    def _restart_on_exit_until_stopped(self, process: "subprocess.Popen[bytes]") -> None:
         while not self._is_stopped.wait(_POLL_EVERY_S):
             if process.poll() is not None:
                 _send_signal(process, signal.SIGKILL)

@@ -39,7 +39,7 @@ def single_container_pod(workload: Document, replaced: ReplacedContainer, metada
     return pod, pod.spec.containers[0]
 
 
-def has_api_content(volume: Volume) -> bool:
+def is_volume_from_api_objects(volume: Volume) -> bool:
     """Whether the files of a volume are made of API objects. All others are empty directories."""
     return bool(volume.configMap or volume.secret or volume.downwardAPI or volume.projected)
 
@@ -52,7 +52,7 @@ def host_paths_by_mount(
     An empty directory is left out if it would hide one of the `needed` paths of this machine. Raises VolumeError.
     """
     assert pod.spec
-    filled = {volume.name for volume in pod.spec.volumes or () if has_api_content(volume)}
+    filled = {volume.name for volume in pod.spec.volumes or () if is_volume_from_api_objects(volume)}
     return {
         Path(os.path.normpath(Path("/", mount.mountPath))): volumes / mount.name / sub_path_of(mount, variables)
         for mount in container.volumeMounts or ()

@@ -83,12 +83,12 @@ def _reconcile_object(
     merge = rbac_merge.merge_role if is_role else rbac_merge.merge_binding
     desired = item.document
     for _ in range(_ATTEMPTS):
-        existing = _request_ignoring_reasons("NotFound", lambda: kubectl.rest.get(item.url_path()))
+        existing = _request_ignoring_status_errors("NotFound", lambda: kubectl.rest.get(item.url_path()))
         change = merge(existing, desired, removes_extra=removes_extra)
         item.document = change.document
         if not change.operation or change.is_protected or dry_run_strategy(flags) == "client":
             break
-        if written := _send_change(kubectl, item, change.operation, existing):
+        if written := _send_rbac_write_request(kubectl, item, change.operation, existing):
             item.document = written
             break
     else:
@@ -98,7 +98,7 @@ def _reconcile_object(
     _print_changes(change, what, removes_extra=removes_extra)
 
 
-def _send_change(
+def _send_rbac_write_request(
     kubectl: CommandContext, item: ResourceArgument, operation: str, stored: Document | None
 ) -> Document | None:
     """Sends the change.
@@ -107,7 +107,7 @@ def _send_change(
     """
     call = kubectl.rest.request_document
     if operation == "update":
-        return _request_ignoring_reasons("NotFound Conflict", lambda: call("PUT", item.url_path(), item.document))
+        return _request_ignoring_status_errors("NotFound Conflict", lambda: call("PUT", item.url_path(), item.document))
     if operation == "recreate":
         assert stored
         precondition = {"preconditions": {"uid": stored["metadata"]["uid"]}}
@@ -120,7 +120,7 @@ def _send_change(
                 raise
     elif item.resource.is_namespaced:
         _ensure_namespace(kubectl, item.namespace)
-    return _request_ignoring_reasons(
+    return _request_ignoring_status_errors(
         "AlreadyExists", lambda: call("POST", item.resource.url_path(item.namespace), item.document)
     )
 
@@ -129,14 +129,17 @@ def _ensure_namespace(kubectl: CommandContext, name: str) -> None:
     """Creates the namespace if it is missing and the user may create it."""
     if not name:
         raise CommandError("resource name may not be empty")
-    if _request_ignoring_reasons("NotFound Forbidden", lambda: kubectl.rest.get(f"/api/v1/namespaces/{name}")) is None:
+    if (
+        _request_ignoring_status_errors("NotFound Forbidden", lambda: kubectl.rest.get(f"/api/v1/namespaces/{name}"))
+        is None
+    ):
         namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
-        _request_ignoring_reasons(
+        _request_ignoring_status_errors(
             "AlreadyExists Forbidden", lambda: kubectl.rest.request_document("POST", "/api/v1/namespaces", namespace)
         )
 
 
-def _request_ignoring_reasons(reasons: str, ask: Callable[[], Document]) -> Document | None:
+def _request_ignoring_status_errors(reasons: str, ask: Callable[[], Document]) -> Document | None:
     """Returns the response; None if the server refuses the request for one of these reasons."""
     try:
         return ask()

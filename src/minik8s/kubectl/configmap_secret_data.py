@@ -30,7 +30,7 @@ def strip_quotes(value: str) -> str:
     return value[1:-1] if len(value) > 1 and value[0] == value[-1] and value[0] in "'\"" else value
 
 
-def of_env_file(data: bytes, path: str, environment: Mapping[str, str]) -> Iterator[tuple[str, bytes]]:
+def parse_env_file(data: bytes, path: str, environment: Mapping[str, str]) -> Iterator[tuple[str, bytes]]:
     """Yields name and value of each line that is not a comment.
 
     `environment` provides the values of names without one. Raises CommandError.

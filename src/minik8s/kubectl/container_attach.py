@@ -10,7 +10,7 @@ from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.create.generator import create_or_print
 from minik8s.kubectl.delete_flags import delete_options
 from minik8s.kubectl.resource_arguments import ResourceArgument
-from minik8s.kubectl.wait_for_object import Deadline, wait_until_deleted, watch_states
+from minik8s.kubectl.wait_for_object import Deadline, wait_until_deleted, watch_object_states
 
 Document = dict[str, Any]
 
@@ -24,7 +24,7 @@ def attach(kubectl: CommandContext, pod: Document, container: str, flags: FlagVa
     wants_terminal = flags.tty and spec.get("tty", False)
     if flags.tty and not wants_terminal:
         print(f"error: Unable to use a TTY - container {container} did not allocate one", file=sys.stderr)
-    ends = remote_command.StreamDescriptors(
+    ends = remote_command.StdioFileDescriptors(
         stdin=0 if flags.stdin else None, is_terminal=wants_terminal and remote_command.uses_terminal(flags)
     )
     metadata = pod["metadata"]
@@ -76,12 +76,12 @@ def _print_pod_output(kubectl: CommandContext, item: ResourceArgument, pod: Docu
 
 
 def _create_pod(kubectl: CommandContext, document: Document, flags: FlagValues, *, is_quiet: bool) -> ResourceArgument:
-    from minik8s.kubectl.resource_arguments import argument_for_document
+    from minik8s.kubectl.resource_arguments import resource_argument_from_manifest
     from minik8s.kubectl.write_requests import create
 
     if not flags.rm and not is_quiet:
         return create_or_print(kubectl, document, flags)
-    item = argument_for_document(kubectl, document)
+    item = resource_argument_from_manifest(kubectl, document)
     create(kubectl, item, flags)
     return item
 
@@ -90,7 +90,7 @@ def _wait_for_phase(
     kubectl: CommandContext, item: ResourceArgument, phases: tuple[str, ...], timeout_s: float
 ) -> Document:
     """Waits until the pod is in one of `phases`, and returns it. Raises CommandError."""
-    for state in watch_states(kubectl, item, Deadline(timeout_s)):
+    for state in watch_object_states(kubectl, item, Deadline(timeout_s)):
         if state is None:
             raise CommandError(f'pods "{item.name}" not found')
         if (state.get("status") or {}).get("phase") in phases:

@@ -41,7 +41,7 @@ def edit_text(text: str, *, suffix: str) -> str:
     return saved.decode().replace("\r\n", "\n")
 
 
-def changed_by_hand(before: dict[str, Any], save: Callable[[Any], bool], *, is_json: bool) -> bool:
+def edit_document_until_saved(before: dict[str, Any], save: Callable[[Any], bool], *, is_json: bool) -> bool:
     """Lets the user edit a document until `save` accepts it. Returns whether it was changed and saved.
 
     The editor opens again, with the error as a comment, while `save` raises ValueError or ServerStatusError.

@@ -7,7 +7,7 @@ from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition,
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.connection.yaml_text import dump_yaml
-from minik8s.kubectl.editor import changed_by_hand
+from minik8s.kubectl.editor import edit_document_until_saved
 from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter, to_json
 from minik8s.kubectl.resource_arguments import (
     ALL,
@@ -67,7 +67,7 @@ def _edit_last_applied(kubectl: CommandContext, words: PositionalArguments, flag
                 _patch_annotation(kubectl, item, after, flags)
                 return True
 
-            if changed_by_hand(before, save, is_json=flags.output == "json"):
+            if edit_document_until_saved(before, save, is_json=flags.output == "json"):
                 report.print_result(item, "edited")
     errors.raise_collected()
 

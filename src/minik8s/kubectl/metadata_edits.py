@@ -23,7 +23,7 @@ DescribeOutcome = Callable[[Document, Document, bool], str]
 """(before, after, whether overwriting is allowed) → the result to print, such as `labeled`."""
 
 
-def build_command(usage: str, field: str, outcome_of: DescribeOutcome, conflict: str) -> CommandSpec:
+def build_metadata_edit_command(usage: str, field: str, outcome_of: DescribeOutcome, conflict: str) -> CommandSpec:
     """Returns a command that changes metadata.`field`.
 
     `conflict` is the start of the error message if a value exists and may not be overwritten.
@@ -31,7 +31,7 @@ def build_command(usage: str, field: str, outcome_of: DescribeOutcome, conflict:
     name = usage.split()[0]
 
     def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
-        targets, new_values, unwanted = split_arguments(words, field.removesuffix("s"))
+        targets, new_values, unwanted = split_targets_and_edits(words, field.removesuffix("s"))
         if not new_values and not unwanted and not flags.list:
             raise CommandError(f"at least one {field.removesuffix('s')} update is required")
         errors, report = ErrorCollector(), ObjectPrinter(flags)
@@ -77,7 +77,7 @@ def _label_value_error(word: str, value: str) -> str:
     return f"invalid label value: {go_quote(word)}: {';'.join(unfit)}" if unfit else ""
 
 
-def split_arguments(words: list[str], kind: str) -> tuple[list[str], dict[str, str], list[str]]:
+def split_targets_and_edits(words: list[str], kind: str) -> tuple[list[str], dict[str, str], list[str]]:
     """Splits the arguments into objects, values to set, and keys to remove. Raises CommandError."""
     targets: list[str] = []
     new_values: dict[str, str] = {}

@@ -32,7 +32,7 @@ _VERSIONS = ("v5.channel.k8s.io", "v4.channel.k8s.io")
 
 
 @dataclass(frozen=True)
-class StreamDescriptors:
+class StdioFileDescriptors:
     """Local file descriptors for the streams of a remote command. None: the stream is not used."""
 
     stdin: int | None = None
@@ -49,7 +49,7 @@ def uses_terminal(flags: FlagValues) -> bool:
     return bool(flags.tty)
 
 
-def run(rest: RestClient, path: str, ends: StreamDescriptors, **query: Any) -> Document:
+def run(rest: RestClient, path: str, ends: StdioFileDescriptors, **query: Any) -> Document:
     """Runs the command, and returns the Status with its result. Raises CommandError."""
     streams = {"stdin": ends.stdin is not None, "stdout": ends.stdout is not None}
     streams |= {"stderr": ends.stderr is not None and not ends.is_terminal, "tty": ends.is_terminal}
@@ -69,7 +69,9 @@ def exit_code(status: Document) -> int:
 
 
 @contextlib.asynccontextmanager
-async def dial(rest: RestClient, path: str, versions: tuple[str, ...], **query: Any) -> AsyncIterator[SpdyConnection]:
+async def open_spdy_connection(
+    rest: RestClient, path: str, versions: tuple[str, ...], **query: Any
+) -> AsyncIterator[SpdyConnection]:
     """Opens a SPDY connection to `path` on the server. Raises CommandError."""
     headers = [("X-Stream-Protocol-Version", version) for version in versions]
     for name, value in rest.headers.items():
@@ -98,8 +100,8 @@ async def dial(rest: RestClient, path: str, versions: tuple[str, ...], **query: 
         await running
 
 
-async def _stream_until_exit(rest: RestClient, path: str, query: Document, ends: StreamDescriptors) -> Document:
-    async with dial(rest, path, _VERSIONS, **query) as connection:
+async def _stream_until_exit(rest: RestClient, path: str, query: Document, ends: StdioFileDescriptors) -> Document:
+    async with open_spdy_connection(rest, path, _VERSIONS, **query) as connection:
         error = await connection.open_stream({"streamtype": "error"})
         if ends.stdin is not None:
             _send_input(await connection.open_stream({"streamtype": "stdin"}), ends.stdin)

@@ -103,7 +103,7 @@ def objects_from_files(
     selector = _parse_label_selector(vars(flags).get("selector") or "")
     for document, source in read_manifests(flags):
         with faults.collect_errors():
-            item = argument_for_document(kubectl, document, source)
+            item = resource_argument_from_manifest(kubectl, document, source)
             if selector is None or selector.matches(item.document["metadata"].get("labels") or {}):
                 yield item
 
@@ -133,7 +133,7 @@ def _parse_label_selector(text: str) -> Any:
         raise CommandError(f"the provided selector {go_quote(text)} is not valid: {error.message}") from error
 
 
-def argument_for_document(kubectl: CommandContext, document: Document, source: str = "") -> ResourceArgument:
+def resource_argument_from_manifest(kubectl: CommandContext, document: Document, source: str = "") -> ResourceArgument:
     """Returns the ResourceArgument for a document, and sets the namespace of the document. Raises CommandError."""
     try:
         resource = kubectl.discovery.resource_of_document(document)
@@ -157,7 +157,7 @@ def argument_for_document(kubectl: CommandContext, document: Document, source: s
 
 def check_namespace(kubectl: CommandContext, namespace: str) -> None:
     """Raises CommandError if an object names another namespace than the command line."""
-    if kubectl.is_namespace_asked and namespace != kubectl.namespace:
+    if kubectl.has_namespace_flag and namespace != kubectl.namespace:
         raise CommandError(
             f"the namespace from the provided object {go_quote(namespace)} does not match the namespace"
             f" {go_quote(kubectl.namespace)}. You must pass '--namespace={namespace}' to perform this operation."
@@ -209,7 +209,7 @@ def list_objects(
                 metadata = document["metadata"]
                 yield ResourceArgument(resource, metadata.get("namespace", ""), metadata["name"], document)
     except ServerStatusError as failure:
-        raise error_with_selectors(resource, query, failure) from failure
+        raise list_error_naming_selectors(resource, query, failure) from failure
 
 
 def list_pages(kubectl: CommandContext, path: str, limit: int = 500, **query: Any) -> Iterator[Document]:
@@ -221,7 +221,7 @@ def list_pages(kubectl: CommandContext, path: str, limit: int = 500, **query: An
         yield page
 
 
-def error_with_selectors(
+def list_error_naming_selectors(
     resource: DiscoveredResource, query: Document, failure: ServerStatusError
 ) -> ServerStatusError:
     """Returns the error for a failed list request, with the selectors that it used."""

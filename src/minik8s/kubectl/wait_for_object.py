@@ -33,7 +33,9 @@ class Deadline:
         sleep(max(0.0, min(seconds, self.remaining_s())))
 
 
-def watch_states(kubectl: CommandContext, item: ResourceArgument, deadline: Deadline) -> Iterator[Document | None]:
+def watch_object_states(
+    kubectl: CommandContext, item: ResourceArgument, deadline: Deadline
+) -> Iterator[Document | None]:
     """Yields the object in its current state and after each change; None while it does not exist.
 
     Raises WaitTimeout.
@@ -57,7 +59,7 @@ def wait_until(
     kubectl: CommandContext, item: ResourceArgument, holds: Callable[[Document | None], bool], deadline: Deadline
 ) -> None:
     """Waits until `holds` returns True for the object. Raises WaitTimeout."""
-    for state in watch_states(kubectl, item, deadline):
+    for state in watch_object_states(kubectl, item, deadline):
         if holds(state):
             return
 

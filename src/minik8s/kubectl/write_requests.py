@@ -66,7 +66,7 @@ def create(kubectl: CommandContext, item: ResourceArgument, flags: FlagValues) -
             "POST", item.resource.url_path(item.namespace), item.document, **write_query_parameters(flags)
         )
     except ServerStatusError as failure:
-        raise error_with_source(failure, "creating", item.source) from failure
+        raise error_with_manifest_path(failure, "creating", item.source) from failure
     # The response to a Binding is a Status. kubectl prints the kind of the response.
     if item.document["kind"] == "Status":
         item.resource, item.name = _STATUS, "<unknown>"
@@ -94,7 +94,7 @@ def patch(
     )
 
 
-def error_with_source(failure: ServerStatusError, verb: str, source: str) -> ServerStatusError:
+def error_with_manifest_path(failure: ServerStatusError, verb: str, source: str) -> ServerStatusError:
     """Returns the error with the name of the file that contains the object."""
     return ServerStatusError(failure.status, f"error when {verb} {go_quote(source)}" if source else "")
 

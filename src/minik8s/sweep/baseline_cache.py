@@ -20,7 +20,7 @@ _FORMAT = 1
 
 
 @dataclass
-class _KeptRunsFile:
+class _BaselineCacheFile:
     format: int
     runs: list[RunOutcome]
 
@@ -28,27 +28,27 @@ class _KeptRunsFile:
 def load(file: Path) -> list[RunOutcome]:
     """Return the runs in a file. A missing or damaged file has none."""
     with contextlib.suppress(OSError, msgspec.DecodeError):
-        contents = msgspec.json.decode(file.read_bytes(), type=_KeptRunsFile)
+        contents = msgspec.json.decode(file.read_bytes(), type=_BaselineCacheFile)
         return contents.runs if contents.format == _FORMAT else []
     return []
 
 
 def save(file: Path, runs: Sequence[RunOutcome], secrets: SharedSecretRedactor) -> None:
     """Replace the runs in a file, if that is possible: without it, a sweep only takes longer."""
-    contents = msgspec.json.encode(_KeptRunsFile(_FORMAT, [_compared_part(run, secrets) for run in runs]))
+    contents = msgspec.json.encode(_BaselineCacheFile(_FORMAT, [_reduce_run_for_cache(run, secrets) for run in runs]))
     with contextlib.suppress(OSError):
         file.parent.mkdir(parents=True, exist_ok=True)
         with os.fdopen(os.open(file, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as opened:
             opened.write(contents)
 
 
-def _compared_part(run: RunOutcome, secrets: SharedSecretRedactor) -> RunOutcome:
+def _reduce_run_for_cache(run: RunOutcome, secrets: SharedSecretRedactor) -> RunOutcome:
     return RunOutcome(
         phases=secrets.redact_document(run.phases),
         steps=run.steps,
         requests=[replace(each, message="") for each in (*run.start_requests, *run.requests)],
         readiness=run.readiness,
-        changes=[_without_contents(each) for each in run.changes if each.is_new or not each.value],
+        changes=[_keep_only_object_identity(each) for each in run.changes if each.is_new or not each.value],
         ended=run.ended,
         failed=run.failed,
         exit_codes=run.exit_codes,
@@ -56,7 +56,7 @@ def _compared_part(run: RunOutcome, secrets: SharedSecretRedactor) -> RunOutcome
     )
 
 
-def _without_contents(change: StoreChange) -> StoreChange:
+def _keep_only_object_identity(change: StoreChange) -> StoreChange:
     if not change.value:
         return change
     document = msgspec.json.decode(change.value)

@@ -17,7 +17,7 @@ from minik8s.sweep.runs.cluster_pool import ClusterPool
 from minik8s.sweep.runs.settling import RunTimeouts
 from minik8s.sweep.runs.sweep_cluster import SweepCluster
 from minik8s.sweep.runs.wait_goals import BaselineObjectsGoal, NoProblemsGoal
-from minik8s.sweep.verdict.baseline_verdict import usual_problems
+from minik8s.sweep.verdict.baseline_verdict import problems_in_most_runs
 from minik8s.sweep.verdict.findings import Finding, describe_effect
 from minik8s.sweep.verdict.results import describe_error
 
@@ -31,7 +31,7 @@ class SweepError(Exception):
     """The scenario cannot be swept. The message contains the reason."""
 
 
-class LearnedBehavior(NamedTuple):
+class LearnedBaseline(NamedTuple):
     """The undisturbed runs of a scenario, what they have in common, and what is wrong in most of them."""
 
     baseline: Baseline
@@ -65,7 +65,7 @@ class BaselineLearner:
     has_programs: bool = True
     _goal: NoProblemsGoal | None = field(default=None, init=False)
 
-    def learn(self) -> LearnedBehavior:
+    def learn(self) -> LearnedBaseline:
         """Run the scenario until its usual end is known. Raises SweepError if its steps fail."""
         self.timeouts = replace(self.timeouts, script_s=self.recover_s)
         learned = self._evaluate_runs(self._run_undisturbed(UNDISTURBED_RUNS))
@@ -81,24 +81,24 @@ class BaselineLearner:
             self.report(f"{count} of them ended differently: {effects}")
         return learned
 
-    def reuse_kept_runs(self, kept: Sequence[RunOutcome]) -> LearnedBehavior | None:
+    def reuse_cached_runs(self, kept: Sequence[RunOutcome]) -> LearnedBaseline | None:
         """Return what the runs of an earlier sweep show, if one new run ends as they do."""
         baseline = Baseline(kept, self.exemptions)
-        check = baseline.without_hidden_fields()
+        check = baseline.without_secret_fields()
         task = self.pool.submit(
             partial(SweepCluster.run, timeouts=self.timeouts, baseline=check, goal=BaselineObjectsGoal(check))
         )
         (run,) = _successful_outcomes([task])
-        problems = usual_problems(baseline, [run])
+        problems = problems_in_most_runs(baseline, [run])
         is_unaccepted = not all(self.exemptions.acceptance_reason(each.id) for each in problems)
         if is_unaccepted or len(run.phases) != len(baseline.phases) or check.differences(run):
             self.report("an undisturbed run does not end as those of the last sweep")
             return None
         self.report(f"an undisturbed run ends as the {len(kept)} of the last sweep")
         baseline.update_expected_values(run)
-        return LearnedBehavior(baseline, [run] * len(kept), problems, baseline)
+        return LearnedBaseline(baseline, [run] * len(kept), problems, baseline)
 
-    def _has_recovered(self, learned: LearnedBehavior) -> bool:
+    def _has_recovered(self, learned: LearnedBaseline) -> bool:
         """Whether a problem goes away in a run that waits for that. Later runs then wait, too."""
         problems = [each for each in learned.problems if not self.exemptions.acceptance_reason(each.id)]
         kinds = {each.differences[0].kind for each in problems}
@@ -108,17 +108,17 @@ class BaselineLearner:
         self.report(f"Suspicious: without any disturbance, {describe_effect(problems[0].differences)}")
         self.report(f"one more run waits up to {wait_s:.0f} s for this to pass")
         self._goal, self.timeouts = NoProblemsGoal(learned.baseline), replace(self.timeouts, recover_s=wait_s)
-        left = {each.id for each in usual_problems(learned.baseline, self._run_undisturbed(1))}
+        left = {each.id for each in problems_in_most_runs(learned.baseline, self._run_undisturbed(1))}
         if all(each.id in left for each in problems):
             self._goal = None
         return self._goal is not None
 
-    def _evaluate_runs(self, runs: list[RunOutcome]) -> LearnedBehavior:
+    def _evaluate_runs(self, runs: list[RunOutcome]) -> LearnedBaseline:
         _check_scenario_works(runs, has_programs=self.has_programs)
         baseline = Baseline(runs, self.exemptions)
         complete = Baseline(runs, self.exemptions, is_complete=True)
         unusual = [*filter(self.exemptions.is_failure, map(complete.differences, runs))]
-        return LearnedBehavior(baseline, runs, usual_problems(baseline, runs), complete, unusual)
+        return LearnedBaseline(baseline, runs, problems_in_most_runs(baseline, runs), complete, unusual)
 
     def _run_undisturbed(self, count: int) -> list[RunOutcome]:
         run = partial(SweepCluster.run, timeouts=self.timeouts, goal=self._goal)

@@ -74,7 +74,7 @@ def sweep(
                 first=known,
                 report=print,
                 exemptions=exemptions,
-                runs_file=known_findings.runs_file(file),
+                runs_file=known_findings.baseline_cache_path(file),
                 secrets=secrets_in(scenario.given),
             )
             with sweep.secrets.redact_errors(InstallError, KubectlError):

@@ -9,7 +9,7 @@ from time import monotonic
 
 from msgspec.structs import replace
 
-from minik8s.sweep.baseline_learning import REPORT_EVERY_S, UNDISTURBED_RUNS, LearnedBehavior
+from minik8s.sweep.baseline_learning import REPORT_EVERY_S, UNDISTURBED_RUNS, LearnedBaseline
 from minik8s.sweep.disturbances.catalog import describe_cause
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.faults_during_recovery import RecoveryFaultPlanner
@@ -25,10 +25,15 @@ from minik8s.sweep.runs.sweep_cluster import SweepCluster
 from minik8s.sweep.runs.wait_goals import BaselineObjectsGoal
 from minik8s.sweep.verdict.findings import Finding, build_finding, describe_effect, requests_of
 from minik8s.sweep.verdict.permissions import Permissions
-from minik8s.sweep.verdict.races import find_races, invert_differences, main_effect, undisturbed_race
+from minik8s.sweep.verdict.races import (
+    find_race_in_undisturbed_runs,
+    find_races,
+    invert_differences,
+    main_harmful_deviation,
+)
 from minik8s.sweep.verdict.reproduction import ReproductionTracker, effect_key
-from minik8s.sweep.verdict.results import SkippedSweepPart, SweepResult, describe_error
-from minik8s.sweep.verdict.schedule import PlannedRun, RunSchedule, with_samples_first
+from minik8s.sweep.verdict.results import SkippedCheck, SweepResult, describe_error
+from minik8s.sweep.verdict.schedule import PlannedRun, RunSchedule, with_one_of_each_kind_first
 
 _RACES = "undisturbed runs with more time"
 _GROW_EVERY_S = 1.0
@@ -42,7 +47,7 @@ class DisturbanceRunner:
     clusters: int
     timeouts: RunTimeouts
     recover_s: float
-    learned: LearnedBehavior
+    learned: LearnedBaseline
     planned: Sequence[Disturbance]
     """In the order in which they are tried. If several have the same effect, the first one is reported."""
     result: SweepResult
@@ -71,10 +76,10 @@ class DisturbanceRunner:
         schedule = self._schedule
         has_budget = self.deadline_s < inf
         schedule.queue_attempts(
-            map(PlannedRun, self.planned if has_budget else with_samples_first(self.planned, self.clusters))
+            map(PlannedRun, self.planned if has_budget else with_one_of_each_kind_first(self.planned, self.clusters))
         )
         runs = self.learned.runs if self.learned.unusual else []
-        effects = filter(None, (main_effect(self._complete, run) for run in runs))
+        effects = filter(None, (main_harmful_deviation(self._complete, run) for run in runs))
         if any(self._complete.exemptions.is_failure(differences) for _, differences in effects):
             schedule.queue_attempts(PlannedRun(None) for _ in range(UNDISTURBED_RUNS))
         tasks: dict[Future[RunOutcome], PlannedRun] = {}
@@ -105,21 +110,21 @@ class DisturbanceRunner:
             found = build_finding(trial.disturbance, trial.differences, trial.outcome, 1 + trial.seen, 1 + trial.runs)
             found.alike, found.undisturbed_seen, found.undisturbed_runs = alike, by_chance, len(self.learned.runs)
             found.errors = error_lines(trial.outcome.error_log, usual_run.error_log)
-            findings.append(undisturbed_race(found, usual_run, result.disturbances) or found)
+            findings.append(find_race_in_undisturbed_runs(found, usual_run, result.disturbances) or found)
         for found in [*findings, *self._unexplained_races(findings), *trials.tolerated_findings]:
             if why := exemptions.acceptance_reason(found.id):
                 result.accepted.append((found, why))
             else:
                 (result.findings if exemptions.is_failure(found.differences) else result.harmless).append(found)
-        result.not_tried += [SkippedSweepPart(each.disturbance.id, each.error) for each in trials.failed_trials]
+        result.not_tried += [SkippedCheck(each.disturbance.id, each.error) for each in trials.failed_trials]
         result.judged -= {*(each.disturbance for each in trials.failed_trials), *trials.pending_disturbances}
         result.unconfirmed = trials.unconfirmed_disturbances + (
             trials.pending_disturbances if result.has_ended_early else []
         )
         if not result.has_ended_early:
-            self._account_for_the_rest()
+            self._record_unfinished_disturbances()
 
-    def _account_for_the_rest(self) -> None:
+    def _record_unfinished_disturbances(self) -> None:
         result, left = self.result, self._schedule.unfinished_attempts
         result.over_budget = [each.disturbance for each in left if each.disturbance and not each.trial]
         reported = {each.id for each in result.findings}  # A race also shows in disturbed runs.
@@ -128,14 +133,14 @@ class DisturbanceRunner:
                 continue
             alike = f", also after {format_count(len(others), 'other disturbance')}" if others else ""
             text = f"the budget did not suffice to confirm that {describe_effect(first.differences)}{alike}"
-            result.not_tried.append(SkippedSweepPart(first.disturbance.id, text))
+            result.not_tried.append(SkippedCheck(first.disturbance.id, text))
         if any(not each.disturbance for each in left):
-            result.not_tried.append(SkippedSweepPart(_RACES, "the budget did not suffice"))
+            result.not_tried.append(SkippedCheck(_RACES, "the budget did not suffice"))
         elif self._race_error and not self._patient_runs:
-            result.not_tried.append(SkippedSweepPart(_RACES, self._race_error))
+            result.not_tried.append(SkippedCheck(_RACES, self._race_error))
         if self.planned and not (result.disturbances or result.not_tried):
             why = "none of them took effect" if result.tried else "the budget ended before the first one"
-            result.not_tried.append(SkippedSweepPart("all disturbances", why))
+            result.not_tried.append(SkippedCheck("all disturbances", why))
 
     def _unexplained_races(self, findings: Sequence[Finding]) -> list[Finding]:
         """Return the races of the programs, without those that a disturbance explains."""
@@ -183,14 +188,14 @@ class DisturbanceRunner:
                 self.report(f"Confirmed: if {describe_cause(disturbance)}, {describe_effect(trial.differences)}")
         elif error:
             trials.skip_disturbance(disturbance)
-            self.result.not_tried.append(SkippedSweepPart(disturbance.id, failure))
+            self.result.not_tried.append(SkippedCheck(disturbance.id, failure))
             self.report(f"Not tried: {disturbance.id}: {failure}")
         elif task.result().hits or attempt.is_second or task.result().obstacle:
-            self._add_first_run(disturbance, task.result())
+            self._record_first_disturbed_run(disturbance, task.result())
         else:
             self._schedule.queue_attempts([PlannedRun(disturbance, is_second=True)])
 
-    def _add_first_run(self, disturbance: Disturbance, outcome: RunOutcome) -> None:
+    def _record_first_disturbed_run(self, disturbance: Disturbance, outcome: RunOutcome) -> None:
         result, moment = self.result, (disturbance.then or disturbance).moment
         result.tried += 1
         if differences := self._trials.add_first_run(disturbance, outcome):
@@ -198,28 +203,26 @@ class DisturbanceRunner:
         if outcome.hits:
             result.disturbances += 1
             result.judged.add(disturbance)
-            self._add_second_faults(disturbance, outcome)
+            self._queue_faults_during_recovery(disturbance, outcome)
         elif outcome.obstacle or not moment.verb:
             why = outcome.obstacle or "two runs did not reach its moment"
-            (result.not_tried if outcome.failure else result.without_effect).append(
-                SkippedSweepPart(disturbance.id, why)
-            )
+            (result.not_tried if outcome.failure else result.without_effect).append(SkippedCheck(disturbance.id, why))
         elif sum(map(moment.request_filter.matches, requests_of(outcome, disturbance))) >= moment.number:
             result.not_tried.append(
-                SkippedSweepPart(disturbance.id, "the program made the request, but the fault missed it")
+                SkippedCheck(disturbance.id, "the program made the request, but the fault missed it")
             )
         else:
             result.without_effect.append(
-                SkippedSweepPart(disturbance.id, "the program did not make this request in two runs")
+                SkippedCheck(disturbance.id, "the program did not make this request in two runs")
             )
             result.judged.add(disturbance)
 
-    def _add_second_faults(self, first: Disturbance, outcome: RunOutcome) -> None:
+    def _queue_faults_during_recovery(self, first: Disturbance, outcome: RunOutcome) -> None:
         if self.second_faults and not self.learned.baseline.differences(outcome):
             more = self.second_faults.plan_after(first, outcome)
             self.planned = [*self.planned, *more]
             self.result.planned = len(self.planned)
-            self._trials.add_planned(more)
+            self._trials.add_planned_disturbances(more)
             self._schedule.queue_attempts(map(PlannedRun, more))
 
     def _report_progress(self, now_s: float) -> None:

@@ -24,7 +24,7 @@ def findings_file(scenario: Scenario) -> Path:
     return default_data_directory() / _FOLDER / f"{hashlib.sha256(text.encode()).hexdigest()[:16]}.json"
 
 
-def runs_file(file: Path) -> Path:
+def baseline_cache_path(file: Path) -> Path:
     """Return the file for the undisturbed runs of a scenario, given that for its findings."""
     return file.with_suffix(".runs")
 

@@ -12,16 +12,16 @@ from pathlib import Path
 from time import monotonic
 
 from minik8s.sweep import baseline_cache
-from minik8s.sweep.baseline_learning import BaselineLearner, LearnedBehavior
+from minik8s.sweep.baseline_learning import BaselineLearner, LearnedBaseline
 from minik8s.sweep.baseline_learning import SweepError as SweepError
 from minik8s.sweep.disturbance_runner import DisturbanceRunner
 from minik8s.sweep.disturbances.catalog import (
+    expand_disturbance_kinds,
     parse_disturbance,
     plan_all_disturbances,
-    selected_kinds,
     sort_likeliest_first,
 )
-from minik8s.sweep.disturbances.disturbance import CHANGED, KINDS, Disturbance, write_moments
+from minik8s.sweep.disturbances.disturbance import CHANGED, KINDS, Disturbance, writes_as_disturbance_targets
 from minik8s.sweep.disturbances.faults_during_recovery import SECOND_FAULT, RecoveryFaultPlanner
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.comparable_objects import Document
@@ -35,10 +35,10 @@ from minik8s.sweep.runs.settling import RunTimeouts
 from minik8s.sweep.runs.sweep_cluster import SweepCluster
 from minik8s.sweep.setup.clusters import NewCluster, cluster_factory
 from minik8s.sweep.setup.scenario import Scenario
-from minik8s.sweep.verdict.baseline_verdict import describe_limitation, describe_run, no_writes_finding
+from minik8s.sweep.verdict.baseline_verdict import describe_run, describe_untried_disturbances, no_writes_finding
 from minik8s.sweep.verdict.findings import Finding
 from minik8s.sweep.verdict.permissions import Permissions
-from minik8s.sweep.verdict.results import SkippedSweepPart, SweepResult, describe_error
+from minik8s.sweep.verdict.results import SkippedCheck, SweepResult, describe_error
 from minik8s.sweep.verdict.schedule import Shard
 from minik8s.testing.exit_guard import kill_at_exit
 
@@ -143,7 +143,7 @@ class Sweep:
             found.hide = self.secrets.redact_id
         if not (planned or result.not_tried):
             result.not_tried.append(
-                SkippedSweepPart("all disturbances", "the program makes no request that can be disturbed")
+                SkippedCheck("all disturbances", "the program makes no request that can be disturbed")
             )
         if self._is_full_sweep and result.is_complete and not result.over_budget:
             ids = [found.id for found, _ in result.accepted]
@@ -177,20 +177,20 @@ class Sweep:
             else:
                 self.result.is_interrupted = True
 
-    def _learn_baseline(self, pool: ClusterPool) -> LearnedBehavior:
+    def _learn_baseline(self, pool: ClusterPool) -> LearnedBaseline:
         has_programs = bool(self.scenario.programs)
         learning = BaselineLearner(
             pool, self.timeouts, self.recover_s, self.exemptions, self._report_line, has_programs
         )
         kept = baseline_cache.load(self.runs_file) if self.runs_file and self.only else []
-        if kept and (learned := learning.reuse_kept_runs(kept)):
+        if kept and (learned := learning.reuse_cached_runs(kept)):
             return learned
         learned = learning.learn()
         if self.runs_file:
             baseline_cache.save(self.runs_file, learned.runs if learned.is_deterministic else [], self.secrets)
         return learned
 
-    def _record_undisturbed_runs(self, learned: LearnedBehavior) -> None:
+    def _record_undisturbed_runs(self, learned: LearnedBaseline) -> None:
         """Add to the result how the undisturbed runs end, and what is wrong in them."""
         result = self.result
         result.usual_run = learned.usual_run
@@ -199,18 +199,20 @@ class Sweep:
             self._add_problem(found)
         if learned.baseline.endless_changes and not result.findings:
             text = "runs whose changes never end cannot be compared: --ignore leaves out the fields that change"
-            result.not_tried.append(SkippedSweepPart("all disturbances", text))
+            result.not_tried.append(SkippedCheck("all disturbances", text))
 
     def _add_problem(self, found: Finding) -> None:
         found.hide = self.secrets.redact_id
         if why := self.exemptions.acceptance_reason(found.id):
             self.result.accepted.append((found, why))
         elif found.differences[0].kind in UNFINISHED:
-            self.result.not_tried.append(SkippedSweepPart(found.id, describe_limitation(found, self.scenario.engine)))
+            self.result.not_tried.append(
+                SkippedCheck(found.id, describe_untried_disturbances(found, self.scenario.engine))
+            )
         else:
             self.result.findings.append(found)
 
-    def _plan_disturbances(self, undisturbed: UndisturbedRuns, learned: LearnedBehavior) -> list[Disturbance]:
+    def _plan_disturbances(self, undisturbed: UndisturbedRuns, learned: LearnedBaseline) -> list[Disturbance]:
         """Return the disturbances to try, in their order."""
         planned = (
             self._selected_disturbances(undisturbed) if self.only else self._possible_disturbances(undisturbed, learned)
@@ -223,7 +225,7 @@ class Sweep:
         own = [each for each in dict.fromkeys([*known, *planned]) if self.shard.contains(each)]
         if planned and not own:
             self.result.not_tried.append(
-                SkippedSweepPart("all disturbances", "all belong to other shards: use fewer shards")
+                SkippedCheck("all disturbances", "all belong to other shards: use fewer shards")
             )
         return own
 
@@ -241,7 +243,7 @@ class Sweep:
                 raise SweepError(f"the disturbance {each.kind} needs --apply, and a program that keeps running")
         return selected
 
-    def _undisturbed_runs(self, pool: ClusterPool, learned: LearnedBehavior) -> UndisturbedRuns:
+    def _undisturbed_runs(self, pool: ClusterPool, learned: LearnedBaseline) -> UndisturbedRuns:
         """Return what the disturbances are planned from."""
         return UndisturbedRuns(
             learned.runs,
@@ -260,14 +262,17 @@ class Sweep:
         task = pool.submit(read)
         if error := task.exception():
             self.result.not_tried.append(
-                SkippedSweepPart(f"what depends on the {read.__name__} of the cluster", describe_error(error))
+                SkippedCheck(f"what depends on the {read.__name__} of the cluster", describe_error(error))
             )
         return [] if error else task.result()
 
-    def _possible_disturbances(self, undisturbed: UndisturbedRuns, learned: LearnedBehavior) -> list[Disturbance]:
+    def _possible_disturbances(self, undisturbed: UndisturbedRuns, learned: LearnedBaseline) -> list[Disturbance]:
         """Return the disturbances of the requested kinds for what the undisturbed runs have in common."""
-        planned, kinds = plan_all_disturbances(undisturbed), selected_kinds(self.kinds)
-        writes = (write_moments([*run.start_requests, *run.requests], undisturbed.names) for run in learned.runs)
+        planned, kinds = plan_all_disturbances(undisturbed), expand_disturbance_kinds(self.kinds)
+        writes = (
+            writes_as_disturbance_targets([*run.start_requests, *run.requests], undisturbed.names)
+            for run in learned.runs
+        )
         if not any(each.kind in KINDS for each in planned) and any(map(any, writes)):
             raise SweepError(
                 "the undisturbed runs have no write of the program in common. If it is still starting in some of them, "
@@ -283,9 +288,7 @@ class Sweep:
                 no_writes_finding(learned.usual_run, has_webhooks=has_webhooks, writes_at_start=bool(own))
             )
         elif not chosen:
-            self.result.not_tried.append(
-                SkippedSweepPart("all disturbances", "none of these kinds applies to the program")
-            )
+            self.result.not_tried.append(SkippedCheck("all disturbances", "none of these kinds applies to the program"))
         return chosen
 
 

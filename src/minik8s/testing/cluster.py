@@ -90,7 +90,7 @@ class Cluster(FaultInjection):
             raise ClusterError(
                 "this cluster is already running: use it as it is, or create another one with Cluster(...)"
             )
-        name = f"test-{ids.new_suffix(ids.system_random(), 8)}"
+        name = f"test-{ids.random_name_suffix(ids.system_random(), 8)}"
         with ExitStack() as entered:
             directory = entered.enter_context(directory_for(name))
             entered.callback(

@@ -57,7 +57,7 @@ class ClusterHandle:
     def namespace(self, prefix: str = "test") -> Iterator[str]:
         """Create a namespace for the block, ready for pods. At the end of the block, start its deletion."""
         legal = re.sub(r"[^a-z0-9]+", "-", prefix.lower()).strip("-")[:50] or "test"
-        name = f"{legal}-{ids.new_suffix(ids.system_random(), 5)}"  # Other test runs may use the same cluster.
+        name = f"{legal}-{ids.random_name_suffix(ids.system_random(), 5)}"  # Other test runs may use the same cluster.
         self._api.create("/api/v1/namespaces", {"metadata": {"name": name}})
         try:
             self._wait_for_service_account(name)
@@ -204,9 +204,11 @@ class ClusterHandle:
 
         The values of Secrets are hidden.
         """
-        from minik8s.timeline.secret_collection import redactor_of  # loads much that only failed tests need
+        from minik8s.timeline.secret_collection import (
+            build_cluster_secret_redactor,  # loads much that only failed tests need
+        )
 
-        return redactor_of(self.record, self.directory).redact_text(describe(self._api, namespace))
+        return build_cluster_secret_redactor(self.record, self.directory).redact_text(describe(self._api, namespace))
 
     def _wait_for_service_account(self, namespace: str) -> None:
         """Wait for the ServiceAccount `default` of a new namespace: pods are rejected until it exists."""

@@ -65,11 +65,11 @@ class FaultInjection(ClusterHandle):
 
     def paused(self, target: str) -> "AbstractContextManager[Outage]":
         """Freeze the target during the block (SIGSTOP): it does not respond, but its connections stay open."""
-        return self._cluster_faults.paused(target)
+        return self._cluster_faults.keep_paused(target)
 
     def cut(self, target: str) -> "AbstractContextManager[Outage]":
         """Cut a store off from the other stores, or an API server from all stores. Clients still reach both."""
-        return self._cluster_faults.cut(target)
+        return self._cluster_faults.keep_partitioned(target)
 
     def requests(
         self,

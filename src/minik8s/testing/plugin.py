@@ -142,10 +142,10 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
 def _hide_secrets(item: pytest.Item, report: pytest.TestReport, cluster: "FaultInjection") -> None:
     """Hide them in the report of a failure, and in that of the teardown, from which JUnit files take the output."""
     from minik8s.testing.report import redact_in_place
-    from minik8s.timeline.secret_collection import redactor_of
+    from minik8s.timeline.secret_collection import build_cluster_secret_redactor
 
     if report.failed and _REDACTOR not in item.stash:
-        item.stash[_REDACTOR] = redactor_of(cluster.record, cluster.directory)
+        item.stash[_REDACTOR] = build_cluster_secret_redactor(cluster.record, cluster.directory)
     if redactor := item.stash.get(_REDACTOR, None):
         report.longrepr = redact_in_place(report.longrepr, redactor)
         report.sections = [(title, redactor.redact_text(text)) for title, text in report.sections]

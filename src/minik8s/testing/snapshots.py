@@ -42,7 +42,7 @@ class ClusterSnapshot(Generic[ForkHandle]):
     @contextmanager
     def saved(self) -> Iterator[Self]:
         """Save the state for the block. If the cluster has ended when the snapshot starts, they share a supervisor."""
-        with directory_for(f"test-{ids.new_suffix(ids.system_random(), 8)}") as self._home:
+        with directory_for(f"test-{ids.random_name_suffix(ids.system_random(), 8)}") as self._home:
             self._saved = snapshot.take_snapshot(self._record, self._directory, self._home)
             try:
                 yield self

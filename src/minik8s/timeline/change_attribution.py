@@ -87,7 +87,7 @@ def link_requests_to_changes(
     covered = {revision for _, revisions in found for revision in revisions}
     for change in changes:
         if change.revision not in covered and (manager := managers.get(change.revision)):
-            found.append((_request_from_manager(change, manager, objects[change.object]), (change.revision,)))
+            found.append((_request_from_field_manager(change, manager, objects[change.object]), (change.revision,)))
             covered.add(change.revision)
     found.sort(key=lambda pair: pair[0].at_ms)
     by_revision = {revision: number for number, (_, revisions) in enumerate(found) for revision in revisions}
@@ -110,7 +110,9 @@ def _request_from_log(request: LoggedRequest, number: int | None) -> ApiRequest:
     )
 
 
-def _request_from_manager(change: TimelineObjectChange, manager: ChangeAuthor, identity: ObjectIdentity) -> ApiRequest:
+def _request_from_field_manager(
+    change: TimelineObjectChange, manager: ChangeAuthor, identity: ObjectIdentity
+) -> ApiRequest:
     group, _, version = identity.api_version.rpartition("/")
     name = "" if change.type == "create" else identity.name
     namespace = "" if identity.resource == "namespaces" else identity.namespace

@@ -4,9 +4,9 @@ from collections.abc import Iterator
 from math import inf
 from pathlib import Path
 
-from minik8s.cluster.clients.request_log import LoggedRequest, logged_until_now
-from minik8s.cluster.clients.revisions import ObjectVersion, ObjectVersionRange, read_revisions
-from minik8s.cluster.clients.store_members import CallError, fetch_member_status
+from minik8s.cluster.clients.request_log import LoggedRequest, read_requests_logged_so_far
+from minik8s.cluster.clients.revisions import ObjectVersion, ObjectVersionRange, read_object_versions
+from minik8s.cluster.clients.store_members import StoreCallError, fetch_member_status
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.faults import clock_skip, fault_log
@@ -34,8 +34,8 @@ def collect_timeline(
     """
     since_ms = since_ms and cluster_time_ms(since_ms, fault_log.read_faults(directory))
     try:
-        records = read_records(cluster, directory, since_ms)
-    except CallError as error:
+        records = read_timeline_sources(cluster, directory, since_ms)
+    except StoreCallError as error:
         now_ms = clock_skip.cluster_time_s(directory) * _MILLISECONDS
         components = read_components(directory)
         text = f"the store does not respond, so its objects are missing: {error}"
@@ -48,13 +48,13 @@ def collect_timeline(
     )
 
 
-def read_records(cluster: Cluster, directory: Path, since_ms: float = 0.0) -> TimelineSources:
+def read_timeline_sources(cluster: Cluster, directory: Path, since_ms: float = 0.0) -> TimelineSources:
     """Read all records of a running cluster, or those that are needed for a timeline from `since_ms` on. Raises
-    CallError."""
+    StoreCallError."""
     identity = ClusterCertificates(cluster, directory / "pki").store_client_identity()
-    revisions = read_revisions(cluster.store_urls, identity)
+    revisions = read_object_versions(cluster.store_urls, identity)
     versions, seen_ms = revisions.versions, dict[int, float]()
-    if revisions.oldest and not (since_ms and since_ms > _complete_since_ms(revisions)):
+    if revisions.oldest and not (since_ms and since_ms > _complete_history_start_ms(revisions)):
         versions, seen_ms = _merge_with_archive(directory, revisions)
     # The requests are read after the versions, so that the audit log contains those that made them.
     requests, components = _logged_requests(cluster, directory), read_components(directory)
@@ -72,7 +72,7 @@ def read_records(cluster: Cluster, directory: Path, since_ms: float = 0.0) -> Ti
     )
 
 
-def _complete_since_ms(revisions: ObjectVersionRange) -> float:
+def _complete_history_start_ms(revisions: ObjectVersionRange) -> float:
     """Return the time from which on the store has all versions."""
     later = [version for version in revisions.versions if version.revision > revisions.oldest]
     found = timed_versions(TimelineSources(cluster="", versions=later[:_FIRST_VERSIONS], now_ms=inf))
@@ -99,7 +99,7 @@ def read_components(directory: Path) -> ComponentHistory:
 
 
 def _logged_requests(cluster: Cluster, directory: Path) -> list[LoggedRequest]:
-    return logged_until_now(cluster, directory) if cluster.logs_requests else []
+    return read_requests_logged_so_far(cluster, directory) if cluster.logs_requests else []
 
 
 def _component_logs(folder: Path) -> Iterator[str]:

@@ -54,11 +54,13 @@ def component_history(lines: Iterable[LogLine]) -> ComponentHistory:
                     ended = exits.pop(name)
                     history.marks[ended] = msgspec.structs.replace(history.marks[ended], until_ms=line.at_ms)
                     restarts[name] = restarts.get(name, 0) + 1
-                    history.marks.append(_mark_from_line(line, "restart", name, f"{name} was started again"))
+                    history.marks.append(_marker_from_log_line(line, "restart", name, f"{name} was started again"))
                 history.components.append(_component_state(line, name, "running", restarts))
             case "component ended" if name := line.facts.get("component"):
                 exits[name] = len(history.marks)
-                history.marks.append(_mark_from_line(line, "exit", name, f"{name} ended: {line.facts.get('why', '')}"))
+                history.marks.append(
+                    _marker_from_log_line(line, "exit", name, f"{name} ended: {line.facts.get('why', '')}")
+                )
                 history.components.append(_component_state(line, name, "stopped", restarts))
                 if name in terms:
                     history.members.append(MemberState(at_ms=line.at_ms, name=name, role="down", term=terms[name]))
@@ -69,11 +71,11 @@ def component_history(lines: Iterable[LogLine]) -> ComponentHistory:
                 history.members.append(MemberState(at_ms=line.at_ms, name=name, role=role, term=terms[name]))
                 if role == "leader":
                     text = f"{name} became the leader of the store (term {terms[name]})"
-                    history.marks.append(_mark_from_line(line, "election", name, text))
+                    history.marks.append(_marker_from_log_line(line, "election", name, text))
     return history
 
 
-def _mark_from_line(line: LogLine, kind: str, component: str, text: str) -> TimelineMarker:
+def _marker_from_log_line(line: LogLine, kind: str, component: str, text: str) -> TimelineMarker:
     return TimelineMarker(at_ms=line.at_ms, type=kind, component=component, text=text)
 
 

@@ -42,7 +42,7 @@ def field_changes(before: Mapping[str, Any], after: Mapping[str, Any]) -> list[F
 
 def _diff_values(before: Any, after: Any, path: str) -> Iterator[FieldChange]:
     if isinstance(before, Mapping) and isinstance(after, Mapping):
-        yield from _diff_members(before, after, path, "{}.{}" if path else "{}{}")
+        yield from _diff_mappings(before, after, path, "{}.{}" if path else "{}{}")
     elif isinstance(before, list) and isinstance(after, list):
         old, new = _elements_by_name(before), _elements_by_name(after)
         if old is None or new is None:
@@ -50,12 +50,12 @@ def _diff_values(before: Any, after: Any, path: str) -> Iterator[FieldChange]:
         elif is_same_json(old, new):
             yield FieldChange(path, after)  # Only the order has changed.
         else:
-            yield from _diff_members(old, new, path, "{}[{}]")
+            yield from _diff_mappings(old, new, path, "{}[{}]")
     else:
         yield FieldChange(path, after)
 
 
-def _diff_members(
+def _diff_mappings(
     before: Mapping[str, Any], after: Mapping[str, Any], path: str, pattern: str
 ) -> Iterator[FieldChange]:
     for name in (*after, *(name for name in before if name not in after)):

@@ -103,8 +103,8 @@ def is_heartbeat(before: Document, after: Document) -> bool:
     """Whether a version of a Lease only renews it."""
     if after["kind"] != "Lease":
         return False
-    return _without_renewal(before) == _without_renewal(after)
+    return _lease_spec_without_renew_time(before) == _lease_spec_without_renew_time(after)
 
 
-def _without_renewal(lease: Document) -> Document:
+def _lease_spec_without_renew_time(lease: Document) -> Document:
     return {name: value for name, value in (lease.get("spec") or {}).items() if name != "renewTime"}

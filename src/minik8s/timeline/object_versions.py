@@ -57,7 +57,7 @@ def versions_of(records: TimelineSources) -> Iterator[VersionWithPredecessor]:
         yield VersionWithPredecessor(change, found.objects[change.object], request, before, after)
 
 
-def as_it_was(
+def version_at_revision_or_time(
     versions: Iterable[VersionWithPredecessor], *, revision: int | None, at_ms: float = 0.0
 ) -> VersionWithPredecessor | None:
     """Return the version that existed at a revision, or at a time; None if there was no object yet."""

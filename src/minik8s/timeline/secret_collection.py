@@ -10,8 +10,8 @@ from typing import Any
 
 from minik8s.api.redaction import Redactor
 from minik8s.cluster.clients.api import ApiClient
-from minik8s.cluster.clients.revisions import ObjectVersion, read_revisions
-from minik8s.cluster.clients.store_members import CallError
+from minik8s.cluster.clients.revisions import ObjectVersion, read_object_versions
+from minik8s.cluster.clients.store_members import StoreCallError
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.timeline.object_history import decode_version
@@ -24,7 +24,7 @@ def new_redactor() -> Redactor:
     return Redactor(_digest_salt())
 
 
-def redactor_of(cluster: Cluster, directory: Path) -> Redactor:
+def build_cluster_secret_redactor(cluster: Cluster, directory: Path) -> Redactor:
     """Return a redactor that knows the Secrets that a running cluster has or had. Does not raise."""
     redactor = new_redactor()
     redactor.remember_secret_values(read_secrets(cluster, directory))
@@ -43,8 +43,8 @@ def read_secrets(
     certificates = ClusterCertificates(cluster, directory / "pki")
     if versions is None:
         try:
-            versions = read_revisions(cluster.store_urls, certificates.store_client_identity()).versions
-        except (CallError, OSError):
+            versions = read_object_versions(cluster.store_urls, certificates.store_client_identity()).versions
+        except (StoreCallError, OSError):
             return list_secrets(ApiClient(cluster.api_url, certificates.admin_identity()))
     stored = [version for version in versions if version.key.startswith("secrets/") and version.value]
     found = list(_decode_secrets(stored))

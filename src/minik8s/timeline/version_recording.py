@@ -4,7 +4,7 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.cluster.clients.revisions import ObjectVersion, ObjectVersionRange, read_revisions
+from minik8s.cluster.clients.revisions import ObjectVersion, ObjectVersionRange, read_object_versions
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.faults import clock_skip
@@ -17,15 +17,15 @@ _MILLISECONDS = 1000.0
 
 
 def archive_new_versions(cluster: Cluster, directory: Path) -> None:
-    """Add all versions since the last call to the archive of a cluster. Raises CallError, OSError."""
+    """Add all versions since the last call to the archive of a cluster. Raises StoreCallError, OSError."""
     identity, last = (
         ClusterCertificates(cluster, directory / "pki").store_client_identity(),
         archive.last_revision(directory),
     )
-    revisions = read_revisions(cluster.store_urls, identity, after=last)
+    revisions = read_object_versions(cluster.store_urls, identity, after=last)
     if revisions.last < last:  # The store has been replaced by another one.
         archive.clear(directory)
-        revisions = read_revisions(cluster.store_urls, identity)
+        revisions = read_object_versions(cluster.store_urls, identity)
     archive.add_versions(
         directory,
         versions_to_archive(revisions, clock_skip.cluster_time_s(directory) * _MILLISECONDS),

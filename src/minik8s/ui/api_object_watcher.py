@@ -117,7 +117,7 @@ class ApiObjectWatcher:
         listed = await self._api.get(resource.list_path(scope.namespace), **query)
         items = listed.get("items") or []
         revision = str(listed["metadata"]["resourceVersion"])
-        for key in self._objects.missing_from_list(resource.qualified_name, scope.namespace, items):
+        for key in self._objects.keys_absent_from_list_result(resource.qualified_name, scope.namespace, items):
             self._delete_object(key, int(revision))
         for item in items:
             self._put_object(resource, item, is_new=False)

@@ -38,7 +38,7 @@ def component_state(task: TaskState, *, is_cut: bool, at_ms: float) -> Component
     return ComponentState(at_ms=at_ms, name=task.name, state=state, restarts=task.restarts)
 
 
-def marks_between(old: ComponentState, new: ComponentState, last_exit: str) -> list[TimelineMarker]:
+def state_transition_markers(old: ComponentState, new: ComponentState, last_exit: str) -> list[TimelineMarker]:
     """Return what has happened to a component between two of its states."""
     name = new.name
     if new.restarts > old.restarts:
@@ -69,7 +69,7 @@ class ComponentStateWatcher:
             group.create_task(self._follow_components())
             group.create_task(self._follow_faults())
             for name, url in zip(self._cluster.store_names, self._cluster.store_urls, strict=False):
-                group.create_task(self._follow_member(name, url))
+                group.create_task(self._poll_store_member(name, url))
 
     async def _follow_components(self) -> None:
         while True:
@@ -85,8 +85,8 @@ class ComponentStateWatcher:
             if old and msgspec.structs.replace(new, at_ms=old.at_ms) == old:
                 continue
             self._components[task.name] = new
-            self._timeline.add_component(new)
-            for mark in marks_between(old, new, task.last_exit) if old else ():
+            self._timeline.add_component_state(new)
+            for mark in state_transition_markers(old, new, task.last_exit) if old else ():
                 self._timeline.add_mark(mark)
 
     async def _follow_faults(self) -> None:
@@ -104,7 +104,7 @@ class ComponentStateWatcher:
                         self._timeline.add_mark(mark)
             await asyncio.sleep(_LOOK_EVERY_S)
 
-    async def _follow_member(self, name: str, url: str) -> None:
+    async def _poll_store_member(self, name: str, url: str) -> None:
         with ExitStack() as stack:
             connection = stack.enter_context(MemberConnection(url, self._identity, name))
             while True:
@@ -121,7 +121,7 @@ class ComponentStateWatcher:
         if old and msgspec.structs.replace(new, at_ms=old.at_ms) == old:
             return
         self._members[new.name] = new
-        self._timeline.add_member(new)
+        self._timeline.add_store_member_state(new)
         if new.role == "leader" and new.term > self._leader_term:
             self._leader_term = new.term
             text = f"{new.name} became the leader of the store (term {new.term})"

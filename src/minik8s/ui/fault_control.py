@@ -33,7 +33,11 @@ class UiFaultInjector:
             raise FaultError(f"{target} has a fault already: revive it first")
         if action == "kill":
             return str(self._faults.kill(target))
-        start = {"stop": self._faults.killed, "pause": self._faults.paused, "partition": self._faults.cut}.get(action)
+        start = {
+            "stop": self._faults.killed,
+            "pause": self._faults.keep_paused,
+            "partition": self._faults.keep_partitioned,
+        }.get(action)
         if start is None:
             raise FaultError(f"there is no action {action!r}; there are kill, stop, pause, partition, revive")
         return str(self._start_fault(start(target), target))

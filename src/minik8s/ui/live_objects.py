@@ -80,7 +80,9 @@ class LiveObjects:
         known = self._alive.pop(key, None)
         return TimelineObjectChange(at_ms=at_ms, revision=revision, object=known[0], type="delete") if known else None
 
-    def missing_from_list(self, resource: str, namespace: str, documents: Iterable[Document]) -> list[ObjectKey]:
+    def keys_absent_from_list_result(
+        self, resource: str, namespace: str, documents: Iterable[Document]
+    ) -> list[ObjectKey]:
         """Return the known objects of a resource that a list does not contain. An empty `namespace` means all."""
         listed = {(each["metadata"].get("namespace", ""), each["metadata"]["name"]) for each in documents}
         return [

@@ -110,12 +110,12 @@ class LiveTimeline:
             marks[number] = mark
         self._part.marks.append(mark)
 
-    def add_member(self, member: MemberState) -> None:
+    def add_store_member_state(self, member: MemberState) -> None:
         """Add the new state of a store member."""
         self._timeline.members.append(member)
         self._part.members.append(member)
 
-    def add_component(self, component: ComponentState) -> None:
+    def add_component_state(self, component: ComponentState) -> None:
         """Add the new state of a component."""
         self._timeline.components.append(component)
         self._part.components.append(component)
@@ -123,22 +123,22 @@ class LiveTimeline:
     def flush(self) -> None:
         """Pass on to the pages what was added. Call it often."""
         now_ms = self._now_ms()
-        self._add_matched_changes(now_ms)
+        self._add_changes_with_requests(now_ms)
         part = msgspec.structs.replace(self._part, end_ms=now_ms)
         is_empty = not any((part.objects, part.changes, part.requests, part.marks, part.members, part.components))
         if is_empty and now_ms - self._timeline.end_ms < _ALIVE_EVERY_MS:
             return
         self._timeline = msgspec.structs.replace(self._timeline, end_ms=now_ms)
         self._part = TimelineUpdate(end_ms=now_ms)
-        self._publish_part(msgspec.json.encode(redact_timeline(part, self._redactor)))
+        self._publish_update(msgspec.json.encode(redact_timeline(part, self._redactor)))
 
-    def _publish_part(self, part: bytes) -> None:
+    def _publish_update(self, part: bytes) -> None:
         self._position += 1
         self._parts.append(part)
         self._flushed.set()
         self._flushed = asyncio.Event()
 
-    def _add_matched_changes(self, now_ms: float) -> None:
+    def _add_changes_with_requests(self, now_ms: float) -> None:
         """Add the changes and requests that belong together, and those that have waited long enough."""
         changes = self._take_changes(now_ms)
         requests = self._take_requests({each.change.revision for each in changes}, now_ms)
@@ -194,12 +194,12 @@ class LiveTimeline:
         self._requests = waiting
         return taken
 
-    def encode_with_position(self) -> tuple[int, bytes]:
+    def encode_with_update_number(self) -> tuple[int, bytes]:
         """Return the whole timeline, and its position: the number of the last part in it."""
         self.flush()  # Otherwise the next part would repeat objects that the timeline has already.
         return self._position, encode_timeline(redact_timeline(self._timeline, self._redactor))
 
-    async def stream_parts(self, after: int) -> AsyncIterator[tuple[int, bytes]]:
+    async def stream_updates(self, after: int) -> AsyncIterator[tuple[int, bytes]]:
         """Yield all parts after a position, with their own. Ends when some of them are not available any more."""
         while not self._is_closed:
             flushed, position = self._flushed, self._position

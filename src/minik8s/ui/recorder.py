@@ -7,14 +7,14 @@ from typing import NamedTuple
 
 import msgspec
 
-from minik8s.cluster.clients.store_members import CallError
+from minik8s.cluster.clients.store_members import StoreCallError
 from minik8s.cluster.directory.cluster import Cluster, ClusterError
 from minik8s.cluster.faults import clock_skip
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import SystemClock
 from minik8s.kit.time.shielded_wait import await_shielded
 from minik8s.timeline.build import build_timeline as build
-from minik8s.timeline.collect import read_records
+from minik8s.timeline.collect import read_timeline_sources
 from minik8s.timeline.document import Timeline
 from minik8s.timeline.secret_collection import new_redactor, read_secrets
 from minik8s.ui.api_object_watcher import ApiObjectWatcher, Unreachable, readable_resources
@@ -97,18 +97,20 @@ class TimelineRecorder:
         if self._local:
             try:
                 since_ms = start_ms - _PAST_MS
-                records = await asyncio.to_thread(read_records, *self._local, since_ms)
+                records = await asyncio.to_thread(read_timeline_sources, *self._local, since_ms)
                 self.redactor.remember_secret_values(
                     await asyncio.to_thread(read_secrets, *self._local, records.versions)
                 )
                 past = await asyncio.to_thread(build, records, new_redactor().redact_secret, since_ms=since_ms)
-                return _from_first_entry(past), max((version.revision for version in records.versions), default=0)
-            except (CallError, ClusterError, OSError) as error:
+                return _trim_time_before_first_entry(past), max(
+                    (version.revision for version in records.versions), default=0
+                )
+            except (StoreCallError, ClusterError, OSError) as error:
                 log.warning("the past of the cluster cannot be read", reason=str(error))
         return Timeline(cluster=self.cluster_name, start_ms=start_ms, end_ms=start_ms), 0
 
 
-def _from_first_entry(past: Timeline) -> Timeline:
+def _trim_time_before_first_entry(past: Timeline) -> Timeline:
     """Return a timeline without the time before the cluster existed."""
     first_ms = min((entries[0].at_ms for entries in (past.changes, past.marks, past.members) if entries), default=0.0)
     return msgspec.structs.replace(past, start_ms=min(max(past.start_ms, first_ms), past.end_ms))

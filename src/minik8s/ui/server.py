@@ -98,7 +98,7 @@ class PageServer:
         return web.Response(text=page, content_type="text/html")
 
     async def _serve_timeline(self, request: web.Request) -> web.Response:
-        position, document = (await self._recorder.wait_for_timeline()).encode_with_position()
+        position, document = (await self._recorder.wait_for_timeline()).encode_with_update_number()
         headers = {
             "Minik8s-Position": str(position),
             "Minik8s-Faults": "yes" if self._faults else "no",
@@ -114,7 +114,7 @@ class PageServer:
             return web.Response(status=400, text="`after` is not a number")
         response = web.StreamResponse(headers={**_HEADERS, "Content-Type": "text/event-stream"})
         await response.prepare(request)
-        async for position, part in (await self._recorder.wait_for_timeline()).stream_parts(after):
+        async for position, part in (await self._recorder.wait_for_timeline()).stream_updates(after):
             await response.write(b"id: %d\ndata: %s\n\n" % (position, part))
         await response.write(b"event: reset\ndata: {}\n\n")
         return response

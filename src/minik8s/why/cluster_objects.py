@@ -112,7 +112,7 @@ def resource_of(document: Document) -> str:
     return f"{plural}.{group}" if slash else plural
 
 
-def from_documents(documents: Iterable[Document]) -> ClusterObjects:
+def cluster_objects_from_documents(documents: Iterable[Document]) -> ClusterObjects:
     """Returns the objects of a cluster that has no others."""
     objects: dict[Key, list[Document]] = {}
     for document in documents:
@@ -147,11 +147,11 @@ def find_condition(document: Document, type_: str) -> Document:
 
 def similar_name(name: str, others: Iterable[str]) -> str:
     """Returns the only other name that differs from `name` by a typing error; "" if there is none, or several."""
-    candidates = {other for other in others if other != name and _is_typing_error(name.lower(), other.lower())}
+    candidates = {other for other in others if other != name and _is_misspelling_of(name.lower(), other.lower())}
     return candidates.pop() if len(candidates) == 1 else ""
 
 
-def _is_typing_error(name: str, other: str) -> bool:
+def _is_misspelling_of(name: str, other: str) -> bool:
     """Whether only the spelling of one word differs. Other numbers and words, as in `db-2` or `db-test`, are meant."""
     words, other_words = _SEPARATOR.split(name), _SEPARATOR.split(other)
     if len(words) != len(other_words) or re.findall(r"\d+", name) != re.findall(r"\d+", other):

@@ -16,7 +16,7 @@ from minik8s.why.node_remedies import format_amount
 from minik8s.why.output_redaction import without_secrets
 from minik8s.why.pod_template import template_of
 from minik8s.why.previous_revision import rollout_undo_command
-from minik8s.why.probes import FIELDS, probe_edits
+from minik8s.why.probes import FIELDS, suggest_probe_fixes
 from minik8s.why.spec_edits import REMOVE, FieldEdit
 
 Document = dict[str, Any]
@@ -50,7 +50,7 @@ def _diagnose_container(pod: Document, status: Document, objects: ClusterObjects
     if reason == "CreateContainerConfigError":
         return _diagnose_configuration(pod, name, message, objects)
     if reason in _NOT_STARTED:
-        return _diagnose_start(pod, name, message, objects)
+        return _diagnose_start_failure(pod, name, message, objects)
     if reason == "PostStartHookError":
         return _diagnose_hook(pod, name, without_secrets(message, pod, objects), objects)
     if state.get("running") and not status.get("ready"):
@@ -93,7 +93,7 @@ def _are_references_readable(pod: Document, objects: ClusterObjects) -> bool:
     return all(objects.get(each.resource, each.name, namespace) for each in references_of(pod["spec"]))
 
 
-def _diagnose_start(pod: Document, name: str, message: str, objects: ClusterObjects) -> Diagnosis:
+def _diagnose_start_failure(pod: Document, name: str, message: str, objects: ClusterObjects) -> Diagnosis:
     """The runtime could not start the container. Only a message that names the program points to its command."""
     program = next(iter(container_of(pod, name)[1].get("command") or ()), "")
     if program and _NO_PROGRAM.search(message) and re.search(rf"[\s\"']{re.escape(program)}[\\\"':]", f" {message}:"):
@@ -139,13 +139,15 @@ def _diagnose_termination(pod: Document, status: Document, ended: Document, obje
     if ended.get("reason") == "OOMKilled":
         return _diagnose_oom_kill(pod, name, again, objects)
     if ended.get("reason") in _NOT_STARTED:
-        return _diagnose_start(pod, name, ended.get("message") or "", objects)
+        return _diagnose_start_failure(pod, name, ended.get("message") or "", objects)
     if stopped := _diagnose_kubelet_kill(pod, name, ended, objects):
         return stopped
     lines = [line.strip() for line in objects.container_log(pod, name) if line.strip()]
     output = f": {without_secrets(lines[-1], pod, objects)}" if lines else ""
     why = f"container {name} ended with exit code {code}{output}{again}"
-    log = _log_advice(pod, name, *(("--previous",) if restarts and not status["state"].get("terminated") else ()))
+    log = _kubectl_logs_advice(
+        pod, name, *(("--previous",) if restarts and not status["state"].get("terminated") else ())
+    )
     if status.get("ready"):
         return Diagnosis(why, advice=f"This was at {ended.get('finishedAt')}. {log}")
     if fix := rollout_undo_command(template, objects, pod=pod):
@@ -190,14 +192,14 @@ def _diagnose_probe(
         if kind not in kinds or not container.get(FIELDS[kind]):
             continue
         detail = message.partition(": ")[2]
-        assumption, edits = probe_edits(container, FIELDS[kind], detail)
+        assumption, edits = suggest_probe_fixes(container, FIELDS[kind], detail)
         why = f"the {kind.lower()} probe of container {name} fails: {_first_line(detail)}".removesuffix(": ")
         fix = template_of(pod, objects).change_command([edit.with_prefix((field, name)) for edit in edits], pod)
-        return Diagnosis(why, fix, _log_advice(pod, name), assumption=assumption)
+        return Diagnosis(why, fix, _kubectl_logs_advice(pod, name), assumption=assumption)
     return None
 
 
-def _log_advice(pod: Document, name: str, *flags: str) -> str:
+def _kubectl_logs_advice(pod: Document, name: str, *flags: str) -> str:
     words = ("logs", pod["metadata"]["name"], "-c", name, *flags)
     return f"Read its log: {kubectl_command(*words, namespace=pod['metadata']['namespace']).command_line()}"
 

@@ -22,7 +22,7 @@ class DevicePlacementResults(NamedTuple):
     with_classes: Callable[[PodInfo], PodInfo] = lambda info: info
 
 
-def device_checks(
+def evaluate_device_placement(
     pod: Pod,
     claims: Mapping[str, ResourceClaim],
     slices: Mapping[str, ResourceSlice],
@@ -56,4 +56,4 @@ def device_checks(
         except SchedulingError as error:
             return (str(error),)
 
-    return DevicePlacementResults({dynamicresources.NAME: filter_node}, devices_of_pod.with_class_resources)
+    return DevicePlacementResults({dynamicresources.NAME: filter_node}, devices_of_pod.with_device_class_resources)

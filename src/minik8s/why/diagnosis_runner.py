@@ -35,7 +35,7 @@ def diagnose_object(kubectl: CommandContext, kind: str, name: str, known: Known 
     known = {} if known is None else known
     resource = kubectl.discovery.find_resource(kind)
     namespace = kubectl.namespace if resource.is_namespaced else ""
-    document = _with_kind(resource, kubectl.rest.get(resource.url_path(namespace, name)))
+    document = _with_api_version_and_kind(resource, kubectl.rest.get(resource.url_path(namespace, name)))
     known[resource.full_name, namespace, name] = [document]
     diagnosis = read_and_diagnose(kubectl, lambda objects: diagnose(resource.full_name, document, objects), known)
     return _redact_diagnosis(diagnosis, _build_redactor(kubectl, name, known))
@@ -133,9 +133,9 @@ def _read_objects(kubectl: CommandContext, key: Key) -> list[Document] | None:
         return []  # The cluster does not have this resource.
     try:
         if object_name:
-            return [_with_kind(resource, kubectl.rest.get(resource.url_path(namespace, object_name)))]
+            return [_with_api_version_and_kind(resource, kubectl.rest.get(resource.url_path(namespace, object_name)))]
         lists = list_pages(kubectl, resource.url_path(namespace))
-        return [_with_kind(resource, item) for page in lists for item in page.get("items") or ()]
+        return [_with_api_version_and_kind(resource, item) for page in lists for item in page.get("items") or ()]
     except ServerStatusError as failure:
         return [] if failure.reason == "NotFound" else None
 
@@ -153,6 +153,6 @@ def _read_log(kubectl: CommandContext, namespace: str, name: str) -> list[Docume
     return None
 
 
-def _with_kind(resource: DiscoveredResource, document: Document) -> Document:
+def _with_api_version_and_kind(resource: DiscoveredResource, document: Document) -> Document:
     """Returns an object with the fields that objects in lists lack."""
     return {"apiVersion": resource.api_version, "kind": resource.kind} | document

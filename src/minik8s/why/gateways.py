@@ -66,7 +66,7 @@ def _diagnose_parents(route: Document, objects: ClusterObjects) -> Diagnosis | N
     for at, reference in enumerate(references):
         if (reference.get("group", _GROUP), reference.get("kind", "Gateway")) != (_GROUP, "Gateway"):
             continue
-        if missing := _diagnose_reference(route, reference, "Gateway", f"/spec/parentRefs/{at}", objects):
+        if missing := _diagnose_missing_route_ref(route, reference, "Gateway", f"/spec/parentRefs/{at}", objects):
             return missing
         gateway = objects.get(GATEWAYS, reference["name"], _reference_namespace(reference, route))
         # A broken listener may be another one than the route's. The route's own conditions decide that.
@@ -78,7 +78,7 @@ def _diagnose_parents(route: Document, objects: ClusterObjects) -> Diagnosis | N
 def _diagnose_backend_names(route: Document, objects: ClusterObjects) -> Diagnosis | None:
     """Returns the answer if a backend, or its port, does not exist."""
     for pointer, backend in _service_backends(route):
-        if missing := _diagnose_reference(route, backend, "Service", pointer, objects):
+        if missing := _diagnose_missing_route_ref(route, backend, "Service", pointer, objects):
             return missing
         service = objects.get("services", backend["name"], _reference_namespace(backend, route))
         ports = [port["port"] for port in (service["spec"].get("ports") or () if service else ())]
@@ -93,7 +93,7 @@ def _diagnose_backend_names(route: Document, objects: ClusterObjects) -> Diagnos
     return None
 
 
-def _diagnose_reference(
+def _diagnose_missing_route_ref(
     route: Document, reference: Document, kind: str, pointer: str, objects: ClusterObjects
 ) -> Diagnosis | None:
     resource, namespace = GATEWAYS if kind == "Gateway" else "services", _reference_namespace(reference, route)

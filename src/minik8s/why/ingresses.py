@@ -17,7 +17,7 @@ _IS_DEFAULT = "ingressclass.kubernetes.io/is-default-class"
 def diagnose_ingress(ingress: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns why requests to an Ingress fail."""
     subject = display_name(ingress)
-    for check in (_diagnose_class, _diagnose_backends, _diagnose_tls, _diagnose_duplicate):
+    for check in (_diagnose_class, _diagnose_backends, _diagnose_tls, _diagnose_conflicting_ingress):
         if diagnosis := check(ingress, objects):
             return diagnosis
     checked = ["its address"]
@@ -39,7 +39,7 @@ def _ingress_class_name(ingress: Document) -> str:
     return ingress["spec"].get("ingressClassName") or (ingress["metadata"].get("annotations") or {}).get(_CLASS) or ""
 
 
-def _diagnose_duplicate(ingress: Document, objects: ClusterObjects) -> Diagnosis | None:
+def _diagnose_conflicting_ingress(ingress: Document, objects: ClusterObjects) -> Diagnosis | None:
     """Returns the answer if another Ingress of the class sends the same requests to another backend."""
     namespace, own = ingress["metadata"]["namespace"], _backends_by_path(ingress)
     for other in objects.list_objects(_INGRESSES, "" if objects.is_readable(_INGRESSES) else namespace):

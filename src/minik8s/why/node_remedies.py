@@ -152,7 +152,7 @@ def _resource_request_remedy(obstacle: NodeRejection) -> SchedulingRemedy | None
         room = capacity - node.requested.get(name, 0)
         scarce.append(f"{format_amount(name, room)} {name} left for the pod's request of {format_amount(name, wanted)}")
         if name not in (CPU, MEMORY, "ephemeral-storage"):
-            edits += _remove_resource_edits(name, obstacle.pod) if not capacity else []
+            edits += _edits_removing_resource(name, obstacle.pod) if not capacity else []
             continue
         if room <= 0 or (wanted <= capacity and 2 * room < wanted):
             return SchedulingRemedy(f"has {' and '.join(scarce)}", is_fewer_pods=True)
@@ -169,7 +169,7 @@ def _resource_request_remedy(obstacle: NodeRejection) -> SchedulingRemedy | None
     return SchedulingRemedy(reason, tuple(edits), assumption="what is left is enough, and other pods do not need it")
 
 
-def _remove_resource_edits(name: str, pod: Document) -> list[FieldEdit]:
+def _edits_removing_resource(name: str, pod: Document) -> list[FieldEdit]:
     return [
         FieldEdit(("containers", container["name"], "resources", field, name), action=REMOVE)
         for container in pod["spec"]["containers"]

@@ -82,7 +82,7 @@ def diagnose_permission(action: UserAction, review: Document, objects: ClusterOb
     rows = tuple((binding.document["metadata"]["name"], binding.document["roleRef"]["name"]) for binding in own)
     diagnosis = (
         _diagnose_missing_role(why, action, own)
-        or _diagnose_near_miss(why, action, own)
+        or _diagnose_almost_matching_rule(why, action, own)
         or _diagnose_wrong_subject(why, action, bindings)
     )
     diagnosis = diagnosis or _diagnose_no_binding(why, action, objects)
@@ -124,14 +124,14 @@ def _diagnose_missing_role(why: str, action: UserAction, own: Sequence[_Binding]
     return None
 
 
-def _diagnose_near_miss(why: str, action: UserAction, own: Sequence[_Binding]) -> Diagnosis | None:
+def _diagnose_almost_matching_rule(why: str, action: UserAction, own: Sequence[_Binding]) -> Diagnosis | None:
     """A rule of the user's roles differs from the action in one field: adds the missing value."""
     for binding in own:
         role = binding.role
         if role is None or _OF_KUBERNETES in (role["metadata"].get("labels") or {}) or role.get("aggregationRule"):
             continue
         for at, rule in enumerate(role.get("rules") or ()):
-            field, value = _only_missing_field(rule, action)
+            field, value = _sole_unmatched_rule_field(rule, action)
             if not field:
                 continue
             text = f"{why}: a rule of its {role['kind']} {role['metadata']['name']} lacks {value!r} in {field}"
@@ -140,7 +140,7 @@ def _diagnose_near_miss(why: str, action: UserAction, own: Sequence[_Binding]) -
     return None
 
 
-def _only_missing_field(rule: Document, action: UserAction) -> tuple[str, str]:
+def _sole_unmatched_rule_field(rule: Document, action: UserAction) -> tuple[str, str]:
     """Returns the only field in which a rule does not cover an action, and the value that it lacks."""
     resources = rule.get("resources") or []
     wanted = {

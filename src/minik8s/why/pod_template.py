@@ -93,7 +93,7 @@ class PodTemplate(msgspec.Struct, frozen=True):
         patch = patch_operations(self.owner, [edit.with_prefix((*self.path, "spec")) for edit in edits])
         if not patch:
             return None
-        if self.kind == "Job" or (self.kind == "Pod" and not all(map(_is_allowed_on_pod, edits))):
+        if self.kind == "Job" or (self.kind == "Pod" and not all(map(_is_mutable_pod_field_edit, edits))):
             return replace_command(apply_json_patch(copy.deepcopy(self.owner), patch))
         command = json_patch_command(self.resource, self.owner, patch)
         if pod is None or pod["metadata"].get("name") is None or self.kind not in (*_KEEPS_PODS, "CronJob"):
@@ -186,7 +186,7 @@ def _without_defaults(value: Any) -> Any:
     }
 
 
-def _is_allowed_on_pod(edit: FieldEdit) -> bool:
+def _is_mutable_pod_field_edit(edit: FieldEdit) -> bool:
     """Whether a pod accepts this change of its spec."""
     return edit.path[-1] == "image" or (edit.path == ("tolerations",) and edit.action == APPEND)
 

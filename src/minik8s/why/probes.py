@@ -10,7 +10,7 @@ _HANDLERS = ("httpGet", "tcpSocket", "grpc")
 FIELDS = {"Liveness": "livenessProbe", "Readiness": "readinessProbe", "Startup": "startupProbe"}
 
 
-def probe_edits(container: Document, field: str, message: str) -> tuple[str, list[FieldEdit]]:
+def suggest_probe_fixes(container: Document, field: str, message: str) -> tuple[str, list[FieldEdit]]:
     """Returns an assumption about the program, and the changes of a failing probe that help if it is true.
 
     Paths begin in the container. Returns "" and no changes if the message points to no mistake in the probe.

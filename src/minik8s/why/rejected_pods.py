@@ -58,13 +58,13 @@ def _diagnose_exceeded_quota(refusal: PodCreationRejection, match: re.Match[str]
             hard[resource] = quantity.format_quantity(total, quantity.notation_of(more))
             shown.append(f"{resource}={used} of {limits[resource]}")
     if not hard:
-        return _resolved_diagnosis(f"{subject} was used up")
+        return _already_resolved_diagnosis(f"{subject} was used up")
     patch = json.dumps({"spec": {"hard": hard}}, separators=(",", ":"))
     fix = kubectl_command("patch", "resourcequota", name, "-p", patch, namespace=refusal.namespace)
     return Diagnosis(f"{subject} is used up: {', '.join(shown)}", fix)
 
 
-def _resolved_diagnosis(reason: str) -> Diagnosis:
+def _already_resolved_diagnosis(reason: str) -> Diagnosis:
     return unknown_diagnosis(
         f"its pods were refused because {reason}, but that has changed", "Its controller tries it again."
     )
@@ -122,7 +122,7 @@ def _diagnose_webhook_denial(refusal: PodCreationRejection, match: re.Match[str]
 
 def _diagnose_service_account(refusal: PodCreationRejection, match: re.Match[str]) -> Diagnosis:
     if refusal.objects.get("serviceaccounts", match[1], refusal.namespace):
-        return _resolved_diagnosis(f"there was no ServiceAccount {match[1]}")
+        return _already_resolved_diagnosis(f"there was no ServiceAccount {match[1]}")
     why = f"there is no ServiceAccount {refusal.namespace}/{match[1]}"
     if meant := similar_name(
         match[1], object_names(refusal.objects.list_objects("serviceaccounts", refusal.namespace))
@@ -163,15 +163,15 @@ def _diagnose_limit_range(refusal: PodCreationRejection, match: re.Match[str]) -
 
 def _diagnose_priority_class(refusal: PodCreationRejection, match: re.Match[str]) -> Diagnosis:
     if refusal.objects.get("priorityclasses.scheduling.k8s.io", match[1]):
-        return _resolved_diagnosis(f"there was no PriorityClass {match[1]}")
+        return _already_resolved_diagnosis(f"there was no PriorityClass {match[1]}")
     fix = kubectl_command("create", "priorityclass", match[1], "--value=0")
     return Diagnosis(f"there is no PriorityClass {match[1]}", fix, assumption="its pods need no special priority")
 
 
-def _no_runtime_class(refusal: PodCreationRejection, match: re.Match[str]) -> Diagnosis:
+def _diagnose_runtime_class(refusal: PodCreationRejection, match: re.Match[str]) -> Diagnosis:
     classes = object_names(refusal.objects.list_objects("runtimeclasses.node.k8s.io"))
     if match[1] in classes:
-        return _resolved_diagnosis(f"there was no RuntimeClass {match[1]}")
+        return _already_resolved_diagnosis(f"there was no RuntimeClass {match[1]}")
     advice = f"Create it, or name another one: {', '.join(classes)}" if classes else "Create it."
     return Diagnosis(f"there is no RuntimeClass {match[1]}", advice=advice)
 
@@ -185,5 +185,5 @@ _PATTERNS: Sequence[tuple[str, Callable[[PodCreationRejection, re.Match[str]], D
     (r'violates PodSecurity "(\w+):[^"]*": (.+)', _diagnose_pod_security),
     (r"(maximum|minimum) (\S+) usage per Container is (\S+), but (limit|request) is \S+", _diagnose_limit_range),
     (r"no PriorityClass with name (\S+) was found", _diagnose_priority_class),
-    (r'RuntimeClass "([^"]+)" not found', _no_runtime_class),
+    (r'RuntimeClass "([^"]+)" not found', _diagnose_runtime_class),
 )

@@ -23,7 +23,7 @@ def diagnose_ports(service: Document, pods: Sequence[Document], objects: Cluster
             diagnosis = None if serving else _diagnose_port_name(service, at, declared)
         elif serving:
             others = [pod for pod in pods if not _has_port(pod, target, protocol)]
-            diagnosis = _diagnose_other_workload(service, target, serving, others, objects)
+            diagnosis = _diagnose_selector_too_broad(service, target, serving, others, objects)
         else:
             diagnosis = _diagnose_port_number(service, at, declared)
         if diagnosis:
@@ -89,7 +89,7 @@ def _diagnose_port_number(service: Document, at: int, declared: Sequence[Documen
     return Diagnosis(state, fix, advice, assumption=f"the program does not listen on {target}", is_unknown=True)
 
 
-def _diagnose_other_workload(
+def _diagnose_selector_too_broad(
     service: Document, target: int, serving: Sequence[Document], others: Sequence[Document], objects: ClusterObjects
 ) -> Diagnosis | None:
     """Returns the answer if the Service also selects the pods of another workload, which do not have the port."""

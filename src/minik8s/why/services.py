@@ -58,7 +58,7 @@ def _diagnose_pods(service: Document, pods: Sequence[Document], objects: Cluster
         return (unknown_diagnosis(other.cause) if other.is_healthy else other).with_subject(
             f"{subject} has no ready endpoints"
         )
-    checks = (diagnose_ports, _diagnose_network_policies, _diagnose_local_traffic, _diagnose_load_balancer)
+    checks = (diagnose_ports, _diagnose_network_policies, _diagnose_local_traffic_policy, _diagnose_load_balancer)
     found = [diagnosis for check in checks if (diagnosis := check(service, ready, objects))]
     if other and other.is_problem:
         found.append(other.with_subject(f"{subject} has {len(ready)} of {len(pods)} endpoints"))
@@ -104,7 +104,9 @@ def _diagnose_network_policies(
     return None
 
 
-def _diagnose_local_traffic(service: Document, pods: Sequence[Document], objects: ClusterObjects) -> Diagnosis | None:
+def _diagnose_local_traffic_policy(
+    service: Document, pods: Sequence[Document], objects: ClusterObjects
+) -> Diagnosis | None:
     """With the traffic policy Local, a node without an endpoint drops connections. Load balancers avoid such nodes."""
     spec = service["spec"]
     for field in ("internalTrafficPolicy", *(["externalTrafficPolicy"] if spec.get("type") == "NodePort" else [])):

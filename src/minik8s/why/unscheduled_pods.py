@@ -18,7 +18,7 @@ from minik8s.api.storage_v1 import CSIDriver, CSINode, CSIStorageCapacity, Stora
 from minik8s.client.client import Client
 from minik8s.control.scheduler.config.parsing import DEFAULT_NAME, with_defaults
 from minik8s.control.scheduler.config.schema import Configuration
-from minik8s.control.scheduler.node_fit_explanations import NodeFitResult, node_results
+from minik8s.control.scheduler.node_fit_explanations import NodeFitResult, fit_results_per_node
 from minik8s.control.scheduler.plugins import dynamicresources, nodeaffinity
 from minik8s.control.scheduler.plugins.nodevolumelimits import AttachedVolumes
 from minik8s.control.scheduler.plugins.volumebinding import StorageObjects
@@ -73,7 +73,7 @@ class SchedulerSimulation(msgspec.Struct, frozen=True):
         finally:
             self.snapshot.set_node(to_model(self.nodes[name], Node))
 
-    def fits_without(self, pod: Document, other: Document) -> bool:
+    def fits_without_other_pod(self, pod: Document, other: Document) -> bool:
         """Whether a node accepts the pod once another pod has left."""
         self.snapshot.delete_pod(other["metadata"]["uid"])
         try:
@@ -82,7 +82,7 @@ class SchedulerSimulation(msgspec.Struct, frozen=True):
             self.snapshot.set_pod(to_model(other, Pod))
 
     def _run_plugins(self, pod: Pod, nodes: Sequence[NodeInfo] | None = None) -> list[NodeFitResult]:
-        return node_results(
+        return fit_results_per_node(
             pod,
             self.snapshot,
             _default_profile(),
@@ -166,7 +166,7 @@ def _diagnose_no_fitting_node(
     # A pod of a DaemonSet is meant for one node.
     results = [result for result in results if result.reasons != nodeaffinity.NOT_NAMED] or results
     plans = {}
-    for result in _sample_nodes(results):
+    for result in _representative_node_results(results):
         if plan := _plan_remedies(pod, scheduling, result):
             plans[result.node] = plan
     if not plans:
@@ -179,7 +179,7 @@ def _diagnose_no_fitting_node(
     reasons = " and ".join(dict.fromkeys(each.reason for each in plan.remedies))
     if others := _format_reason_counts([other for other in results if tuple(other.reasons) != tuple(result.reasons)]):
         reasons += f"; of the others, {others}"
-    fix = _fix_command(pod, template, plan, objects)
+    fix = _command_for_remedy_plan(pod, template, plan, objects)
     assumptions = ("fewer pods are enough" if each.is_fewer_pods else each.assumption for each in plan.remedies)
     assumption = ", and ".join(dict.fromkeys(filter(None, assumptions)))
     return Diagnosis(f"{subject} is pending: {scope} {reasons}", fix, "" if fix else _SEE_NODES, assumption=assumption)
@@ -194,14 +194,16 @@ def _diagnose_rollout(
 ) -> Diagnosis | None:
     """Returns the answer if a new pod of a Deployment needs the place of an old one, which waits for the new one."""
     deployment = template.owner
-    if template.kind != "Deployment" or not _keeps_all_pods(deployment):
+    if template.kind != "Deployment" or not _is_max_unavailable_zero(deployment):
         return None
     newest, *earlier = replicasets_of(deployment, objects) or [deployment]
     old = [
         other for owner in earlier for other in owned_by(owner, objects.list_objects("pods")) if is_pod_active(other)
     ]
     old = [other for other in old if other["spec"].get("nodeName")]
-    if not owned_by(newest, [pod]) or not any(scheduling.fits_without(pod, other) for other in old[:_TRIED_MAX]):
+    if not owned_by(newest, [pod]) or not any(
+        scheduling.fits_without_other_pod(pod, other) for other in old[:_TRIED_MAX]
+    ):
         return None
     why = (
         f"it only fits when an old pod has left ({_format_reason_counts(results)}), "
@@ -214,7 +216,7 @@ def _diagnose_rollout(
     return Diagnosis(why, fix, "One pod is then missing during each rollout.")
 
 
-def _keeps_all_pods(deployment: Document) -> bool:
+def _is_max_unavailable_zero(deployment: Document) -> bool:
     """Whether the maxUnavailable of a rolling update is 0. As upstream, a percentage is rounded down."""
     given = ((deployment["spec"].get("strategy") or {}).get("rollingUpdate") or {}).get("maxUnavailable")
     if isinstance(given, str):
@@ -228,7 +230,7 @@ def _format_reason_counts(results: Sequence[NodeFitResult]) -> str:
     return ", ".join(f"{count} {reason}" for reason, count in counts.most_common())
 
 
-def _sample_nodes(results: Sequence[NodeFitResult]) -> list[NodeFitResult]:
+def _representative_node_results(results: Sequence[NodeFitResult]) -> list[NodeFitResult]:
     """Returns nodes with different reasons first, because nodes with the same reasons are mostly alike."""
     firsts = {tuple(result.reasons): result for result in reversed(results)}.values()
     return [*firsts, *(result for result in results if result not in firsts)][:_TRIED_MAX]
@@ -258,7 +260,7 @@ def _plan_remedies(pod: Document, scheduling: SchedulerSimulation, result: NodeF
     return None if result.plugin else _RemedyPlan(remedies[0], tuple(remedies))
 
 
-def _fix_command(
+def _command_for_remedy_plan(
     pod: Document, template: PodTemplate, plan: _RemedyPlan, objects: ClusterObjects
 ) -> ShellCommand | None:
     if any(step.is_fewer_pods for step in plan.remedies):
@@ -330,9 +332,9 @@ def _build_simulation(pod: Document, objects: ClusterObjects) -> SchedulerSimula
     )
     if not dynamicresources.may_need_devices(to_model(pod, Pod)):
         return SchedulerSimulation(snapshot, StorageObjects(*storage), attached, {}, nodes)
-    from minik8s.why.devices import device_checks  # Imported late: few pods need devices.
+    from minik8s.why.devices import evaluate_device_placement  # Imported late: few pods need devices.
 
-    filters, with_classes = device_checks(
+    filters, with_classes = evaluate_device_placement(
         to_model(pod, Pod),
         _models_by_key(objects, _DEVICES[0], ResourceClaim),
         _models_by_key(objects, _DEVICES[1], ResourceSlice),

@@ -46,7 +46,7 @@ def diagnose_claim(claim: Document, objects: ClusterObjects) -> Diagnosis:
         return _diagnose_resize(claim)
     if phase == "Lost":
         why = f"{subject} is lost: its volume {claim['spec'].get('volumeName')} no longer exists"
-        return Diagnosis(why, _recreate_command(claim, volumeName=None), assumption="an empty volume is enough")
+        return Diagnosis(why, _claim_recreation_command(claim, volumeName=None), assumption="an empty volume is enough")
     return _diagnose_pending(claim, objects).with_details(last_events_table(claim, objects))
 
 
@@ -109,7 +109,7 @@ def _diagnose_pending(claim: Document, objects: ClusterObjects) -> Diagnosis:
         )
     is_selected = volume_matching.SELECTED_NODE in (claim["metadata"].get("annotations") or {})
     if storageclass.get("volumeBindingMode") == "WaitForFirstConsumer" and not is_selected:
-        return _diagnose_consumers(claim, objects)
+        return _diagnose_first_consumer_wait(claim, objects)
     if provisioner == NO_PROVISIONER:
         return unknown_diagnosis(f"{subject} yet, although a volume fits")
     if failures := event_messages(claim, objects, "ProvisioningFailed"):
@@ -133,7 +133,7 @@ def _diagnose_named_volume(claim: Document, objects: ClusterObjects) -> Diagnosi
     return _diagnose_volume_mismatch(claim, volume) or unknown_diagnosis(f"the volume {name} fits")
 
 
-def _diagnose_consumers(claim: Document, objects: ClusterObjects) -> Diagnosis:
+def _diagnose_first_consumer_wait(claim: Document, objects: ClusterObjects) -> Diagnosis:
     """The claim is bound when the scheduler selects a node for one of its pods."""
     subject, pods = display_name(claim), list(filter(is_pod_active, pods_using(claim, objects)))
     if not pods:
@@ -172,13 +172,14 @@ def _diagnose_storage_class(claim: Document, name: str, objects: ClusterObjects)
         why = f"there is no StorageClass {name}, and no volume of this class is available"
         if meant := similar_name(name, object_names(classes)):
             return Diagnosis(
-                f"there is no StorageClass {name}, but {meant}", _recreate_command(claim, storageClassName=meant)
+                f"there is no StorageClass {name}, but {meant}",
+                _claim_recreation_command(claim, storageClassName=meant),
             )
     else:
         why = f"its StorageClass {name or json.dumps(name)} creates no volumes, and no volume is available"
     if len(chosen) != 1:
         return Diagnosis(why, advice="Create a PersistentVolume, or name a StorageClass that creates volumes.")
-    fix = _recreate_command(claim, storageClassName=chosen[0])
+    fix = _claim_recreation_command(claim, storageClassName=chosen[0])
     return Diagnosis(why, fix, assumption=f"a new volume of the class {chosen[0]} is enough")
 
 
@@ -234,7 +235,7 @@ def _diagnose_volume_mismatch(claim: Document, volume: Document) -> Diagnosis | 
     why = f"the volume {name} {reasons.get(misfit, f'does not fit: {misfit}')}"
     if volume_matching.binding_mismatch_reason(changed, typed_volume):
         return Diagnosis(why, advice="Create a volume that fits, or create the claim again.")
-    return Diagnosis(why, _recreate_command(claim, **changes), assumption="this volume is right for the claim")
+    return Diagnosis(why, _claim_recreation_command(claim, **changes), assumption="this volume is right for the claim")
 
 
 def _has_fitting_volume(claim: Document, objects: ClusterObjects) -> bool:
@@ -243,7 +244,7 @@ def _has_fitting_volume(claim: Document, objects: ClusterObjects) -> bool:
     return volume_matching.find_best_volume(to_model(claim, PersistentVolumeClaim), volumes) is not None
 
 
-def _recreate_command(claim: Document, **changes: Any) -> ShellCommand:
+def _claim_recreation_command(claim: Document, **changes: Any) -> ShellCommand:
     """Returns the command that creates the claim again with changes: its spec is immutable, and it has no data."""
     changed = copy.deepcopy(claim)
     changed["spec"] |= changes

@@ -58,7 +58,7 @@ def _find_workload_problem(workload: Document, objects: ClusterObjects) -> Diagn
         )
     wanted = _desired_replicas(workload)
     if not wanted and kind == "DaemonSet":
-        return _diagnose_nodes(workload, objects).with_subject(f"{subject} has no pods")
+        return _diagnose_no_daemonset_nodes(workload, objects).with_subject(f"{subject} has no pods")
     if not wanted and (owner := controller_of(workload)):
         return unknown_diagnosis(f"{subject} is scaled to 0", f"Ask for its {owner['kind']} {owner['name']}.")
     if not wanted:
@@ -72,7 +72,9 @@ def _find_workload_problem(workload: Document, objects: ClusterObjects) -> Diagn
         return Diagnosis(f"{subject}: {failed.get('message')}", advice="See its pods and events below.")
     ready = sum(is_pod_active(pod) and is_condition_true(pod, "Ready") for pod in _pods_of(current, objects))
     if {ready, _updated_replicas(workload), sum(map(is_pod_active, _pods_of(workload, objects)))} != {wanted}:
-        return _unfinished_diagnosis(f"{subject} is not complete: {ready} of {wanted} pods are ready", current, objects)
+        return _unknown_cause_diagnosis(
+            f"{subject} is not complete: {ready} of {wanted} pods are ready", current, objects
+        )
     checked = "the number and the revision of its pods", "their conditions and containers"
     return healthy_diagnosis(f"{subject} is complete: {ready} pods are ready", *checked)
 
@@ -91,12 +93,15 @@ def _diagnose_pods(workload: Document, current: Document, wanted: int, objects: 
     # A pod that has ended is only a problem until another one has taken its place.
     ended = [pod for pod in _pods_of(workload, objects) if not is_pod_active(pod)] if missing > 0 or not active else []
     ended.sort(key=lambda pod: pod["metadata"].get("creationTimestamp") or "", reverse=True)
-    suspects = [*filter(_is_suspect_pod, active), *(pod for pod in ended if pod["status"].get("phase") != "Succeeded")]
+    suspects = [
+        *filter(_is_pod_unhealthy_or_resizing, active),
+        *(pod for pod in ended if pod["status"].get("phase") != "Succeeded"),
+    ]
     diagnoses = (diagnose_pod(pod, objects) for pod in suspects[:_PODS_MAX])
     return next((diagnosis for diagnosis in diagnoses if diagnosis.is_problem), refused)
 
 
-def _is_suspect_pod(pod: Document) -> bool:
+def _is_pod_unhealthy_or_resizing(pod: Document) -> bool:
     """Whether a pod is not ready, has restarted, or waits for a resize."""
     status = pod.get("status") or {}
     containers = (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ()))
@@ -104,7 +109,7 @@ def _is_suspect_pod(pod: Document) -> bool:
     return has_restarted or not is_condition_true(pod, "Ready") or is_condition_true(pod, "PodResizePending")
 
 
-def _unfinished_diagnosis(state: str, owner: Document, objects: ClusterObjects) -> Diagnosis:
+def _unknown_cause_diagnosis(state: str, owner: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns the answer without a cause, with the details of a pod that is not ready."""
     pod = next(
         (pod for pod in _pods_of(owner, objects) if is_pod_active(pod) and not is_condition_true(pod, "Ready")), None
@@ -115,7 +120,7 @@ def _unfinished_diagnosis(state: str, owner: Document, objects: ClusterObjects) 
     return unknown_diagnosis(f"{state}; {diagnosis.cause}", diagnosis.advice).with_details(*diagnosis.details)
 
 
-def _diagnose_nodes(daemonset: Document, objects: ClusterObjects) -> Diagnosis:
+def _diagnose_no_daemonset_nodes(daemonset: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns why no node should run a pod of a DaemonSet."""
     template = PodTemplate(daemonset)
     spec = to_model(template.spec, PodSpec)
@@ -166,7 +171,7 @@ def _diagnose_job(job: Document, objects: ClusterObjects) -> Diagnosis:
     active = list(filter(is_pod_active, _pods_of(job, objects)))
     if active and all(is_condition_true(pod, "Ready") for pod in active):
         return healthy_diagnosis(f"{subject} is running with {len(active)} pods", "its conditions", "those of its pods")
-    return _unfinished_diagnosis(f"{subject} has not completed", job, objects)
+    return _unknown_cause_diagnosis(f"{subject} has not completed", job, objects)
 
 
 def diagnose_cronjob(cronjob: Document, objects: ClusterObjects) -> Diagnosis:

@@ -73,7 +73,7 @@ def test_quota_scopes_select_best_effort_or_terminating_pods():
 def test_pods_must_specify_the_resources_that_a_quota_limits():
     containers = [CONTAINER, {"name": "b"}, {"name": "a"}]
     assert (
-        quota_usage.missing_resources({"spec": {"containers": containers}}, ["requests.cpu", "pods"])
+        quota_usage.missing_resources_message({"spec": {"containers": containers}}, ["requests.cpu", "pods"])
         == "requests.cpu for: a,b"
     )
 
@@ -99,9 +99,9 @@ def test_resource_claim_usage_counts_devices_per_device_class():
 
 def test_pod_level_resources_exempt_containers_from_specifying_quota_resources():
     spec = {"containers": [{"name": "c"}]}
-    assert quota_usage.missing_resources({"spec": spec}, ["requests.cpu"]) == "requests.cpu for: c"
+    assert quota_usage.missing_resources_message({"spec": spec}, ["requests.cpu"]) == "requests.cpu for: c"
     spec["resources"] = {"limits": {"memory": "1Gi"}}
-    assert quota_usage.missing_resources({"spec": spec}, ["requests.cpu"]) == ""
+    assert quota_usage.missing_resources_message({"spec": spec}, ["requests.cpu"]) == ""
 
 
 @pytest.mark.parametrize(

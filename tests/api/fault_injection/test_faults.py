@@ -44,12 +44,16 @@ def test_fault_filter_selects_requests(fault: Fault, asked: Request, is_meant: b
 
 
 def test_fault_fires_at_most_n_times_and_random_hits_repeat_with_the_same_seed() -> None:
-    twice = [Fault("error", times=2).hits_next_request(matched, min(matched, 2)) for matched in range(4)]
+    twice = [Fault("error", times=2).should_affect_next_request(matched, min(matched, 2)) for matched in range(4)]
     assert twice == [True, True, False, False]
-    chosen = [Fault("error", probability=0.5, seed=7).hits_next_request(matched, 0) for matched in range(100)]
-    assert chosen == [Fault("error", probability=0.5, seed=7).hits_next_request(matched, 0) for matched in range(100)]
+    chosen = [Fault("error", probability=0.5, seed=7).should_affect_next_request(matched, 0) for matched in range(100)]
+    assert chosen == [
+        Fault("error", probability=0.5, seed=7).should_affect_next_request(matched, 0) for matched in range(100)
+    ]
     assert 30 < sum(chosen) < 70
-    assert chosen != [Fault("error", probability=0.5, seed=8).hits_next_request(matched, 0) for matched in range(100)]
+    assert chosen != [
+        Fault("error", probability=0.5, seed=8).should_affect_next_request(matched, 0) for matched in range(100)
+    ]
 
 
 @pytest.mark.parametrize(

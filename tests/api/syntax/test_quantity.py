@@ -79,6 +79,6 @@ def test_milli_and_whole_values_of_a_quantity_are_rounded_up(text, milli, whole)
 def test_plain_integer_quantity_has_the_same_canonical_form_as_the_rendered_number(text):
     assert (
         quantity.canonicalize_quantity(text)
-        == quantity.canonical_of_resource(text)
+        == quantity.canonicalize_resource_amount(text)
         == quantity.format_quantity(int(text))
     )

@@ -5,7 +5,7 @@ import pytest
 from click.testing import CliRunner
 from prometheus_client import CollectorRegistry
 
-from minik8s.cli.options.component import leader_election_flags, runs_component
+from minik8s.cli.options.component import as_component_command, leader_election_flags
 
 
 class Toy:
@@ -29,7 +29,7 @@ def test_component_returned_by_a_command_is_run() -> None:
 
     @click.command()
     @click.option("--colour")
-    @runs_component
+    @as_component_command
     def command(colour: str) -> Toy:
         assert colour == "red"
         return toy
@@ -42,7 +42,7 @@ def test_command_group_runs_its_component_only_without_a_subcommand() -> None:
     toy = Toy()
 
     @click.group(invoke_without_command=True)
-    @runs_component
+    @as_component_command
     def command() -> Toy:
         return toy
 
@@ -60,7 +60,7 @@ def test_command_group_runs_its_component_only_without_a_subcommand() -> None:
 def test_invalid_leader_election_flags_are_rejected_before_the_start(duration: str, exit_code: int) -> None:
     @click.command()
     @leader_election_flags
-    @runs_component
+    @as_component_command
     def command(*, leader_elect: bool, timing: object, identity: str) -> Toy:
         assert leader_elect and identity
         return Toy()
@@ -71,7 +71,7 @@ def test_invalid_leader_election_flags_are_rejected_before_the_start(duration: s
 def test_leader_election_flags_are_ignored_when_leader_elect_is_false(tmp_path) -> None:
     @click.command()
     @leader_election_flags
-    @runs_component
+    @as_component_command
     def command(*, leader_elect: bool, timing: object, identity: str) -> Toy:
         return Toy()
 
@@ -83,7 +83,7 @@ def test_leader_election_flags_are_ignored_when_leader_elect_is_false(tmp_path) 
 
 def test_an_unknown_log_level_is_refused() -> None:
     @click.command()
-    @runs_component
+    @as_component_command
     def command() -> Toy:
         return Toy()
 

@@ -11,7 +11,7 @@ from minik8s.cli.options.option_types import (
     DURATION,
     POSITIVE_DURATION,
     SECONDS,
-    errors_as_messages,
+    exit_with_message_on_error,
     parse_key_value_pairs,
     parse_named_addresses,
     parse_named_directories,
@@ -54,7 +54,7 @@ def test_key_value_pairs_are_parsed() -> None:
 def test_user_errors_are_printed_in_one_line(error: Exception, message: str) -> None:
     @click.command()
     def command() -> None:
-        with errors_as_messages(KeyError):
+        with exit_with_message_on_error(KeyError):
             raise error
 
     done = CliRunner().invoke(command)
@@ -62,7 +62,7 @@ def test_user_errors_are_printed_in_one_line(error: Exception, message: str) -> 
 
 
 def test_unexpected_errors_are_not_hidden() -> None:
-    with pytest.raises(ZeroDivisionError), errors_as_messages(KeyError):
+    with pytest.raises(ZeroDivisionError), exit_with_message_on_error(KeyError):
         raise ZeroDivisionError
 
 

@@ -13,13 +13,13 @@ def written(passphrase: str = "", parts: dict[str, list[bytes]] | None = None) -
     file = io.BytesIO()
     writer = ArchiveWriter(file, passphrase)
     for name, pieces in (PARTS if parts is None else parts).items():
-        writer.add_part(name, pieces)
+        writer.add_entry(name, pieces)
     writer.write_end_marker()
     return file.getvalue()
 
 
 def read(data: bytes, passphrase: str = "") -> dict[str, bytes]:
-    return {name: part.read() for name, part in ArchiveReader(io.BytesIO(data), passphrase).read_parts()}
+    return {name: part.read() for name, part in ArchiveReader(io.BytesIO(data), passphrase).read_entries()}
 
 
 @pytest.mark.parametrize("passphrase", ["", "correct horse"])
@@ -28,7 +28,7 @@ def test_archive_parts_round_trip_with_and_without_a_passphrase(passphrase):
 
 
 def test_archive_part_can_be_read_in_chunks_or_skipped():
-    for name, part in ArchiveReader(io.BytesIO(written())).read_parts():
+    for name, part in ArchiveReader(io.BytesIO(written())).read_entries():
         if name == "large":
             assert (part.read(2), len(part.read(2_999_997)), part.read(5), part.read(5)) == (
                 b"xx",

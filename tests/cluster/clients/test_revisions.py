@@ -4,8 +4,8 @@ import asyncio
 
 import pytest
 
-from minik8s.cluster.clients.revisions import ObjectVersion, ObjectVersionRange, read_revisions
-from minik8s.cluster.clients.store_members import ask_in_turn
+from minik8s.cluster.clients.revisions import ObjectVersion, ObjectVersionRange, read_object_versions
+from minik8s.cluster.clients.store_members import send_requests_sequentially
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.store.serving import serving
 
@@ -54,10 +54,12 @@ def test_object_history_is_read_back_to_the_compacted_revision(
     async def scenario() -> ObjectVersionRange:
         async with serving() as (_, address):
             urls = [f"http://{address}"]
-            await asyncio.to_thread(ask_in_turn, urls, None, "KV/Txn", WRITES, rpc.TxnResponse)
+            await asyncio.to_thread(send_requests_sequentially, urls, None, "KV/Txn", WRITES, rpc.TxnResponse)
             if compacted:
                 request = rpc.CompactionRequest(revision=compacted)
-                await asyncio.to_thread(ask_in_turn, urls, None, "KV/Compact", [request], rpc.CompactionResponse)
-            return await asyncio.to_thread(read_revisions, urls, None, after=after)
+                await asyncio.to_thread(
+                    send_requests_sequentially, urls, None, "KV/Compact", [request], rpc.CompactionResponse
+                )
+            return await asyncio.to_thread(read_object_versions, urls, None, after=after)
 
     assert asyncio.run(scenario()) == expected

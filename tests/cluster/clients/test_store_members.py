@@ -7,7 +7,7 @@ from threading import Event
 import grpc
 import pytest
 
-from minik8s.cluster.clients.store_members import CallError, call_any_member, fetch_member_status
+from minik8s.cluster.clients.store_members import StoreCallError, call_any_member, fetch_member_status
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from minik8s.wire.etcd.kv_pb2 import KeyValue
 from tests.ports import free_port
@@ -35,7 +35,7 @@ def test_only_reads_skip_an_unresponsive_member() -> None:
         call_any_member(
             urls, None, "Cluster/MemberList", rpc.MemberListRequest(), rpc.MemberListResponse, timeout_s=0.2
         )
-        with pytest.raises(CallError, match="Deadline Exceeded"):
+        with pytest.raises(StoreCallError, match="Deadline Exceeded"):
             call_any_member(
                 urls, None, "Cluster/MemberAdd", rpc.MemberAddRequest(), rpc.MemberAddResponse, timeout_s=0.2
             )

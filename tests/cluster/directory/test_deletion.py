@@ -14,7 +14,7 @@ from minik8s.cli.main import main
 from minik8s.cluster.directory import deletion
 from minik8s.cluster.directory.cluster import ClusterError, image_pool_directory, load_cluster
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
-from minik8s.node.runtime.images.content_store import own_subdirectory
+from minik8s.node.runtime.images.content_store import current_user_subdirectory
 from minik8s.node.runtime.images.store import ImageStore
 from tests.e2e.harness import interpreter_of_anyone
 from tests.node.runtime.images.tars import entry, image, oci_archive, tar
@@ -45,7 +45,7 @@ def test_deletion_removes_all_data(made: Path) -> None:
 
 
 def test_deletion_removes_image_content_that_no_other_cluster_needs(made: Path) -> None:
-    pool = own_subdirectory(image_pool_directory(made))
+    pool = current_user_subdirectory(image_pool_directory(made))
     archives = [
         oci_archive(made / f"{name}.tar", *image([tar(entry(name))]), name=f"{name}:1") for name in ("mine", "common")
     ]
@@ -66,11 +66,11 @@ from minik8s.cluster.directory import deletion
 from minik8s.cluster.directory.cluster import image_pool_directory
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
 from minik8s.kit.rootless import run_as_namespace_root
-from minik8s.node.runtime.images.content_store import own_subdirectory
+from minik8s.node.runtime.images.content_store import current_user_subdirectory
 from minik8s.node.runtime.images.store import ImageStore
 archive, directory = map(Path, sys.argv[1:])
 resolve_settings(directory, RequestedSettings(name=directory.name))
-pool = own_subdirectory(image_pool_directory(directory))
+pool = current_user_subdirectory(image_pool_directory(directory))
 asyncio.run(ImageStore(directory / "images", pool=pool).load(archive))
 run_as_namespace_root.run(
     ["sh", "-c", 'mkdir "$0" && touch "$0/file" && chown -R 5:5 "$0"', str(directory / "upper")]

@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.cluster.directory import deletion
 from minik8s.cluster.directory.cluster import ClusterError
-from minik8s.cluster.directory.kubelet_directories import claim_chosen_directory
+from minik8s.cluster.directory.kubelet_directories import claim_custom_root_directory
 from minik8s.cluster.directory.requested_settings import resolve_settings
 from tests.cluster.factories import plan_of, wanted
 
@@ -43,13 +43,13 @@ def test_cluster_deletion_keeps_preexisting_files_in_the_kubelet_root_dir(tmp_pa
     root, cluster = tmp_path / "kubelet", tmp_path / "a"
     settings = wanted(nodes=1, extra_config={"kubelet.root-dir": str(root)})
     resolve_settings(cluster, settings)
-    claim_chosen_directory(cluster)
+    claim_custom_root_directory(cluster)
     (root / "plugins/driver").mkdir(parents=True)
     (root / "config.yaml").touch()
     deletion.delete(cluster)
     assert [path.name for path in root.iterdir()] == ["config.yaml"]
     resolve_settings(cluster, settings)
-    claim_chosen_directory(cluster)
+    claim_custom_root_directory(cluster)
     (root / "config.yaml").unlink()
     deletion.delete(cluster)
     assert not root.exists()
@@ -59,6 +59,6 @@ def test_cluster_deletion_keeps_pod_directories_of_another_kubelet(tmp_path: Pat
     pod = tmp_path / "kubelet/pods/uid"
     pod.mkdir(parents=True)
     resolve_settings(tmp_path / "a", wanted(nodes=1, extra_config={"kubelet.root-dir": str(tmp_path / "kubelet")}))
-    claim_chosen_directory(tmp_path / "a")
+    claim_custom_root_directory(tmp_path / "a")
     deletion.delete(tmp_path / "a")
     assert pod.exists()

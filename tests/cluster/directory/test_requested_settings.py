@@ -16,7 +16,7 @@ import pytest
 from minik8s.cluster.directory import addresses, cluster
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, ExternalStore
-from minik8s.cluster.directory.requested_settings import reserve_replica, resolve_settings
+from minik8s.cluster.directory.requested_settings import reserve_new_store_member, resolve_settings
 from minik8s.cluster.processes.process_identity import find_process
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState
 from tests.cluster.factories import wanted
@@ -58,7 +58,7 @@ def test_ingress_uses_ports_80_and_443_unless_they_are_taken(tmp_path: Path) -> 
 def test_occupied_default_port_is_replaced_by_another_port() -> None:
     ip = "127.2.255.253"
     with socket.socket() as other:
-        other.bind((ip, taken := addresses.free_port((), 2)))
+        other.bind((ip, taken := addresses.find_free_port((), 2)))
         assert addresses.preferred_or_free_port(ip, taken, (), 2) != taken
 
 
@@ -117,14 +117,14 @@ def test_clusters_in_different_data_directories_share_no_port(tmp_path: Path) ->
 
 
 def test_port_and_network_allocation_skips_ports_and_networks_in_use() -> None:
-    first = addresses.free_port(set(), 2)
+    first = addresses.find_free_port(set(), 2)
     with socket.socket() as busy:
         busy.bind(("127.0.0.1", first))
         busy.listen()
-        assert addresses.free_port(set(), 2) != first
-    network = addresses.free_network(set(), random.Random(7))
+        assert addresses.find_free_port(set(), 2) != first
+    network = addresses.find_free_network_number(set(), random.Random(7))
     with addresses.reserve_host_wide_name(addresses.network_lock_name(network)):
-        assert addresses.free_network(set(), random.Random(7)) != network
+        assert addresses.find_free_network_number(set(), random.Random(7)) != network
 
 
 def test_reserved_network_is_not_given_to_another_cluster(tmp_path: Path) -> None:
@@ -179,9 +179,9 @@ def test_nodes_flag_is_rejected_on_a_machine_that_joined_another_control_plane(t
 
 def test_exhaustion_of_ports_or_networks_is_reported() -> None:
     with pytest.raises(addresses.NoFreeAddressError):
-        addresses.free_network(addresses.NETWORKS, random.Random(1))
+        addresses.find_free_network_number(addresses.NETWORKS, random.Random(1))
     with pytest.raises(addresses.NoFreeAddressError):
-        addresses.free_port(addresses.PORTS, 2)
+        addresses.find_free_port(addresses.PORTS, 2)
 
 
 @pytest.mark.parametrize(
@@ -252,12 +252,12 @@ def test_existing_cluster_cannot_switch_to_an_external_etcd(tmp_path: Path) -> N
 def test_new_store_members_never_reuse_an_initial_name(tmp_path: Path) -> None:
     made = resolve_settings(tmp_path / "a", wanted(stores=2))
     assert resolve_settings(tmp_path / "a", wanted(stores=3)) == made, "those of a running store are changed one by one"
-    reserved, name = reserve_replica(made, tmp_path / "a")
+    reserved, name = reserve_new_store_member(made, tmp_path / "a")
     assert (name, reserved.changing, reserved.store_names) == ("store-2", "store-2", made.store_names)
     grown = msgspec.structs.replace(reserved, members=["store-1", "store-2"], changing="")
     cluster.save_cluster(grown, tmp_path / "a")
     assert resolve_settings(tmp_path / "a", wanted()) == grown
-    assert reserve_replica(grown, tmp_path / "a")[1] == "store-3"
+    assert reserve_new_store_member(grown, tmp_path / "a")[1] == "store-3"
 
 
 def test_cluster_json_of_a_newer_format_is_rejected_and_left_unchanged(tmp_path: Path) -> None:

@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from minik8s.cluster.directory.requested_settings import resolve_settings
-from minik8s.cluster.faults.clock_skip import advance_clock, split_by_advance_order
+from minik8s.cluster.faults.clock_skip import advance_clock, split_off_heartbeat_checkers
 from minik8s.cluster.faults.outage import FaultError
 from minik8s.cluster.processes.process_identity import Process, find_process
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState
@@ -17,7 +17,10 @@ from tests.cluster.factories import wanted
 def test_clock_skip_advances_kubelets_before_the_controller_process() -> None:
     kubelet, shared = Process(1, "a"), Process(2, "a")
     processes = {"dns": shared, "kubelet-node-0": kubelet, "controllers": shared}
-    assert split_by_advance_order(processes) == ({"kubelet-node-0": kubelet}, {"dns": shared, "controllers": shared})
+    assert split_off_heartbeat_checkers(processes) == (
+        {"kubelet-node-0": kubelet},
+        {"dns": shared, "controllers": shared},
+    )
 
 
 @pytest.mark.parametrize(("by_s", "step_s"), [(-1, 0), (1, -1)])

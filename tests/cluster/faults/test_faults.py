@@ -14,7 +14,7 @@ from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.faults.faults import (
     ClusterFaultInjector,
     _AffectedComponents,
-    can_be_healthy,
+    can_be_healthy_despite_faults,
     needs_separate_processes,
     target_components,
 )
@@ -62,7 +62,7 @@ def test_components_are_not_expected_healthy_without_store_or_api_servers(
     name: str, hit: list[str], *, can: bool
 ) -> None:
     cluster = Cluster(name="a", stores=3, apiservers=2, nodes=2, network=2, ports={})
-    assert can_be_healthy([name], cluster, hit) is can
+    assert can_be_healthy_despite_faults([name], cluster, hit) is can
 
 
 @pytest.mark.parametrize(

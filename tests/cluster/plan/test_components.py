@@ -10,7 +10,7 @@ import yaml
 
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import ClusterError, ExternalStore
-from minik8s.cluster.directory.requested_settings import reserve_replica, resolve_settings
+from minik8s.cluster.directory.requested_settings import reserve_new_store_member, resolve_settings
 from minik8s.cluster.plan import components, servers
 from minik8s.cluster.plan.tasks import COMMANDS, task_subcommand
 from minik8s.control.apiserver.audit import policy
@@ -152,7 +152,7 @@ def test_external_store_replaces_the_store_members(tmp_path: Path) -> None:
 def test_initial_store_members_keep_their_flags_and_later_ones_join_as_existing(tmp_path: Path) -> None:
     """A founder without a log begins by its flags: with a member more in them it would wait for that one's vote."""
     made = resolve_settings(tmp_path / "a", wanted(stores=2))
-    reserved, _ = reserve_replica(made, tmp_path / "a")
+    reserved, _ = reserve_new_store_member(made, tmp_path / "a")
     grown = msgspec.structs.replace(reserved, members=["store-1", "store-2"])
     plan = plan_of(grown, tmp_path / "a")
     founded, joined = (value(plan[name], "--initial-cluster") for name in grown.store_names)

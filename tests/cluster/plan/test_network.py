@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from minik8s.cluster.directory.addresses import free_network, has_ipv6, route_destinations
+from minik8s.cluster.directory.addresses import find_free_network_number, has_ipv6, host_route_destinations
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError
 from minik8s.cluster.directory.requested_settings import RequestedSettings, resolve_settings
-from minik8s.cluster.plan.network import pod_cni_config, render_networks
+from minik8s.cluster.plan.network import plan_network_namespaces, pod_cni_config
 from minik8s.cluster.processes.namespaces import HOST, NetworkNamespace, NetworkNamespaces, call_in_network_namespace
 from minik8s.kit.crypto.csr_signing import certificate_alt_names
 from minik8s.kit.process.run import StartError
@@ -22,7 +22,7 @@ CLUSTER = Cluster(name="a", stores=1, apiservers=1, nodes=2, network=4, ports={}
 
 
 def test_nodes_share_a_bridge_and_have_routes_to_all_pods() -> None:
-    switch, first, _, host = render_networks(CLUSTER)
+    switch, first, _, host = plan_network_namespaces(CLUSTER)
     assert switch.commands == [
         "link add br0 type bridge",
         "link set br0 up",
@@ -53,7 +53,7 @@ def test_nodes_share_a_bridge_and_have_routes_to_all_pods() -> None:
 def test_rootless_cluster_has_egress_and_forwards_requested_ports() -> None:
     ports = {"egress": 7, "egress/health": 8, "store-0/client": 9, "apiserver-0/rest": 10, "kubelet-node-0/health": 11}
     cluster = replace(CLUSTER, is_rootless=True, ports=ports | {"ingress": 12, "proxy/health": 13})
-    outside, *_, host = render_networks(cluster)
+    outside, *_, host = plan_network_namespaces(cluster)
     assert "addr add 10.5.253.2/30 dev host" in outside.commands
     assert "redirect to :7" in outside.rules
     assert host.commands[-1] == "route add default via 10.5.253.2"
@@ -74,7 +74,7 @@ def test_pods_have_addresses_of_their_node() -> None:
 
 def test_nodes_and_pods_can_have_addresses_of_both_families() -> None:
     cluster = replace(CLUSTER, has_ipv6=True)
-    _, first, _, host = render_networks(cluster)
+    _, first, _, host = plan_network_namespaces(cluster)
     assert first.commands[-3:] == [
         "addr add fd6d:3873:4:fffe::1/64 dev eth0 nodad",
         "route add ::/0 via fd6d:3873:4:fffe::ffff",
@@ -128,9 +128,9 @@ def test_networks_routed_elsewhere_on_this_machine_are_skipped(tmp_path: Path) -
     for destination, mask in (("00000000", "00000000"), ("0000000A", "000000FF"), ("0001070A", "00FFFFFF")):
         lines.append(f"eth0 {destination} 00000000 1 0 0 0 {mask} 0 0 0")
     table.write_text("\n".join(lines))
-    assert list(map(str, route_destinations(table))) == ["10.7.1.0/24"]
+    assert list(map(str, host_route_destinations(table))) == ["10.7.1.0/24"]
     rng = random.Random(1)
-    found = {free_network(set(range(8, 254, 2)), rng, route_destinations(table)) for _ in range(50)}
+    found = {find_free_network_number(set(range(8, 254, 2)), rng, host_route_destinations(table)) for _ in range(50)}
     assert found == {2, 4}
 
 

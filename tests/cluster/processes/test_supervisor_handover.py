@@ -4,7 +4,7 @@ import signal
 
 import pytest
 
-from minik8s.cluster.processes.component_locks import hold_shared_lock, keep_down_lock_path
+from minik8s.cluster.processes.component_locks import hold_shared_lock, no_restart_lock_path
 from minik8s.cluster.processes.supervisor_state import SupervisedTask, SupervisorPlan, read_state, send_new_plan
 from minik8s.cluster.teardown import stop_cluster
 from tests.cluster.processes.supervised import Cluster, toys
@@ -29,7 +29,7 @@ def successor(cluster: Cluster) -> Cluster:
 def take(cluster: Cluster, *tasks: SupervisedTask) -> None:
     """Have the successor run them, the last one anew."""
     state = cluster.state
-    with hold_shared_lock(keep_down_lock_path(cluster.directory, tasks[-1].name)):
+    with hold_shared_lock(no_restart_lock_path(cluster.directory, tasks[-1].name)):
         process = next(task.process for task in state.tasks if task.name == tasks[-1].name)
         process.kill(signal.SIGKILL)
         wait_until(lambda: not process.is_alive())

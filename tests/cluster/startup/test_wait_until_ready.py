@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from minik8s.cluster.addons.default_objects import ensure_default_classes, make_room_for_metrics
+from minik8s.cluster.addons.default_objects import delete_obsolete_metrics_objects, ensure_default_classes
 from minik8s.cluster.addons.metrics_roles import APISERVICE, APISERVICES, PATH
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.processes.process_identity import find_process
@@ -148,7 +148,9 @@ def test_nodes_are_listed_only_once_while_a_cluster_waits_for_them(tmp_path: Pat
 
 def test_only_the_apiservice_of_the_built_in_metrics_server_is_removed() -> None:
     ours, another = Api(), Api(port=443)
-    assert make_room_for_metrics(ours, small_cluster()) and make_room_for_metrics(another, small_cluster())
+    assert delete_obsolete_metrics_objects(ours, small_cluster()) and delete_obsolete_metrics_objects(
+        another, small_cluster()
+    )
     assert f"{APISERVICES}/{APISERVICE}" in ours.deleted
     assert another.deleted == []
 

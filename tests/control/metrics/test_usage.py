@@ -5,16 +5,16 @@ import pytest
 
 from minik8s.client.unstructured import PartialObject
 from minik8s.control.metrics import metrics_objects
-from minik8s.control.metrics.kubelet_metrics import MetricPoint, Scrape
+from minik8s.control.metrics.kubelet_metrics import KubeletScrapeResult, MetricPoint
 from minik8s.control.metrics.usage import MeasuredUsage, ResourceUsageStore
 
 
-def scrape(at_s: float, **containers: tuple[float, float]) -> Scrape:
+def scrape(at_s: float, **containers: tuple[float, float]) -> KubeletScrapeResult:
     """Of a pod `web`: container → (processor seconds, start)."""
     points = {
         ("d", "web", name): MetricPoint(at_s, cpu_s, 100, start_s) for name, (cpu_s, start_s) in containers.items()
     }
-    return Scrape(MetricPoint(at_s, at_s, 1000), points)
+    return KubeletScrapeResult(MetricPoint(at_s, at_s, 1000), points)
 
 
 @pytest.mark.parametrize(
@@ -31,7 +31,7 @@ def scrape(at_s: float, **containers: tuple[float, float]) -> Scrape:
         # A pod is known when all of its containers are.
         ([scrape(10, c=(1, 0)), scrape(20, c=(2, 0), d=(1, 12))], None),
         # A kubelet that was silent must be seen twice again.
-        ([scrape(10, c=(1, 0)), scrape(20, c=(6, 0)), Scrape(None), scrape(40, c=(7, 0))], None),
+        ([scrape(10, c=(1, 0)), scrape(20, c=(6, 0)), KubeletScrapeResult(None), scrape(40, c=(7, 0))], None),
     ],
 )
 def test_pod_usage_is_the_difference_of_two_scrapes(looks, cores):

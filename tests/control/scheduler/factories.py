@@ -78,7 +78,7 @@ def decide_on(snapshot, asked, seed=1, by=DEFAULT):
         percentage=by.percentage,
     )
     return scheduling_cycle.select_best_node(
-        found, tastes=by.normalized_scores, rankings=by.rankings_for(info, snapshot), rng=rng
+        found, tastes=by.normalized_scores, rankings=by.score_functions_for_pod(info, snapshot), rng=rng
     )
 
 

@@ -13,7 +13,7 @@ def test_nominated_resources_are_available_only_to_higher_priority_pods():
     [found] = snapshot.nodes()
 
     def taken(info):
-        with nominations.as_seen_by_pod(info):
+        with nominations.hide_own_and_lower_nominations(info):
             return found.requested.get("cpu", 0)
 
     assert taken(pod_info(pod("lower", priority=9))) == taken(pod_info(pod("equal", priority=10))) == 3000

@@ -28,4 +28,4 @@ def info(cpu="2", **more):
     ids=["its status", "it comes", "it goes", "less", "more", "nothing asked", "other labels", "it is leaving"],
 )
 def test_pod_event_requeues_only_pods_rejected_by_the_affected_plugins(old, new, concerned):
-    assert queueing_hints.plugins_for_pod_change(old, new) == concerned
+    assert queueing_hints.plugins_affected_by_pod_change(old, new) == concerned

@@ -108,4 +108,4 @@ VOLUMES_AND_DEVICES = {"VolumeBinding", "VolumeZone", "DynamicResources"}
     ],
 )
 def test_node_update_requeues_only_pods_rejected_by_the_affected_plugins(new, expected):
-    assert queueing_hints.plugins_for_node_change(node(), new) == expected
+    assert queueing_hints.plugins_affected_by_node_change(node(), new) == expected

@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.control.storage.provisioner import volume_mismatch
+from minik8s.control.storage.provisioner import created_volume_mismatch_reason
 from minik8s.wire.csi import csi_pb2 as csi
 
 COPY = {"volume": {"volume_id": "v"}}
@@ -20,4 +20,4 @@ COPY = {"volume": {"volume_id": "v"}}
 )
 def test_provisioned_volume_must_match_the_request(asked, made, why):
     request = csi.CreateVolumeRequest(capacity_range={"required_bytes": 8}, **asked)
-    assert volume_mismatch(request, csi.Volume(**made)) == why
+    assert created_volume_mismatch_reason(request, csi.Volume(**made)) == why

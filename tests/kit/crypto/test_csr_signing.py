@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.x509.oid import NameOID
 
 from minik8s.control.apiserver.authn.certificates import parse_certificate_subject
-from minik8s.kit.crypto.csr_signing import InvalidCsr, Signer, read_request
+from minik8s.kit.crypto.csr_signing import InvalidCsr, Signer, parse_and_verify_csr
 from minik8s.kit.crypto.tls import CertificateAuthority
 from tests.kit.signing_requests import KEY, asked
 
@@ -46,4 +46,4 @@ def test_csr_with_an_invalid_signature_is_rejected():
     forged = b"-----BEGIN CERTIFICATE REQUEST-----\n%b-----END CERTIFICATE REQUEST-----\n"
     for pem in (forged % base64.encodebytes(bytes(der)), forged % b"", b"x"):
         with pytest.raises(InvalidCsr):
-            read_request(pem)
+            parse_and_verify_csr(pem)

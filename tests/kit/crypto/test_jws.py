@@ -165,7 +165,7 @@ def test_arbitrary_text_never_verifies_as_a_token(text):
     try:
         token = jws.parse(text)
         jws.string_list_claim(token.claims, "aud")
-        jws.check_times(token.claims, 0.0, 0.0)
+        jws.check_token_validity_period(token.claims, 0.0, 0.0)
     except BadToken:
         return
     with pytest.raises(BadToken):

@@ -10,9 +10,9 @@ from minik8s.kit.process.python_command import PYTHON
 
 CODE = """
 import ssl
-from minik8s.kit.crypto.lazy_trust_store import import_aiohttp
+from minik8s.kit.crypto.lazy_trust_store import import_aiohttp_with_lazy_ca_load
 
-import_aiohttp()
+import_aiohttp_with_lazy_ca_load()
 from aiohttp import connector
 
 context = connector._SSL_CONTEXT_VERIFIED

@@ -16,6 +16,6 @@ def test_uids_are_random_uuids():
 
 def test_generated_name_suffixes_are_five_random_characters_without_vowels():
     rng = random.Random(1)
-    made = [ids.new_suffix(rng) for _ in range(100)]
+    made = [ids.random_name_suffix(rng) for _ in range(100)]
     assert len(set(made)) == 100
     assert all(re.fullmatch("[bcdfghjklmnpqrstvwxz2456789]{5}", each) for each in made)

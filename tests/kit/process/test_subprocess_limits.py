@@ -29,5 +29,5 @@ def test_end_all_terminates_running_subprocesses(tmp_path):
             subprocess_limits.run, "sh", "-c", f"touch {tmp_path}/up; exec sleep 1000", timeout_s=60
         )
         wait_until((tmp_path / "up").exists)
-        subprocess_limits.end_all_commands()
+        subprocess_limits.terminate_time_limited_commands()
         assert hanging.result().returncode == -15

@@ -57,7 +57,7 @@ def test_no_delegated_cgroup_is_found_on_cgroup_v1(tmp_path: Path) -> None:
 
 def test_cluster_processes_move_to_a_child_cgroup(tmp_path: Path) -> None:
     place = scope(tmp_path, [os.getpid()])
-    assert cgroup_delegation.unlimited_resources(place) == ["cpu"]
+    assert cgroup_delegation.missing_cgroup_controllers(place) == ["cpu"]
     cgroup_delegation.prepare_cgroup_for_pods(place)
     assert (place / "own/cgroup.procs").read_text() == str(os.getpid())
     assert (place / "cgroup.subtree_control").read_text() == "+pids"  # The last: a file that the kernel adds up.

@@ -68,7 +68,7 @@ def test_sockets_are_available_while_the_network_helper_hangs(
     program.chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     with ThreadPoolExecutor() as threads:
-        carried = threads.submit(gate.start_uplink, "pasta", "10.0.0.0/24")
+        carried = threads.submit(gate.start_userspace_network, "pasta", "10.0.0.0/24")
         pid = int(wait_until(lambda: started.exists() and started.read_text()))
         gate.create_socket(socket.SOCK_STREAM).close()
         assert not carried.done()

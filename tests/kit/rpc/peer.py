@@ -11,7 +11,7 @@ import hpack
 
 from minik8s.kit.rpc import frames
 from minik8s.kit.rpc.limits import RpcLimits
-from minik8s.kit.rpc.methods import StreamingMethod, UnaryMethod, failing_method
+from minik8s.kit.rpc.methods import StreamingMethod, UnaryMethod, always_failing_method
 from minik8s.kit.rpc.server import RpcServer
 from minik8s.kit.rpc.server_call import ServerCall
 from minik8s.kit.rpc.status import RpcError, StatusCode
@@ -43,7 +43,7 @@ class Methods:
             "Idle": StreamingMethod(self.idle),
             "Stubborn": StreamingMethod(self.stubborn),
         }
-        unknown = failing_method(RpcError(StatusCode.UNIMPLEMENTED, f"unknown method {head.path}"))
+        unknown = always_failing_method(RpcError(StatusCode.UNIMPLEMENTED, f"unknown method {head.path}"))
         return methods.get(head.path.rpartition("/")[2], unknown)
 
     async def echo(self, request: bytes, call: ServerCall) -> bytes:

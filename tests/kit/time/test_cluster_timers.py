@@ -6,7 +6,7 @@ from collections.abc import Iterator
 import pytest
 
 from minik8s.kit.time import cluster_timers
-from minik8s.kit.time.clock import MachineClock, SystemClock, without_offset
+from minik8s.kit.time.clock import MachineClock, SystemClock, clock_without_offset
 from tests.waiting import until
 
 
@@ -40,4 +40,4 @@ def test_clock_skip_moves_the_cluster_clock_but_not_the_machine_clock() -> None:
     cluster_timers.set_clock_offset(3600)
     ahead_s = SystemClock().now_s() - MachineClock().now_s()
     assert round(ahead_s) == 3600
-    assert isinstance(without_offset(SystemClock()), MachineClock)
+    assert isinstance(clock_without_offset(SystemClock()), MachineClock)

@@ -10,7 +10,7 @@ from minik8s.node.disks import loop_devices
 
 
 def test_first_mount_of_a_preformatted_disk_sets_mode_0777_and_later_mounts_keep_the_mode(tmp_path):
-    if why := loop_devices.support_error(tmp_path):
+    if why := loop_devices.why_loop_mounts_unsupported(tmp_path):
         pytest.skip(why)
     disk, place = tmp_path / "disk", tmp_path / "place"
     disk.touch()

@@ -271,7 +271,7 @@ def test_snapshot_has_written_data_and_volumes_in_use_are_not_deleted(driver, tm
         driver.NodeStageVolume(volume_capability=USE, **staged)
         (places["staging"] / "file").write_text("kept")
         taken = driver.CreateSnapshot(name="s", source_volume_id=source.volume_id).snapshot
-        with volume_store.consistent_copy(tmp_path / "disks/volumes" / source.volume_id / "disk") as copy:
+        with volume_store.consistent_disk_copy(tmp_path / "disks/volumes" / source.volume_id / "disk") as copy:
             assert b"kept" in copy.read_bytes()
         (places["staging"] / "file").write_text("changed")  # Whoever writes does not wait any more.
         refused("FAILED_PRECONDITION", driver.DeleteVolume, volume_id=source.volume_id)
@@ -286,7 +286,7 @@ def test_snapshot_has_written_data_and_volumes_in_use_are_not_deleted(driver, tm
     wait_until(lambda: not loop_devices.find_device(tmp_path / "disks/volumes" / source.volume_id / "disk"))
     driver.DeleteVolume(volume_id=source.volume_id)
     (tmp_path / "disks/volumes/.gone-1").mkdir()
-    volume_store.clear_scratch(tmp_path / "disks")
+    volume_store.delete_leftover_temp_files(tmp_path / "disks")
     assert [path.name for path in (tmp_path / "disks/volumes").iterdir()] == [made.volume_id]
     assert [one.volume.volume_id for one in driver.ListVolumes().entries] == [made.volume_id]
 

@@ -44,15 +44,15 @@ def test_expansion_to_a_smaller_size_does_not_shrink_the_disk(shelf, monkeypatch
 
 def test_consistent_disk_copy_survives_scratch_cleanup_and_a_concurrent_copy(shelf, tmp_path):
     disk = shelf.disk_path("a")
-    with volume_store.consistent_copy(disk) as copy:
-        with volume_store.consistent_copy(disk) as other:
+    with volume_store.consistent_disk_copy(disk) as copy:
+        with volume_store.consistent_disk_copy(disk) as other:
             assert other.read_bytes() == copy.read_bytes()
-        volume_store.clear_scratch(tmp_path)
+        volume_store.delete_leftover_temp_files(tmp_path)
         assert copy.read_bytes() == b"data".ljust(MIB, b"\0")
     assert [path.name for path in (tmp_path / "volumes").iterdir()] == ["a"]
 
 
 def test_disk_deleted_during_a_copy_is_reported_as_missing(shelf, monkeypatch):
     monkeypatch.setattr(loop_devices, "find_device", lambda disk: shelf.delete("a") or "")
-    with pytest.raises(FileNotFoundError), volume_store.consistent_copy(shelf.disk_path("a")):
+    with pytest.raises(FileNotFoundError), volume_store.consistent_disk_copy(shelf.disk_path("a")):
         pass

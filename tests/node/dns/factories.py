@@ -5,7 +5,7 @@ import msgspec
 from minik8s.api.core_v1 import Namespace, Pod, Service
 from minik8s.api.discovery_v1 import EndpointSlice
 from minik8s.client.informer import Store
-from minik8s.node.dns.name_lookup import NameDirectory
+from minik8s.node.dns.name_lookup import ClusterNameIndex
 from minik8s.node.dns.records import ClusterRecords
 
 HTTP = {"name": "http", "port": 80, "protocol": "TCP"}
@@ -40,7 +40,7 @@ def meta(name: str) -> dict:
 
 def records(*, services=(), slices=(), pods=(), pods_mode="insecure") -> ClusterRecords:
     """The zone of a cluster with a namespace `default` at revision 7."""
-    directory = NameDirectory(
+    directory = ClusterNameIndex(
         store(Service, services),
         store(EndpointSlice, slices),
         store(Namespace, [{"metadata": {"name": "default"}}]),

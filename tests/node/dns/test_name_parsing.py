@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.node.dns.name_parsing import ParsedClusterName, parse, pod_address, reverse_address
+from minik8s.node.dns.name_parsing import ParsedClusterName, address_from_dashed_name, address_from_ptr_name, parse
 
 
 @pytest.mark.parametrize(
@@ -24,7 +24,11 @@ def test_cluster_dns_names_are_parsed_as_in_coredns(name, asked):
 
 
 def test_ip_addresses_are_parsed_from_pod_names_and_reverse_lookup_names():
-    assert [pod_address(name) for name in ("10-1-2-3", "2001-db8--1", "web")] == ["10.1.2.3", "2001:db8::1", None]
-    assert reverse_address(["1", "0", "3", "10", "in-addr", "arpa"]) == "10.3.0.1"
-    assert reverse_address([*"1000000000000000000000008bd01002", "ip6", "arpa"]) == "2001:db8::1"
-    assert reverse_address(["1", "2", "in-addr", "arpa"]) is None
+    assert [address_from_dashed_name(name) for name in ("10-1-2-3", "2001-db8--1", "web")] == [
+        "10.1.2.3",
+        "2001:db8::1",
+        None,
+    ]
+    assert address_from_ptr_name(["1", "0", "3", "10", "in-addr", "arpa"]) == "10.3.0.1"
+    assert address_from_ptr_name([*"1000000000000000000000008bd01002", "ip6", "arpa"]) == "2001:db8::1"
+    assert address_from_ptr_name(["1", "2", "in-addr", "arpa"]) is None

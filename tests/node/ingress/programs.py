@@ -13,7 +13,7 @@ from minik8s.api.core_v1 import Service
 from minik8s.api.discovery_v1 import EndpointSlice
 from minik8s.api.networking_v1 import Ingress
 from minik8s.node.ingress.ingresses.proxy import ReverseProxy
-from minik8s.node.ingress.ingresses.routing_table import render
+from minik8s.node.ingress.ingresses.routing_table import build_routing_table
 from minik8s.node.ingress.reverse_proxy.backends import Endpoint, IngressBackends
 from minik8s.node.ingress.reverse_proxy.server import serve_on_ports
 from minik8s.node.ingress.reverse_proxy.upstream import UpstreamClient
@@ -96,7 +96,7 @@ async def proxying(
             for endpoint in endpoints
         ],
     )
-    table, port = render(ingresses, found), free_port(IP)
+    table, port = build_routing_table(ingresses, found), free_port(IP)
     async with contextlib.aclosing(upstream or UpstreamClient()) as upstream:
         proxy = ReverseProxy(lambda: table, upstream, https_port=8443)
         async with serve_on_ports(proxy.serve, IP, {port: None}):

@@ -198,7 +198,7 @@ def test_only_pods_selected_as_policy_peers_trigger_a_rule_update(spec, peers):
     cluster = PolicyPeerResolver([pod("10.4.0.2")], {"a": {}, "b": {"team": "b"}})
     render(cluster, [policy(**spec)], "n", "")
     new = {f"{namespace}/{app}": pod("10.4.1.2", namespace, app=app) for namespace in "ab" for app in ("web", "db")}
-    assert {name for name, each in new.items() if cluster.is_peer(each)} == peers
+    assert {name for name, each in new.items() if cluster.matches_any_resolved_peer(each)} == peers
 
 
 def test_network_policy_renders_no_rules_for_pods_on_other_nodes():

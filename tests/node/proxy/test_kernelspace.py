@@ -44,7 +44,7 @@ class Kernel(Networks):
         words: Any = BACKENDS[self.mode]
         if self.mode == "nftables":
             changes = old or IncrementalNftRenderer(PODS)
-            self.run(*words.LOAD, stdin=changes.update_script(rules))
+            self.run(*words.LOAD, stdin=changes.render_update_script(rules))
             return changes
         new = words.render(rules, PODS)
         script = words.update_script(old, new, self.run(*words.SHOW) if words.SHOW else "")
@@ -236,7 +236,7 @@ def test_client_of_an_endpoint_on_an_unreachable_node_is_rerouted(networks: Kern
         client = asyncio.ensure_future(asyncio.to_thread(ask))
         await until(lambda: "SYN_SENT" in networks.run(*conntrack.LIST["TCP"]) and heard[-1] == {SECOND})
         proxy.apply({WEB: FrontendRule("d/w", (A,))})
-        proxy.reroute_unanswered()
+        proxy.reroute_unanswered_connections()
         assert await client == FIRST
         networks.pods[SECOND].ip(f"rule del from {SECOND} blackhole")
         await until(lambda: not heard[-1])

@@ -8,8 +8,8 @@ from minik8s.node.proxy.traffic_policy import (
     KubeletEndpoint,
     LocalNodesAndZones,
     ProxyNodeSets,
-    host_of_loopback_nodes,
-    host_of_single_node,
+    node_sets_for_loopback_nodes,
+    node_sets_for_single_node,
     other_node_kubelets,
 )
 
@@ -47,17 +47,17 @@ def place(nodes: str, zones: str = "") -> LocalNodesAndZones:
     ],
 )
 def test_node_port_addresses_are_mapped_to_their_nodes(nodes, ip, expected):
-    assert host_of_loopback_nodes(nodes, node_ports_ip=ip) == expected
+    assert node_sets_for_loopback_nodes(nodes, node_ports_ip=ip) == expected
 
 
 def test_node_without_a_status_is_not_a_local_node():
-    assert host_of_loopback_nodes([msgspec.convert({"metadata": {"name": "a"}}, Node)]) == ProxyNodeSets()
+    assert node_sets_for_loopback_nodes([msgspec.convert({"metadata": {"name": "a"}}, Node)]) == ProxyNodeSets()
 
 
 def test_proxy_of_a_node_with_a_separate_network_serves_only_that_node():
     nodes = [node("a", "10.5.255.1", "x"), node("b", "10.5.255.2", "y")]
-    assert host_of_single_node(nodes, "b") == ProxyNodeSets(place("b", "y"), {"10.5.255.2": place("b", "y")})
-    assert host_of_single_node(nodes, "c") == ProxyNodeSets()
+    assert node_sets_for_single_node(nodes, "b") == ProxyNodeSets(place("b", "y"), {"10.5.255.2": place("b", "y")})
+    assert node_sets_for_single_node(nodes, "c") == ProxyNodeSets()
 
 
 def test_neighbours_are_the_other_nodes_with_a_kubelet_port():

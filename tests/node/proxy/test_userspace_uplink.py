@@ -17,7 +17,7 @@ import msgspec
 import pytest
 
 from minik8s.cluster.directory.cluster import Cluster
-from minik8s.cluster.plan.network import egress_link_cidr, outside_interface_names, render_networks
+from minik8s.cluster.plan.network import egress_link_addresses, egress_link_cidr, plan_network_namespaces
 from minik8s.cluster.processes.namespaces import OUTSIDE, call_in_network_namespace
 from minik8s.cluster.processes.process_identity import child_pids, find_process
 from minik8s.cluster.processes.supervisor_state import (
@@ -176,9 +176,9 @@ def plan(directory: Path, way: str) -> SupervisorPlan:
     return SupervisorPlan(
         directory=str(directory),
         tasks=[SupervisedTask(name="egress", module="minik8s.cli.egress", args=arguments, network=OUTSIDE)],
-        networks=render_networks(cluster),
+        networks=plan_network_namespaces(cluster),
         gate=str(gate),
-        nameserver=outside_interface_names(cluster)[1],
+        nameserver=egress_link_addresses(cluster)[1],
     )
 
 
@@ -242,7 +242,7 @@ def test_root_clusters_need_no_egress_helper(machine: int, directory: Path, are_
     node = SupervisedTask(
         name="node", module="tests.cluster.processes.toy", args=["steady"], network=cluster.node_names[0]
     )
-    wanted = SupervisorPlan(directory=str(directory), tasks=[node], networks=render_networks(cluster))
+    wanted = SupervisorPlan(directory=str(directory), tasks=[node], networks=plan_network_namespaces(cluster))
     line = ["nsenter", f"--target={machine}", "--net", "--mount", sys.executable, "-c", _SUPERVISE]
     with (
         programs_become(machine, stand_in),

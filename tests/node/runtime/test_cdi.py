@@ -4,13 +4,13 @@ import json
 
 import pytest
 
-from minik8s.node.runtime.cdi import DeviceNode, OciContainerEdits, oci_edits, read_specs, with_devices
-from minik8s.node.runtime.engines.engine import ContainerBundle
+from minik8s.node.runtime.cdi import DeviceNode, OciContainerEdits, config_with_cdi_devices, oci_edits, read_specs
+from minik8s.node.runtime.engines.engine import EngineContainerSpec
 from minik8s.node.runtime.engines.oci import users
 from minik8s.node.runtime.engines.oci.devices import container_devices
-from minik8s.node.runtime.engines.oci.mounts import Mounts, render_mounts, with_cdi_edits
+from minik8s.node.runtime.engines.oci.mounts import OciSpecMounts, render_mounts, with_cdi_edits
 from minik8s.node.runtime.engines.oci.spec import ContainerIsolation, HostFeatures, render_spec
-from minik8s.node.runtime.engines.process import check_hooks
+from minik8s.node.runtime.engines.process import reject_cdi_hooks_and_mounts
 from minik8s.node.runtime.errors import CriCallError
 from minik8s.node.runtime.images.image import ImageConfig
 from minik8s.wire.cri import api_pb2 as cri
@@ -46,7 +46,7 @@ def test_cdi_devices_add_env_mounts_and_device_nodes_to_the_container(tmp_path):
     (tmp_path / "broken.yaml").write_text("devices: [")
     (tmp_path / "deleted.json").symlink_to("nowhere")
     specs = read_specs([tmp_path, tmp_path / "missing"])
-    config = with_devices(container("0", "1"), specs)
+    config = config_with_cdi_devices(container("0", "1"), specs)
     assert oci_edits(config, specs).device_nodes == [DeviceNode("/dev/control", "c", 195, 255, 0o660)]
     assert oci_edits(config, specs).hooks == {"createContainer": [{"path": "/bin/links", "args": ["links", "/gpu"]}]}
     assert config.linux.security_context.supplemental_groups == [44]
@@ -70,7 +70,7 @@ def test_container_with_an_unresolvable_cdi_device_is_rejected(tmp_path, device,
 
 
 def test_process_engine_rejects_cdi_hooks(tmp_path):
-    bundle = ContainerBundle(
+    bundle = EngineContainerSpec(
         "c1",
         tmp_path,
         container("0"),
@@ -79,7 +79,7 @@ def test_process_engine_rejects_cdi_hooks(tmp_path):
         edits=OciContainerEdits({"poststop": [{"path": "/a"}]}),
     )
     with pytest.raises(CriCallError, match="cannot run hooks"):
-        check_hooks(bundle)
+        reject_cdi_hooks_and_mounts(bundle)
 
 
 def specs_with(**edits):
@@ -90,24 +90,26 @@ def test_mounts_keep_their_type_and_options(tmp_path):
     bind = {"hostPath": "/lib/gpu", "containerPath": "/gpu/lib", "options": ["ro", "nosuid", "nodev", "bind", "rslave"]}
     memory = {"hostPath": "tmpfs", "containerPath": "/gpu", "type": "tmpfs", "options": ["size=1m"]}
     specs = specs_with(mounts=[bind, memory])
-    config, edits = with_devices(container("0"), specs), oci_edits(container("0"), specs)
+    config, edits = config_with_cdi_devices(container("0"), specs), oci_edits(container("0"), specs)
     mounts = with_cdi_edits(render_mounts(config.mounts, {}, is_privileged=False, is_readonly=False), edits)
     assert [(each["type"], each["options"]) for each in mounts.entries if each["destination"].startswith("/gpu")] == [
         ("tmpfs", ["size=1m"]),
         ("bind", ["rbind", "rslave", "ro", "nosuid", "nodev"]),
     ]
     with pytest.raises(CriCallError, match="cannot mount a tmpfs"):
-        check_hooks(ContainerBundle("c1", tmp_path, config, "s1", cri.PodSandboxConfig(), edits=edits))
+        reject_cdi_hooks_and_mounts(
+            EngineContainerSpec("c1", tmp_path, config, "s1", cri.PodSandboxConfig(), edits=edits)
+        )
 
 
 def test_network_devices_are_refused():
     with pytest.raises(CriCallError, match="does not support netDevices"):
-        with_devices(container("0"), specs_with(netDevices=[{"hostInterfaceName": "eth1", "name": "net1"}]))
+        config_with_cdi_devices(container("0"), specs_with(netDevices=[{"hostInterfaceName": "eth1", "name": "net1"}]))
 
 
 def test_cdi_annotation_injects_the_named_device():
     config = cri.ContainerConfig(annotations={"cdi.k8s.io/plugin": "example.com/gpu=0", "other": "example.com/gpu=1"})
-    assert [each.key for each in with_devices(config, specs_with(env=["GPU=0"])).envs] == ["GPU"]
+    assert [each.key for each in config_with_cdi_devices(config, specs_with(env=["GPU=0"])).envs] == ["GPU"]
 
 
 def test_cdi_device_defined_twice_in_one_directory_is_unavailable(tmp_path):
@@ -122,11 +124,13 @@ def test_cdi_device_defined_twice_in_one_directory_is_unavailable(tmp_path):
 
 
 def test_cdi_device_with_permissions_none_is_created_but_denied_by_the_cgroup():
-    config = with_devices(container("0"), specs_with(deviceNodes=[{"path": "/dev/null", "permissions": "none"}]))
+    config = config_with_cdi_devices(
+        container("0"), specs_with(deviceNodes=[{"path": "/dev/null", "permissions": "none"}])
+    )
     config.command.append("true")
     devices = container_devices(config.devices, is_privileged=False)
     place, host = ContainerIsolation("pod", {}, "", devices, None), HostFeatures("", (), 0)
-    linux = render_spec(config, ImageConfig(), users.resolve_user("0", "", "", ()), Mounts([], ""), place, host)[
+    linux = render_spec(config, ImageConfig(), users.resolve_user("0", "", "", ()), OciSpecMounts([], ""), place, host)[
         "linux"
     ]
     assert [device["path"] for device in linux["devices"]] == ["/dev/null"]

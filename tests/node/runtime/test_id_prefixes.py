@@ -24,4 +24,9 @@ def test_ambiguous_id_prefix_is_rejected_with_the_message_of_containerd(prefix, 
 
 
 def test_ambiguous_prefix_in_a_list_filter_selects_nothing():
-    assert [id_prefixes.id_for_filter(prefix, KNOWN) for prefix in ("abc", "ab", "x", "")] == ["abc1", "ab", "x", ""]
+    assert [id_prefixes.expand_list_filter_id(prefix, KNOWN) for prefix in ("abc", "ab", "x", "")] == [
+        "abc1",
+        "ab",
+        "x",
+        "",
+    ]

@@ -12,7 +12,7 @@ import pytest
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.runtime.engines.engine import EngineOptions
 from minik8s.node.runtime.engines.process import ProcessEngine
-from minik8s.node.runtime.engines.process_or_image import process_engine
+from minik8s.node.runtime.engines.process_or_image import create_process_engine
 from minik8s.node.runtime.errors import CriCallError, operation_failed
 from minik8s.node.runtime.service import RuntimeService
 from minik8s.node.runtime.state import RuntimeStateStore
@@ -166,7 +166,7 @@ def test_pod_that_cannot_be_stopped_reports_the_error(tmp_path, monkeypatch):
 
 def test_container_cannot_start_in_a_stopped_sandbox(tmp_path):
     async def main() -> None:
-        engine = process_engine(
+        engine = create_process_engine(
             RuntimeStateStore(tmp_path), EngineOptions(image_dir=tmp_path / "images"), SystemClock()
         )
         archive = oci_archive(tmp_path / "a.tar", *image([tar(entry("a"))]))

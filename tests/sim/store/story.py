@@ -6,7 +6,7 @@ import contextlib
 import random
 from asyncio import sleep
 
-from minik8s.store.raft.errors import NotProposed, ProposalTimeout, RaftError
+from minik8s.store.raft.errors import CommandNotProposed, ProposalTimeout, RaftError
 from minik8s.store.raft.node import RaftNode
 from tests.sim.store.virtual_loop import run
 from tests.sim.store.world import CALM, Faults, Seat, Tally, World
@@ -36,7 +36,7 @@ class Clients:
         try:
             async with asyncio.timeout(timeout_s):
                 place = await seat.node.propose(command)
-        except NotProposed:
+        except CommandNotProposed:
             self.refused.add(command)
             world.tally.refused += 1
             return False

@@ -68,7 +68,7 @@ def proposes_again_as_soon_as_a_later_term_is_seen(patch):
     original = Proposer.send_batches
 
     def pump(self, *, term, leader, connection):
-        self.requeue_before_term(term)
+        self.requeue_older_term_batches(term)
         return original(self, term=term, leader=leader, connection=connection)
 
     patch.setattr(Proposer, "send_batches", pump)

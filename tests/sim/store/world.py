@@ -115,7 +115,7 @@ class Disk:
             # What the dead began never ends.
             await asyncio.Event().wait()
 
-    async def drop_before(self, index: int) -> None:
+    async def drop_entries_before(self, index: int) -> None:
         while len(self._segments) > 1 and self._segments[0].highest < index:
             del self._segments[0]
 

@@ -7,7 +7,7 @@ import random
 
 import pytest
 
-from minik8s.kit.process.format_versions import NewerFormat
+from minik8s.kit.process.format_versions import DataFormatTooNewError
 from minik8s.kit.time.clock import SystemClock
 from minik8s.store.backups import backup
 from minik8s.store.backups.backup import BackupUnreadable
@@ -26,7 +26,7 @@ def machine(value: bytes = b"v") -> StoreStateMachine:
         put = rpc.PutRequest(key=b"k%d" % (number % 7), value=value, lease=5 * (number % 2))
         filled.apply(commands.PUT + put.SerializeToString())
     filled.apply(commands.COMPACT + rpc.CompactionRequest(revision=9).SerializeToString())
-    filled.apply(commands.take_over_command(12))
+    filled.apply(commands.restart_lease_timers_command(12))
     filled.apply(commands.set_cluster_id_command(4))
     filled.apply(commands.PUBLISH + rpc.Member(ID=1, name="s1").SerializeToString())
     return filled
@@ -44,9 +44,9 @@ def test_a_backup_holds_the_whole_state_and_its_digest():
 
 def test_restore_resets_members_and_cluster_id_and_leases_still_expire():
     restored = backup.read(io.BytesIO(b"".join(backup.encode_backup(machine()))))
-    backup.for_new_cluster(restored)
+    backup.clear_old_cluster_identity(restored)
     assert (restored.members, restored.cluster_id) == ({}, 0)
-    restored.apply(commands.take_over_command(1))
+    restored.apply(commands.restart_lease_timers_command(1))
     restored.apply(commands.expire_lease_command(commands.LeaseExpiration(1, 5, 0)))
     assert not len(restored.space.leases)
 
@@ -73,7 +73,9 @@ def test_truncated_or_corrupt_backup_is_rejected_with_the_byte_offset():
 @pytest.mark.parametrize("number", [2, 10])
 def test_backup_in_a_newer_format_is_rejected_with_the_format_version(number):
     data = b"minik8s store backup %d\nand what only a later release can know" % number
-    with pytest.raises(NewerFormat, match=f"the backup has format {number}, and this minik8s reads up to 1: install"):
+    with pytest.raises(
+        DataFormatTooNewError, match=f"the backup has format {number}, and this minik8s reads up to 1: install"
+    ):
         backup.read(io.BytesIO(data))
 
 

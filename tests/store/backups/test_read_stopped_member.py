@@ -29,7 +29,7 @@ def test_recovery_reads_the_snapshot_and_all_later_entries_even_uncommitted_ones
     journal.add(encode_batch(CommandBatch("s2", 1, 1, [put("a"), put("b")])), journal.last_index + 1, 2)
     both = ClusterConfiguration({"s1": MemberAddress("192.0.2.1", 1), "s2": MemberAddress("192.0.2.2", 1)})
     journal.add(encode_entry(both), journal.last_index + 1, 3)
-    segments.append(journal.take_new_records(), journal.state_records(), journal.last_index)
+    segments.append(journal.take_new_records(), journal.segment_start_records(), journal.last_index)
     segments.close()
 
     for _ in range(2):  # It changes nothing.

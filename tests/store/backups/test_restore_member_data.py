@@ -22,9 +22,9 @@ def test_rebuilt_store_has_the_non_excluded_keys_and_a_bumped_revision(tmp_path)
     restore_member_data.create_from_backup(io.BytesIO(data), [tmp_path / "s0", tmp_path / "s1"], [(b"b/", b"b0")])
     (tmp_path / "s8/snap/1.snap").mkdir(parents=True)  # What cannot be read, as on a bad disk.
     members = {"s8": tmp_path / "s8", "s0": tmp_path / "s0", "s9": tmp_path / "s9"}
-    assert restore_member_data.create_from_members(members, [tmp_path / "again"], [(b"c", b"")]) == ("s0", {})
+    assert restore_member_data.create_from_stopped_members(members, [tmp_path / "again"], [(b"c", b"")]) == ("s0", {})
     with pytest.raises(StartError, match="s9 has no data"):
-        restore_member_data.create_from_members({"s9": tmp_path / "s9"}, [tmp_path / "other"], [])
+        restore_member_data.create_from_stopped_members({"s9": tmp_path / "s9"}, [tmp_path / "other"], [])
 
     revision = 6 + restore_member_data.LEAP
     for name, expected, at in (("s0", {b"a", b"c"}, revision), ("s1", {b"a", b"c"}, revision), ("again", {b"a"}, 0)):

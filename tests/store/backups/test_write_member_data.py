@@ -61,7 +61,7 @@ def test_cluster_restores_from_a_backup_and_replicates_it_to_an_empty_member(tmp
         machine, file = StoreStateMachine(), tmp_path / "backup"
         grant = rpc.LeaseGrantRequest(ID=7, TTL=2)
         machine.apply(commands.LEASE_GRANT + grant.SerializeToString())
-        machine.apply(commands.take_over_command(3))
+        machine.apply(commands.restart_lease_timers_command(3))
         for number in range(200):
             put = rpc.PutRequest(key=b"%d" % number, value=b"x" * 500, lease=0 if number else 7)
             machine.apply(commands.PUT + put.SerializeToString())

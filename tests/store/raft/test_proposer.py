@@ -84,7 +84,7 @@ def test_batch_is_proposed_again_after_a_refusal_or_an_ended_term(how):
         if how == "refused":
             desk.proposer.on_refused(ProposalRefused(7, 1))
         else:
-            desk.proposer.requeue_before_term(2)
+            desk.proposer.requeue_older_term_batches(2)
         desk.pump(term=2, leader="c")
         assert [(peer, message.sequence) for peer, message in desk.sent] == [("b", 1), ("c", 2)]
         desk.apply(desk.sent[1][1].command, "done")
@@ -98,7 +98,7 @@ def test_a_batch_is_not_proposed_again_while_its_term_may_still_commit_it():
         desk = Desk()
         desk.proposer.queue_command(b"x")
         desk.pump()
-        desk.proposer.requeue_before_term(1)
+        desk.proposer.requeue_older_term_batches(1)
         desk.proposer.on_refused(ProposalRefused(8, 1))
         desk.pump(term=2, leader="c")
         desk.pump(term=2, leader="b", connection=2)

@@ -9,7 +9,7 @@ import uvloop
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from minik8s.kit.process.format_versions import NewerFormat
+from minik8s.kit.process.format_versions import DataFormatTooNewError
 from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import SystemClock
 from minik8s.store.raft.cluster_configuration import ClusterConfiguration, MemberAddress
@@ -143,7 +143,9 @@ def test_snapshot_in_a_newer_format_is_rejected_without_changing_files(tmp_path)
     (tmp_path / f"{9:016x}.snap").write_bytes(header + b"chunks as later releases frame them")
     (tmp_path / "own.tmp").write_bytes(b"half")
     for look in (SnapshotDirectory(tmp_path).read_newest_header, SnapshotDirectory(tmp_path).open):
-        with pytest.raises(NewerFormat, match=f"{9:016x}.snap has format 2, and this minik8s reads up to 1: install"):
+        with pytest.raises(
+            DataFormatTooNewError, match=f"{9:016x}.snap has format 2, and this minik8s reads up to 1: install"
+        ):
             look()
     assert (tmp_path / "own.tmp").exists()
 
@@ -219,7 +221,7 @@ def check_snapshot(data: bytes, piece: int) -> list[bytes] | None:
         found = read_payloads(PATH, iter(pieces))
         read_header(PATH, next(found, b""))
         return list(found)
-    except (LogCorrupt, NewerFormat):
+    except (LogCorrupt, DataFormatTooNewError):
         return None
 
 

@@ -41,7 +41,7 @@ class Inbox:
     def on_message(self, peer, message):
         self.messages.append((peer, message))
 
-    def has_no_state(self):
+    def has_empty_raft_state(self):
         return self.blank
 
     def was_in_cluster(self, peer):

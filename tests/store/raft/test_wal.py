@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from minik8s.kit.process.format_versions import NewerFormat
+from minik8s.kit.process.format_versions import DataFormatTooNewError
 from minik8s.kit.process.run import StartError
 from minik8s.store.raft.errors import LogCorrupt, LogWriteFailed
 from minik8s.store.raft.frames import encode_frame
@@ -35,7 +35,7 @@ def write(path, groups, **options):
 
 
 def append(disk, journal):
-    disk.append(journal.take_new_records(), journal.state_records(), journal.last_index)
+    disk.append(journal.take_new_records(), journal.segment_start_records(), journal.last_index)
     journal.mark_durable()
 
 
@@ -302,7 +302,7 @@ def test_wal_in_a_newer_format_is_rejected_without_changing_files(tmp_path):
     newest = tmp_path / "wal" / f"{2:016x}.wal"
     newest.write_bytes(encode_frame(5, b"a\x002") + b"what only a later release can know")
     before = [(path, path.read_bytes()) for path in files(tmp_path)]
-    with pytest.raises(NewerFormat, match=f"{newest} has format 2, and this minik8s reads up to 1: install"):
+    with pytest.raises(DataFormatTooNewError, match=f"{newest} has format 2, and this minik8s reads up to 1: install"):
         read(tmp_path)
     assert [(path, path.read_bytes()) for path in files(tmp_path)] == before
 

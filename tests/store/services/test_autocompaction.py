@@ -8,7 +8,7 @@ def compactions(retention: Retention, *, hours: float, revisions_per_s: int = 1,
     found = []
     for step in range(int(hours * 3600 / step_s)):
         now_s = step * step_s
-        if revision := auto.due_revision(now_s, 1 + int(now_s * revisions_per_s)):
+        if revision := auto.revision_to_compact(now_s, 1 + int(now_s * revisions_per_s)):
             found.append((now_s, revision))
     return found
 

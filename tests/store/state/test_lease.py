@@ -15,13 +15,13 @@ from tests.store.leases import World
     ("before", "is_void"),
     [
         (commands.LEASE_RENEW + rpc.LeaseKeepAliveRequest(ID=7).SerializeToString(), True),
-        (commands.take_over_command(3), True),
+        (commands.restart_lease_timers_command(3), True),
         (commands.PUT + rpc.PutRequest(key=b"k").SerializeToString(), False),
     ],
 )
 def test_expiry_overtaken_by_a_renewal_or_a_new_leader_is_ignored(before, is_void):
     machine = StoreStateMachine()
-    machine.apply(commands.take_over_command(2))
+    machine.apply(commands.restart_lease_timers_command(2))
     machine.apply(commands.LEASE_GRANT + rpc.LeaseGrantRequest(ID=7, TTL=10).SerializeToString())
     machine.apply(before)
     machine.apply(commands.expire_lease_command(commands.LeaseExpiration(term=2, lease_id=7, renewals=0)))

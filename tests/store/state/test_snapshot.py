@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from minik8s.kit.process.format_versions import NewerFormat
+from minik8s.kit.process.format_versions import DataFormatTooNewError
 from minik8s.store.services.watch import Watcher, WatchHub
 from minik8s.store.state import commands
 from minik8s.store.state.snapshot import SnapshotUnreadable
@@ -174,7 +174,7 @@ def test_watcher_gets_no_repeated_events_after_a_snapshot_is_restored():
 @settings(max_examples=300, deadline=None)
 @given(st.lists(st.binary(max_size=200), max_size=4))
 def test_arbitrary_snapshot_bytes_are_restored_or_rejected_without_a_crash(stream):
-    with contextlib.suppress(SnapshotUnreadable, NewerFormat):
+    with contextlib.suppress(SnapshotUnreadable, DataFormatTooNewError):
         restored(stream)
 
 
@@ -191,10 +191,10 @@ def test_damaged_snapshot_is_restored_or_rejected_leaving_the_state_unchanged(da
     target = StoreStateMachine()
     try:
         target.restore(map(bytes, stream))
-    except (SnapshotUnreadable, NewerFormat):
+    except (SnapshotUnreadable, DataFormatTooNewError):
         assert target.space.mvcc.revision == 1
 
 
 def test_snapshot_in_a_newer_format_is_rejected_with_the_format_version():
-    with pytest.raises(NewerFormat, match="the store's state has format 2"):
+    with pytest.raises(DataFormatTooNewError, match="the store's state has format 2"):
         restored([msgspec.msgpack.encode([2, "what a later release has here"])])

@@ -15,24 +15,24 @@ from minik8s.sweep.disturbances.catalog import (
     plan_all_disturbances,
     sort_likeliest_first,
 )
-from minik8s.sweep.disturbances.early_user_changes import EarlyChange, missed_effects
-from minik8s.sweep.disturbances.external_changes import EvictedPod, field_to_edit
+from minik8s.sweep.disturbances.early_user_changes import SpecChangeDuringReconcile, missed_spec_change_effects
+from minik8s.sweep.disturbances.external_changes import PodEvictionInjection, field_to_edit
 from minik8s.sweep.disturbances.failing_pods import is_failing
 from minik8s.sweep.disturbances.faults_during_recovery import RecoveryFaultPlanner
 from minik8s.sweep.disturbances.field_values import alternative_string
-from minik8s.sweep.disturbances.harm_classification import is_derived_kind, reported_refusal
+from minik8s.sweep.disturbances.harm_classification import is_made_by_builtin_controller, new_failure_status_or_warning
 from minik8s.sweep.disturbances.namespaces_and_long_names import (
     SameNameInOtherNamespace,
-    left_in_namespace,
-    missing_kinds,
+    kinds_with_too_few_objects,
+    namespace_deletion_blockers,
 )
 from minik8s.sweep.disturbances.restarts import replaced_pods, rewritten_objects
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
-from minik8s.sweep.disturbances.updated_specs import UpdatedSpec, crash_differences, left_from_update
+from minik8s.sweep.disturbances.updated_specs import UpdatedSpec, classify_update_leftovers, crash_differences
 from minik8s.sweep.observation.changes import StoreChange
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, ObjectId, comparable_state
 from minik8s.sweep.observation.differences import Difference, is_harmful
-from minik8s.sweep.observation.outcomes import RunOutcome, StepEnd
+from minik8s.sweep.observation.outcomes import RunOutcome, StateAfterStep
 from minik8s.sweep.verdict.findings import describe_difference
 from minik8s.testing.cluster_handle import KubectlError
 
@@ -133,11 +133,11 @@ def test_single_namespace_operator_gets_no_disturbances_in_a_second_namespace() 
 def test_object_counts_as_monitored_only_if_the_operator_reads_or_watches_it(
     reads: list[LoggedRequest], is_looked_up: bool
 ) -> None:
-    assert undisturbed(*reads).is_looked_up(ObjectId(("StatefulSet", "default", "web"))) == is_looked_up
+    assert undisturbed(*reads).is_object_read_by_program(ObjectId(("StatefulSet", "default", "web"))) == is_looked_up
 
 
 def test_pods_of_a_stateful_set_count_as_derived_objects_but_the_stateful_set_does_not() -> None:
-    assert [is_derived_kind(kind, undisturbed()) for kind in ("Pod", "StatefulSet")] == [True, False]
+    assert [is_made_by_builtin_controller(kind, undisturbed()) for kind in ("Pod", "StatefulSet")] == [True, False]
 
 
 @pytest.mark.parametrize(
@@ -178,7 +178,7 @@ def event(kind: str, message: str) -> Document:
 def test_rejection_reported_in_status_or_an_event_is_not_harmful(
     status: Document, events: list[Document], text: str
 ) -> None:
-    remarks = reported_refusal(StepEnd(0, 1, [WEBSITE | {"status": status}]), undisturbed(), events)
+    remarks = new_failure_status_or_warning(StateAfterStep(0, 1, [WEBSITE | {"status": status}]), undisturbed(), events)
     assert "".join(each.actual for each in remarks) == text
     assert not any(map(is_harmful, remarks))
 
@@ -186,7 +186,9 @@ def test_rejection_reported_in_status_or_an_event_is_not_harmful(
 def test_warning_event_also_seen_in_undisturbed_runs_is_not_a_reported_rejection() -> None:
     runs = undisturbed()
     runs.runs[0].warning_reasons = frozenset({"Refused"})
-    assert not reported_refusal(StepEnd(0, 1, [WEBSITE]), runs, [event("Website", "this field is deprecated")])
+    assert not new_failure_status_or_warning(
+        StateAfterStep(0, 1, [WEBSITE]), runs, [event("Website", "this field is deprecated")]
+    )
 
 
 def test_sidecar_disturbance_is_planned_only_for_simulated_pods() -> None:
@@ -211,7 +213,7 @@ def test_operator_panic_after_a_spec_update_is_reported(is_refused: bool) -> Non
     run.cluster.kubectl.side_effect = panic if is_refused else None
     update = UpdatedSpec(parse_disturbance("updated:Website:default/web:spec.replicas=null"), run)
     update.run_step(0, panic)
-    assert [each.kind for each in update.judge_step(StepEnd(0, 1, [WEBSITE]), [])] == ["panicked"]
+    assert [each.kind for each in update.judge_step(StateAfterStep(0, 1, [WEBSITE]), [])] == ["panicked"]
     assert update.hit_count
 
 
@@ -242,11 +244,13 @@ def test_object_counts_as_rewritten_only_if_its_content_differs(after: Document,
 )
 def test_early_spec_change_without_the_effect_of_a_later_one_is_reported(versions: str, is_missed: bool) -> None:
     states = [comparable_state([document("ConfigMap", data={"text": each})], NAMES) for each in versions]
-    assert [each.path for each in missed_effects(*states)] == ["data.text"] * is_missed
+    assert [each.path for each in missed_spec_change_effects(*states)] == ["data.text"] * is_missed
 
 
 def test_object_created_only_by_a_later_spec_change_is_reported_as_missing() -> None:
-    assert [each.kind for each in missed_effects({}, {}, comparable_state([workload()], NAMES))] == ["missing"]
+    assert [each.kind for each in missed_spec_change_effects({}, {}, comparable_state([workload()], NAMES))] == [
+        "missing"
+    ]
 
 
 @pytest.mark.parametrize("has_recovered", [False, True])
@@ -255,9 +259,11 @@ def test_a_program_that_stops_working_after_an_early_change_is_found(has_recover
     missing = Difference("missing", 0, ObjectId(("StatefulSet", "default", "web")))
     run.events.return_value, run.changed_objects.return_value, run.differences.return_value = [], [WEBSITE], [missing]
     run.wait_for_recovery.return_value = has_recovered
-    change = EarlyChange(parse_disturbance("early-change:create:statefulsets:default/web:1:spec.replicas=2"), run)
+    change = SpecChangeDuringReconcile(
+        parse_disturbance("early-change:create:statefulsets:default/web:1:spec.replicas=2"), run
+    )
     change.mark_disturbed()
-    assert change.judge_step(StepEnd(0, 1, [WEBSITE]), []) == ([] if has_recovered else [missing])
+    assert change.judge_step(StateAfterStep(0, 1, [WEBSITE]), []) == ([] if has_recovered else [missing])
 
 
 @pytest.mark.parametrize(("message", "is_judged"), [("provided port is already allocated", False), ("other", True)])
@@ -269,17 +275,17 @@ def test_resources_with_a_fixed_node_port_cannot_have_namesakes(message: str, is
     namesake.mark_disturbed()
     namesake.poll(0.0)
     missing = Difference("missing", 0, ObjectId(("Service", "default", "web")))
-    assert namesake.relevant_differences(StepEnd(0, 1, [WEBSITE]), [missing]) == [missing] * is_judged
+    assert namesake.relevant_differences(StateAfterStep(0, 1, [WEBSITE]), [missing]) == [missing] * is_judged
 
 
 def test_stuck_namespace_deletion_is_reported_with_the_blocking_finalizer() -> None:
     held = document("Website", metadata={"namespace": "minik8s-sweep", "finalizers": ["example.com/a"]})
-    (found,) = left_in_namespace([document("Namespace", "minik8s-sweep"), held, WEBSITE], undisturbed())
+    (found,) = namespace_deletion_blockers([document("Namespace", "minik8s-sweep"), held, WEBSITE], undisturbed())
     assert describe_difference(found) == "Website minik8s-sweep/web stays in deletion, with the finalizer example.com/a"
 
 
 def test_differently_named_objects_are_compared_by_count_per_kind() -> None:
-    found = missing_kinds([workload(), pod(), pod()], [document("StatefulSet", "other"), pod()])
+    found = kinds_with_too_few_objects([workload(), pod(), pod()], [document("StatefulSet", "other"), pod()])
     assert [*map(describe_difference, found)] == ["only 1 of 2 Pod are ever created"]
 
 
@@ -301,7 +307,7 @@ def test_recovered_panic_in_the_operator_log_counts_as_a_crash() -> None:
 def test_label_left_after_a_spec_update_is_harmful_but_a_leftover_pvc_is_not() -> None:
     label = Difference("changed", 0, ObjectId(("Service", "", "web")), "metadata.labels.minik8s-sweep", "", '"added"')
     claim = Difference("extra", 0, ObjectId(("PersistentVolumeClaim", "", "web")))
-    assert [(each.kind, is_harmful(each)) for each in left_from_update([label, claim])] == [("outdated", True)]
+    assert [(each.kind, is_harmful(each)) for each in classify_update_leftovers([label, claim])] == [("outdated", True)]
 
 
 def test_recovery_write_gets_second_faults_after_only_one_first_disturbance() -> None:
@@ -329,10 +335,10 @@ def test_a_kind_with_many_disturbances_does_not_use_up_the_budget() -> None:
 @pytest.mark.parametrize(("phase", "kind"), [("Running", "unrepaired"), ("Stopped", "abandoned")])
 def test_an_evicted_pod_may_stay_missing_unless_its_resource_stays_ready(phase: str, kind: str) -> None:
     run, website = Mock(undisturbed=undisturbed(), outcome=RunOutcome()), WEBSITE | {"status": {"phase": phase}}
-    eviction = EvictedPod(parse_disturbance("pod-evicted:Pod:default/web-0"), run)
+    eviction = PodEvictionInjection(parse_disturbance("pod-evicted:Pod:default/web-0"), run)
     run.events.return_value, run.changed_objects.return_value, run.wait_for_recovery.return_value = [], [website], False
     run.differences.return_value = [Difference("missing", 0, eviction.target)]
-    found = eviction.judge_step(StepEnd(0, 1, [website]), [Difference("unrepaired", 0, eviction.target)])
+    found = eviction.judge_step(StateAfterStep(0, 1, [website]), [Difference("unrepaired", 0, eviction.target)])
     assert [each.kind for each in found] == [kind]
 
 

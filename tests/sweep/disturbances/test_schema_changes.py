@@ -3,13 +3,13 @@
 import pytest
 
 from minik8s.sweep.disturbances.schema_changes import (
-    all_changes,
+    all_possible_field_changes,
     alternative_values,
     apply_change,
-    broken_images,
-    likely_change,
     merge_patch,
+    most_promising_field_change,
     patch_between,
+    unpullable_image_changes,
     value_at,
 )
 
@@ -92,7 +92,7 @@ APPLICATION = {
 
 def test_fields_are_changed_extended_and_removed_as_the_crd_schema_allows() -> None:
     document = {"spec": {"image": "web", "version": "v1", "env": [{"name": "A", "value": "a"}]}}
-    assert all_changes(document, APPLICATION) == [
+    assert all_possible_field_changes(document, APPLICATION) == [
         'spec.image="web:2"',
         'spec.env.0.value="a2"',
         'spec.env+=[{"name":"MINIK8S_SWEEP","value":"minik8s-sweep"}]',
@@ -101,7 +101,7 @@ def test_fields_are_changed_extended_and_removed_as_the_crd_schema_allows() -> N
         "spec.env=null",
         "spec.env.0.value=null",
     ]
-    assert [*broken_images(document, APPLICATION)] == [(("spec", "image"), "registry.invalid/minik8s-sweep")]
+    assert [*unpullable_image_changes(document, APPLICATION)] == [(("spec", "image"), "registry.invalid/minik8s-sweep")]
 
 
 @pytest.mark.parametrize(
@@ -123,17 +123,19 @@ def test_merge_patch_is_computed_between_two_object_versions() -> None:
 
 
 def test_likeliest_spec_change_is_replicas_and_otherwise_the_image() -> None:
-    assert likely_change({"spec": {"size": 1, "image": "a:1", "replicas": 1}}, SCHEMA) == "spec.replicas=2"
-    assert likely_change({"spec": {"size": 1, "image": "a:1"}}, SCHEMA) == 'spec.image="a:12"'
-    assert not likely_change({"spec": {}}, SCHEMA)
+    assert (
+        most_promising_field_change({"spec": {"size": 1, "image": "a:1", "replicas": 1}}, SCHEMA) == "spec.replicas=2"
+    )
+    assert most_promising_field_change({"spec": {"size": 1, "image": "a:1"}}, SCHEMA) == 'spec.image="a:12"'
+    assert not most_promising_field_change({"spec": {}}, SCHEMA)
 
 
 def test_a_kind_without_a_spec_has_its_fields_at_the_top() -> None:
     schema = {"properties": {"metadata": {}, "status": {"properties": {}}, "region": {"type": "string"}}}
     document = {"kind": "Copy", "metadata": {"name": "a"}, "region": "eu"}
-    assert all_changes(document, schema) == ['region="eu2"', "region=null"]
+    assert all_possible_field_changes(document, schema) == ['region="eu2"', "region=null"]
 
 
 def test_images_of_a_built_in_kind_are_found_without_a_schema() -> None:
     document = {"spec": {"containers": [{"name": "main", "image": "web"}]}}
-    assert [path for path, _ in broken_images(document, {})] == [("spec", "containers", "0", "image")]
+    assert [path for path, _ in unpullable_image_changes(document, {})] == [("spec", "containers", "0", "image")]

@@ -4,7 +4,7 @@ import pytest
 
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.sweep.observation.differences import Exemptions
-from minik8s.sweep.observation.end_state_problems import run_problems
+from minik8s.sweep.observation.end_state_problems import find_problems_in_run
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
 
 _WEBSITE = {
@@ -16,13 +16,13 @@ _WEBSITE = {
 
 
 def kinds(run: RunOutcome, exemptions: Exemptions) -> list[str]:
-    return [each.kind for each in run_problems(run, Baseline([run]).names, exemptions)]
+    return [each.kind for each in find_problems_in_run(run, Baseline([run]).names, exemptions)]
 
 
 def test_accepted_403_finding_does_not_hide_logged_errors() -> None:
     refused = LoggedRequest("create", "events", code=403)
     run = RunOutcome(phases=[[_WEBSITE], []], steps=["apply"], refused={0: [refused]}, errors={0: ["error: no image"]})
-    (refusal,) = run_problems(run, Baseline([run]).names, Exemptions())
+    (refusal,) = find_problems_in_run(run, Baseline([run]).names, Exemptions())
     assert kinds(run, Exemptions(accepted={refusal.id: "events are optional"})) == ["refused", "errors"]
 
 

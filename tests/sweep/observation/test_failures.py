@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.sweep.observation.failures import RepeatedFailures, error_lines, essence_of_json_line
+from minik8s.sweep.observation.failures import RepeatedFailures, error_lines, message_of_json_log_line
 
 
 def after(*attempts: tuple[float, int]) -> list[int]:
@@ -86,7 +86,7 @@ def test_a_report_shows_each_new_error_once_without_its_stack() -> None:
     ],
 )
 def test_a_line_of_a_json_log_is_shown_as_its_message_and_error(line: str, essence: str) -> None:
-    assert essence_of_json_line(line) == essence
+    assert message_of_json_log_line(line) == essence
 
 
 def test_a_debug_line_that_mentions_a_failure_is_no_error() -> None:

@@ -6,7 +6,7 @@ from minik8s.sweep.disturbances.catalog import parse_disturbance
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.reports.junit import render_junit
 from minik8s.sweep.verdict.findings import Finding
-from minik8s.sweep.verdict.results import SkippedSweepPart, SweepResult
+from minik8s.sweep.verdict.results import SkippedCheck, SweepResult
 
 LOST, SLOW, ERROR, KILLED = (
     parse_disturbance(f"{kind}:create:pods:default/a:1") for kind in ("lost", "slow", "error", "killed")
@@ -15,9 +15,7 @@ LOST, SLOW, ERROR, KILLED = (
 
 def test_junit_report_has_one_test_case_per_disturbance() -> None:
     found = Finding(LOST, [Difference("crashed", actual="1")], [], 3, 3, errors=["<b>\x00 hunter22"])
-    result = SweepResult(
-        [found], judged={LOST, SLOW}, not_tried=[SkippedSweepPart(ERROR.id, "busy")], over_budget=[KILLED]
-    )
+    result = SweepResult([found], judged={LOST, SLOW}, not_tried=[SkippedCheck(ERROR.id, "busy")], over_budget=[KILLED])
     document = render_junit(result, ["minik8s", "sweep"], lambda text: text.replace("hunter22", "[hidden]"))
     (suite,) = fromstring(document)
     cases = {each.get("name"): [child.tag for child in each] for each in suite.iter("testcase")}

@@ -2,7 +2,7 @@
 
 from minik8s.sweep.disturbances.catalog import parse_disturbance
 from minik8s.sweep.observation.outcomes import ProgramEvent
-from minik8s.sweep.reports.page_timeline import with_program_marks
+from minik8s.sweep.reports.page_timeline import with_program_start_end_markers
 from minik8s.timeline.document import ApiRequest, Timeline, TimelineMarker, TimelineObjectChange
 
 KILLED = ProgramEvent(1.05, "fault", "the program was killed")
@@ -31,7 +31,9 @@ def run(fault: str, *, requests: bool = True) -> Timeline:
 
 
 def test_timeline_marks_the_kill_and_restart_of_the_program() -> None:
-    shown = with_program_marks(run("slow-answer"), parse_disturbance("killed:patch:a:default/b:1"), [KILLED, RESTARTED])
+    shown = with_program_start_end_markers(
+        run("slow-answer"), parse_disturbance("killed:patch:a:default/b:1"), [KILLED, RESTARTED]
+    )
     assert [(mark.text, mark.type, mark.at_ms, mark.object) for mark in shown.marks] == [
         ("killed store-0", "fault", 200, None),
         ("the program was killed", "fault", 1070.5, 7),  # The change of the object is visible then.
@@ -41,16 +43,22 @@ def test_timeline_marks_the_kill_and_restart_of_the_program() -> None:
 
 
 def test_disturbed_request_is_flagged_without_a_duplicate_timeline_mark() -> None:
-    shown = with_program_marks(run("error"), parse_disturbance("error:patch:a:default/b:1"), [])
+    shown = with_program_start_end_markers(run("error"), parse_disturbance("error:patch:a:default/b:1"), [])
     assert [mark.text for mark in shown.marks] == ["killed store-0"]
     assert [request.fault for request in shown.requests] == ["", "error"]
 
 
 def test_disturbed_watch_gets_a_timeline_mark_with_its_description() -> None:
-    shown = with_program_marks(run("watch-repeated", requests=False), parse_disturbance("repeated:watch:pods:/:1"), [])
+    shown = with_program_start_end_markers(
+        run("watch-repeated", requests=False), parse_disturbance("repeated:watch:pods:/:1"), []
+    )
     assert [mark.text for mark in shown.marks] == ["each event of watch pods comes twice", "killed store-0"]
 
 
 def test_timeline_of_an_undisturbed_run_keeps_its_fault_and_exit_marks() -> None:
     ended = ProgramEvent(2.0, "exit", "the program ended with the exit code 3")
-    assert [mark.type for mark in with_program_marks(run("error"), None, [ended]).marks] == ["fault", "fault", "exit"]
+    assert [mark.type for mark in with_program_start_end_markers(run("error"), None, [ended]).marks] == [
+        "fault",
+        "fault",
+        "exit",
+    ]

@@ -60,4 +60,4 @@ def test_the_released_class_still_writes_a_page_for_each_finding(tmp_path: Path)
     pages = pkgutil.resolve_name("minik8s.cli.sweep_pages:SweepPages")(tmp_path / "a.html")
     found = build_finding(LOST, EXTRA, RunOutcome(requests=[CREATE], timeline=encode(TIMELINE)), 3, 3)
     (page,) = pages.write([found], ["minik8s", "sweep"])
-    assert found.sentence in data_of(page)["summary"]
+    assert found.cause_and_effect_sentence in data_of(page)["summary"]

@@ -9,7 +9,7 @@ from minik8s.sweep.observation.outcomes import RunOutcome
 from minik8s.sweep.reports.json_document import finding_as_json as as_json
 from minik8s.sweep.reports.text import format_finding, progress_line, summary_lines
 from minik8s.sweep.verdict.findings import build_finding
-from minik8s.sweep.verdict.results import SkippedSweepPart, SweepResult
+from minik8s.sweep.verdict.results import SkippedCheck, SweepResult
 
 LOST = parse_disturbance("lost:create:services:default/web:1")
 GROUP = ObjectId(("WorkerGroup", "default", "web"))
@@ -102,18 +102,18 @@ def test_each_kind_of_difference_has_a_sentence_in_the_report() -> None:
     }
     for difference, effect in effects.items():
         found = build_finding(LOST, [difference], RunOutcome(), seen=3, runs=3)
-        assert found.sentence == f"If the response to `create services web` is lost, {effect}."
+        assert found.cause_and_effect_sentence == f"If the response to `create services web` is lost, {effect}."
 
 
 def test_finding_names_the_scenario_step_if_it_is_not_the_first() -> None:
     found = build_finding(
         LOST, [Difference("missing", 1, GROUP, "", "1", "0")], RunOutcome(steps=["a", "apply b"]), 3, 3
     )
-    assert found.sentence.endswith("is lost, after `apply b`, no WorkerGroup web is ever created.")
+    assert found.cause_and_effect_sentence.endswith("is lost, after `apply b`, no WorkerGroup web is ever created.")
 
 
 def test_summary_lists_the_disturbances_that_were_not_tried() -> None:
-    result = SweepResult(disturbances=1, planned=6, tried=5, not_tried=[SkippedSweepPart(LOST.id, "TimeoutError: x")])
+    result = SweepResult(disturbances=1, planned=6, tried=5, not_tried=[SkippedCheck(LOST.id, "TimeoutError: x")])
     assert summary_lines(result) == [
         "1 disturbance in 0 s: no findings, but the sweep is incomplete",
         "not tried:",

@@ -6,7 +6,7 @@ from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarge
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
 from minik8s.sweep.reports.text import format_finding
 from minik8s.sweep.verdict.findings import Finding
-from minik8s.sweep.verdict.races import find_races, undisturbed_race
+from minik8s.sweep.verdict.races import find_race_in_undisturbed_runs, find_races
 
 
 def run(pods: int = 1, left: int = 0, **status: Any) -> RunOutcome:
@@ -16,7 +16,9 @@ def run(pods: int = 1, left: int = 0, **status: Any) -> RunOutcome:
 
 
 def sentences(runs: list[RunOutcome], repetitions: list[RunOutcome]) -> list[str]:
-    return [found.sentence for found in find_races(Baseline(runs, is_complete=True), runs, repetitions)]
+    return [
+        found.cause_and_effect_sentence for found in find_races(Baseline(runs, is_complete=True), runs, repetitions)
+    ]
 
 
 def test_an_object_that_only_some_runs_create_is_a_race() -> None:
@@ -51,8 +53,8 @@ def test_object_created_only_under_most_disturbances_is_reported_as_a_race() -> 
     found = Finding(
         disturbances[0], differences, [], 3, 3, alike=disturbances[1:], undisturbed_seen=1, undisturbed_runs=5
     )
-    assert undisturbed_race(found, runs[0], disturbances=20) is None
-    race = undisturbed_race(found, runs[0], disturbances=9)
+    assert find_race_in_undisturbed_runs(found, runs[0], disturbances=20) is None
+    race = find_race_in_undisturbed_runs(found, runs[0], disturbances=9)
     assert race
     assert format_finding(race, 1).splitlines()[:2] == [
         "1. Without any disturbance, in 4 of 5 runs no Pod report-* is ever created.",

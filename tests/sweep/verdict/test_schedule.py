@@ -1,7 +1,7 @@
 """Which run comes next, and how long a sweep will take."""
 
 from minik8s.sweep.disturbances.catalog import parse_disturbance
-from minik8s.sweep.verdict.schedule import PlannedRun, RunSchedule, with_samples_first
+from minik8s.sweep.verdict.schedule import PlannedRun, RunSchedule, with_one_of_each_kind_first
 
 LOST = parse_disturbance("lost:create:services:default/web:1")
 
@@ -38,7 +38,7 @@ def test_remaining_time_estimate_samples_each_disturbance_kind_early() -> None:
         parse_disturbance(f"{kind}:create:pods:default/{name}:1") for kind in ("lost", "throttling") for name in "abc"
     ]
     runs = RunSchedule(1, run_s=4, recover_s=90)
-    runs.queue_attempts(map(PlannedRun, with_samples_first(planned, 0)))
+    runs.queue_attempts(map(PlannedRun, with_one_of_each_kind_first(planned, 0)))
     for begun_s, ended_s in ((0, 2), (2, 14)):
         (attempt,) = runs.start_attempts(begun_s)
         runs.finish_attempt(attempt, ended_s)

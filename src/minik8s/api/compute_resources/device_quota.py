@@ -38,7 +38,7 @@ def owner_pod_reference(claim: Document) -> Document | None:
     return next((owner for owner in owners if (owner.get("apiVersion"), owner.get("kind")) == ("v1", "Pod")), None)
 
 
-def is_claim_of(pod: Document, claim: Document, earlier_claims: Iterable[Document]) -> bool:
+def is_pods_extended_claim(pod: Document, claim: Document, earlier_claims: Iterable[Document]) -> bool:
     """Whether the claim provides the extended resources of the pod.
 
     Anybody can write the annotation and the owner, so only one claim counts as that of a pod: the one that its status

@@ -16,16 +16,16 @@ CLAIM_ANNOTATION = "resource.kubernetes.io/extended-resource-claim"
 """Is "true" for the ResourceClaim that the scheduler has created for the extended resources of a pod."""
 
 
-def can_have_class(resource: str) -> bool:
+def device_class_can_provide(resource: str) -> bool:
     """Whether a DeviceClass can provide a resource with this name."""
     return "/" in resource and (resource.startswith(IMPLICIT) or is_extended_resource(resource))
 
 
-def is_requested_by(pod: Pod) -> bool:
+def pod_requests_device_resource(pod: Pod) -> bool:
     """Whether a container of the pod requests a resource that a DeviceClass can provide."""
     assert pod.spec is not None
     return any(
-        can_have_class(resource)
+        device_class_can_provide(resource)
         for container in (*pod.spec.containers, *(pod.spec.initContainers or ()))
         for resource in (container.resources and container.resources.requests) or ()
     )
@@ -42,14 +42,14 @@ def classes_by_resource(classes: Iterable[DeviceClass]) -> dict[str, DeviceClass
     return by_resource
 
 
-def claimed_resources(pod: Pod, container: str | None = None) -> set[str]:
+def resources_from_pod_claim(pod: Pod, container: str | None = None) -> set[str]:
     """Returns the resources that a container gets from the pod's claim; for None, those of all containers."""
     status = pod.status and pod.status.extendedResourceClaimStatus
     mappings = status.requestMappings if status else ()
     return {mapping.resourceName for mapping in mappings if container in (None, mapping.containerName)}
 
 
-def claim_requests(pod: Pod, container: str) -> list[str]:
+def container_claim_request_names(pod: Pod, container: str) -> list[str]:
     """Returns the requests of the pod's claim whose devices a container gets."""
     status = pod.status and pod.status.extendedResourceClaimStatus
     mappings = status.requestMappings if status else ()

@@ -11,7 +11,7 @@ from typing import Any
 
 from minik8s.api.compute_resources import device_quota, resource_lists
 from minik8s.api.compute_resources.device_quota import ClaimUsageInputs
-from minik8s.api.compute_resources.extended_resources import can_have_class
+from minik8s.api.compute_resources.extended_resources import device_class_can_provide
 from minik8s.api.compute_resources.resource_lists import Amounts
 from minik8s.api.syntax.quantity import format_quantity, notation_of, parse
 from minik8s.api.syntax.selectors import LabelRequirement
@@ -63,13 +63,18 @@ def limit_applies_to_kind(plural: str, group: str, name: str) -> bool:
     if name == object_count_quota_name(plural, group):
         return True
     if (plural, group) == _RESOURCE_CLAIMS:
-        return name.endswith(_DEVICES) or _is_extended_request(name)
+        return name.endswith(_DEVICES) or _is_extended_resource_request(name)
     if group:
         return False
     match plural:
         case "pods":
             bare = name.removeprefix("requests.").removeprefix("limits.")
-            return name == "pods" or bare in _COMPUTE or bare.startswith("hugepages-") or _is_extended_request(name)
+            return (
+                name == "pods"
+                or bare in _COMPUTE
+                or bare.startswith("hugepages-")
+                or _is_extended_resource_request(name)
+            )
         case "services":
             return name in ("services", "services.nodeports", "services.loadbalancers")
         case "persistentvolumeclaims":
@@ -89,7 +94,7 @@ def matching_scopes(quota: Document, plural: str, group: str, document: Document
     return [each for each in _scope_requirements(quota) if matches_scope(each, plural, group, document)]
 
 
-def missing_resources(document: Document, limited: Iterable[str]) -> str:
+def missing_resources_message(document: Document, limited: Iterable[str]) -> str:
     """The resources that a pod's containers lack although a quota requires them, in upstream's format; "" if none.
 
     As upstream, containers need none if the pod has resources at pod level.
@@ -97,7 +102,9 @@ def missing_resources(document: Document, limited: Iterable[str]) -> str:
     missing: dict[str, set[str]] = {}
     spec = document.get("spec") or {}
     whole = spec.get("resources") or {}
-    if any(resource_lists.is_of_pods(name) for part in ("requests", "limits") for name in whole.get(part) or ()):
+    if any(
+        resource_lists.is_pod_level_resource(name) for part in ("requests", "limits") for name in whole.get(part) or ()
+    ):
         return ""
     for container in (*(spec.get("containers") or ()), *(spec.get("initContainers") or ())):
         resources = container.get("resources") or {}
@@ -110,7 +117,7 @@ def missing_resources(document: Document, limited: Iterable[str]) -> str:
 def _pod_usage(pod: Document, now_s: float) -> Amounts:
     if not _counts_against_quota(pod, now_s):
         return {}
-    spec = _effective_spec(pod)
+    spec = _spec_with_status_resources(pod)
     overhead = spec.get("overhead") or {}
     requests = resource_lists.add(resource_lists.pod_requests_or_limits(spec, "requests"), overhead)
     limits = resource_lists.pod_requests_or_limits(spec, "limits")
@@ -118,7 +125,7 @@ def _pod_usage(pod: Document, now_s: float) -> Amounts:
     return {"pods": "1"} | _compute_resource_usage(requests, limits)
 
 
-def _effective_spec(pod: Document) -> Document:
+def _spec_with_status_resources(pod: Document) -> Document:
     """Returns the spec of a pod with the resources that its containers hold, as upstream's UseStatusResources.
 
     During a resize the larger amount counts. If the resize is infeasible, the status alone counts.
@@ -168,13 +175,13 @@ def _compute_resource_usage(requests: Amounts, limits: Amounts) -> Amounts:
     for name, amount in requests.items():
         if name in _COMPUTE or name.startswith("hugepages-"):
             usage_by_name[name] = usage_by_name[f"requests.{name}"] = amount
-        elif can_have_class(name):
+        elif device_class_can_provide(name):
             usage_by_name[f"requests.{name}"] = amount
     return usage_by_name | {f"limits.{name}": amount for name, amount in limits.items() if name in _COMPUTE}
 
 
-def _is_extended_request(name: str) -> bool:
-    return name.startswith("requests.") and can_have_class(name.removeprefix("requests."))
+def _is_extended_resource_request(name: str) -> bool:
+    return name.startswith("requests.") and device_class_can_provide(name.removeprefix("requests."))
 
 
 def _service_usage(service: Document) -> Amounts:
@@ -250,7 +257,7 @@ def matches_scope(wanted: Document, plural: str, group: str, document: Document)
             name = spec.get("priorityClassName")
             return _scope_selector_matches(wanted, [name] if name else [])
         case "CrossNamespacePodAffinity":
-            return _looks_across_namespaces(spec.get("affinity") or {})
+            return _has_cross_namespace_affinity(spec.get("affinity") or {})
     return False
 
 
@@ -275,7 +282,7 @@ def _is_best_effort(spec: Document) -> bool:
     return not any(parse(each.get(name, "0")) for each in lists for name in ("cpu", "memory"))
 
 
-def _looks_across_namespaces(affinity: Document) -> bool:
+def _has_cross_namespace_affinity(affinity: Document) -> bool:
     for kind in ("podAffinity", "podAntiAffinity"):
         rules = affinity.get(kind) or {}
         terms = list(rules.get("requiredDuringSchedulingIgnoredDuringExecution") or ())

@@ -47,7 +47,7 @@ def pod_claim_references(pod: Pod) -> Iterable[ClaimReference]:
         yield ClaimReference("", extended.resourceClaimName, True)
 
 
-def claim_keys(pod: Pod) -> list[str]:
+def pod_claim_keys(pod: Pod) -> list[str]:
     """Returns the keys of the ResourceClaims that exist for the pod."""
     if not (pod.spec and pod.spec.resourceClaims) and not (pod.status and pod.status.extendedResourceClaimStatus):
         return []

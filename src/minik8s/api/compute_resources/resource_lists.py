@@ -67,7 +67,7 @@ def pod_requests_or_limits(spec: Mapping[str, Any], part: str) -> Amounts:
     As upstream's PodRequests without overhead: resources at pod level take precedence over those of containers.
     """
     whole = _container_resources(spec, part)
-    return sum_container_resources(spec, part) | {name: whole[name] for name in whole if is_of_pods(name)}
+    return sum_container_resources(spec, part) | {name: whole[name] for name in whole if is_pod_level_resource(name)}
 
 
 def sum_container_resources(spec: Mapping[str, Any], part: str) -> Amounts:
@@ -89,7 +89,7 @@ def sum_container_resources(spec: Mapping[str, Any], part: str) -> Amounts:
     return max_per_resource(together, initial)
 
 
-def is_of_pods(name: str) -> bool:
+def is_pod_level_resource(name: str) -> bool:
     """Whether the resource can be specified at pod level."""
     return name in ("cpu", "memory") or name.startswith("hugepages-")
 

@@ -79,7 +79,7 @@ def _syntax_error_message(error: json.JSONDecodeError) -> str:
     if at >= len(error.doc) or error.msg.startswith("Unterminated string"):
         return "unexpected end of JSON input"
     if error.msg == "Expecting ',' delimiter":
-        expected = "after object key:value pair" if _is_in_object(error.doc[:at]) else "after array element"
+        expected = "after object key:value pair" if _ends_inside_json_object(error.doc[:at]) else "after array element"
     else:
         expected = _EXPECTED.get(error.msg, error.msg)
     return f"invalid character {_quote_character(error.doc[at])} {expected}"
@@ -90,7 +90,7 @@ def _quote_character(char: str) -> str:
     return {"'": r"'\''", '"': "'\"'"}.get(char) or f"'{json.dumps(char)[1:-1]}'"
 
 
-def _is_in_object(text: str) -> bool:
+def _ends_inside_json_object(text: str) -> bool:
     """Whether the innermost open bracket of a text belongs to an object."""
     depth = 0
     for bracket in reversed(re.sub(r'"(\\.|[^"\\])*"', "", text)):

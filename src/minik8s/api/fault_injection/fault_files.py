@@ -33,7 +33,7 @@ class FaultFile:
     hits: list[RequestSummary] = field(default_factory=list)
     _read: int = 0  # number of bytes read from the list of requests
 
-    def try_hit_request(self, request: Request, user: str, impersonator: str = "") -> bool:
+    def record_and_decide_injection(self, request: Request, user: str, impersonator: str = "") -> bool:
         """Whether the fault hits this request. The request is recorded; without a record it is not hit.
 
         An impersonated request belongs to both users: a program does not escape its faults by acting as another user.
@@ -46,12 +46,12 @@ class FaultFile:
             if not os.fstat(noted.fileno()).st_nlink:
                 return False  # The fault has ended meanwhile, and its hits are already reported.
             self._read_new_hits(noted)
-            is_due = self.fault.hits_next_request(self.matched, len(self.hits))
+            is_due = self.fault.should_affect_next_request(self.matched, len(self.hits))
             noted.write(msgspec.json.encode(summarize_request(request, user) if is_due else None) + b"\n")
             return is_due
         return False
 
-    def read_hit_requests(self) -> list[RequestSummary]:
+    def read_affected_requests(self) -> list[RequestSummary]:
         """Returns the requests that were hit so far, or all of them once the fault has ended."""
         with contextlib.suppress(FileNotFoundError), self.requests.open("rb") as noted:
             fcntl.flock(noted, fcntl.LOCK_SH)
@@ -59,7 +59,7 @@ class FaultFile:
         return self.hits
 
     def close(self) -> None:
-        """Ends the fault: no request is hit after this, and `read_hit_requests` then returns the complete list."""
+        """Ends the fault: no request is hit after this, and `read_affected_requests` then returns the complete list."""
         with contextlib.suppress(FileNotFoundError), self.requests.open("rb") as noted:
             fcntl.flock(noted, fcntl.LOCK_EX)
             self._read_new_hits(noted)
@@ -92,7 +92,11 @@ class ActiveFaultsDirectory:
             (name, self._entries.get(name) or _load_fault_file(self._path / name)) for name in self._fault_file_names()
         )
         self._entries = {name: entry for name, entry in entries if entry}
-        return [entry.fault for entry in self._entries.values() if entry.try_hit_request(request, user, impersonator)]
+        return [
+            entry.fault
+            for entry in self._entries.values()
+            if entry.record_and_decide_injection(request, user, impersonator)
+        ]
 
     def _fault_file_names(self) -> list[str]:
         try:
@@ -109,7 +113,7 @@ def _load_fault_file(path: Path) -> FaultFile | None:
 
 
 @contextlib.contextmanager
-def active_fault(fault: Fault, folder: Path, name: str) -> Iterator[FaultFile]:
+def activate_fault(fault: Fault, folder: Path, name: str) -> Iterator[FaultFile]:
     """Keeps a fault active within the `with` block, or until this process ends.
 
     Raises ValueError if an API server could not read the fault.

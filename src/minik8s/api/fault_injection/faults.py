@@ -37,7 +37,7 @@ PASSED_ON = frozenset({"attach", "exec", "log", "portforward", "proxy"})
 _AFTERWARDS = ("timeout", "cut-answer", "slow-answer")
 
 
-def may_be_stale(verb: str, query: Mapping[str, str]) -> bool:
+def request_allows_stale_read(verb: str, query: Mapping[str, str]) -> bool:
     """Whether an API server that lags could return an older state to this read.
 
     Gets and lists allow it by resourceVersion=0. So does a watch that begins with the current objects (a WatchList).
@@ -79,11 +79,11 @@ class Fault(msgspec.Struct, frozen=True):
         return (
             request.verb in KINDS[self.kind][1]
             and (request.subresource not in PASSED_ON or self.kind not in _AFTERWARDS)
-            and (self.kind != "stale" or may_be_stale(request.verb, request.query))
+            and (self.kind != "stale" or request_allows_stale_read(request.verb, request.query))
             and self.meant.matches(summarize_request(request, user))
         )
 
-    def hits_next_request(self, matched: int, hit: int) -> bool:
+    def should_affect_next_request(self, matched: int, hit: int) -> bool:
         """Whether the fault hits the next matching request, after `matched` matching requests and `hit` hits."""
         if matched < self.skip or (self.times and hit >= self.times):
             return False

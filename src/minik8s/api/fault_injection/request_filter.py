@@ -27,7 +27,7 @@ FAULT = "minik8s/fault"
 """Audit annotation of a request that an injected fault hit: the kind of the fault."""
 
 
-def annotate_revision(annotations: dict[str, str], revision: int) -> None:
+def add_revision_annotation(annotations: dict[str, str], revision: int) -> None:
     """Records in the annotations of a request that it made a revision."""
     earlier = annotations.get(REVISIONS)
     annotations[REVISIONS] = f"{earlier},{revision}" if earlier else str(revision)

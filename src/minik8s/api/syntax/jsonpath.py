@@ -54,7 +54,7 @@ def parse(template: str, most: int = ALL) -> tuple[TemplateAction, ...]:
         start = template.find("{", at)
         text = template[at:] if start < 0 else template[at:start]
         if text:
-            actions.append(TemplateAction((partial(jsonpath_steps.text_literal, text),)))
+            actions.append(TemplateAction((partial(jsonpath_steps.evaluate_text_literal, text),)))
         if start < 0:
             break
         action, at = _ActionParser(template, most, start + 1).parse_action()
@@ -152,12 +152,14 @@ class _ActionParser:
         elif letter == "[":
             self._steps += self._parse_subscript()
         elif letter in "\"'":
-            self._steps.append(partial(jsonpath_steps.text_literal, self._parse_quoted_string()))
+            self._steps.append(partial(jsonpath_steps.evaluate_text_literal, self._parse_quoted_string()))
         elif letter == ".":
             self._at += 1
             self._steps.append(self._parse_field())
         elif letter in "+-" or letter.isdigit():
-            self._steps.append(partial(jsonpath_steps.scalar_literal, _parse_number(self._consume_pattern(_NUMBER))))
+            self._steps.append(
+                partial(jsonpath_steps.evaluate_scalar_literal, _parse_number(self._consume_pattern(_NUMBER)))
+            )
         elif letter.isalpha() or letter == "_":
             self._parse_identifier(self._consume_pattern(_WORD))
         else:
@@ -172,7 +174,7 @@ class _ActionParser:
 
     def _parse_identifier(self, word: str) -> None:
         if word in ("true", "false"):
-            self._steps.append(partial(jsonpath_steps.scalar_literal, word == "true"))
+            self._steps.append(partial(jsonpath_steps.evaluate_scalar_literal, word == "true"))
         elif word in ("range", "end"):
             self._keyword = word
         else:

@@ -42,12 +42,12 @@ def apply_step_with_limit(step: Step, most: int, values: list[Any]) -> list[Any]
     return results
 
 
-def text_literal(text: str, values: list[Any]) -> list[Any]:
+def evaluate_text_literal(text: str, values: list[Any]) -> list[Any]:
     """`"text"`: returns the text, whatever the input is."""
     return [text]
 
 
-def scalar_literal(number: float, values: list[Any]) -> list[Any]:
+def evaluate_scalar_literal(number: float, values: list[Any]) -> list[Any]:
     """`5`, `true`: returns the constant for each input value."""
     return [number] * len(values)
 

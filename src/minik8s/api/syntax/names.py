@@ -203,7 +203,7 @@ def parse_api_group(api_version: str) -> str:
     return api_version.rpartition("/")[0]
 
 
-def path_segment_name(name: str) -> str | None:
+def path_segment_name_error(name: str) -> str | None:
     """Returns the error of a name whose only requirement is that it fits into a URL path; None if it is valid."""
     if name in (".", ".."):
         return f"may not be '{name}'"

@@ -68,12 +68,12 @@ def canonicalize_quantity(text: str) -> str:
 
 
 @lru_cache(maxsize=4096)
-def canonical_of_resource(text: str) -> str:
+def canonicalize_resource_amount(text: str) -> str:
     """Returns the canonical form for an amount of a resource, rounded up to thousandths: `100u` → `1m`."""
     if _CANONICAL.fullmatch(text):
         return text
     amount, form = _parse_amount_and_notation(text)
-    return format_quantity(Fraction(_away_from_zero(amount * 1000), 1000), form)
+    return format_quantity(Fraction(_round_away_from_zero(amount * 1000), 1000), form)
 
 
 def format_quantity(amount: Fraction | int, form: str = "decimal") -> str:
@@ -87,7 +87,7 @@ def format_quantity(amount: Fraction | int, form: str = "decimal") -> str:
             mantissa, exponent = mantissa // 1024, exponent + 10
         return f"{mantissa}{_BINARY_SUFFIXES.get(exponent, '')}"
     exponent = -9
-    mantissa = _away_from_zero(amount / _NANO)
+    mantissa = _round_away_from_zero(amount / _NANO)
     while mantissa % 1000 == 0 and exponent < 18:
         mantissa, exponent = mantissa // 1000, exponent + 3
     if form == "exponent":
@@ -109,8 +109,8 @@ def _parse_amount_and_notation(text: str) -> tuple[Fraction, str]:
         amount, form = number * Fraction(10) ** int(exponent[1]), "exponent"
     else:
         raise ValueError(SUFFIX_WRONG)
-    return _away_from_zero(amount / _NANO) * _NANO, form
+    return _round_away_from_zero(amount / _NANO) * _NANO, form
 
 
-def _away_from_zero(amount: Fraction) -> int:
+def _round_away_from_zero(amount: Fraction) -> int:
     return ceil(amount) if amount > 0 else floor(amount)

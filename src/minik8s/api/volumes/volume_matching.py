@@ -79,7 +79,7 @@ def ephemeral_claim_name(pod: Pod, volume: Volume) -> str:
     return f"{pod.metadata.name}-{volume.name}"
 
 
-def ownership_error(pod: Pod, claim: PersistentVolumeClaim) -> str:
+def ephemeral_claim_owner_error(pod: Pod, claim: PersistentVolumeClaim) -> str:
     """Why a claim does not belong to the pod's ephemeral volume, with upstream's message; "" if it does."""
     assert pod.metadata is not None
     owner = controller_of(claim)

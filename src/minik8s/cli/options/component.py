@@ -114,7 +114,7 @@ class ComponentGroup:
     """The store in this process, which an API server uses instead of --etcd-servers."""
 
 
-def runs_component(function: Callable[..., run.Component]) -> Callable[..., None]:
+def as_component_command(function: Callable[..., run.Component]) -> Callable[..., None]:
     """Decorator that runs the component returned by the function, until a signal arrives.
 
     It adds the flags --log-level, --time-dir and --health-port.
@@ -175,7 +175,7 @@ def leader_election_flags(function: Callable[..., None]) -> Callable[..., None]:
     return _ELECTION(command)
 
 
-def allow_open_files() -> None:
+def raise_open_files_limit() -> None:
     """Raises the limit of open files to the maximum.
 
     The default is often 1024, and each connection needs one or two.

@@ -88,7 +88,7 @@ def install_flags(function: Callable[..., None]) -> Callable[..., None]:
     return command
 
 
-def split_programs(arguments: Sequence[str]) -> list[list[str]]:
+def split_program_command_lines(arguments: Sequence[str]) -> list[list[str]]:
     """Split the arguments into command lines at each `--`."""
     programs: list[list[str]] = [[]]
     for argument in arguments:

@@ -150,7 +150,7 @@ def parse_named_addresses(flag: str, text: str) -> dict[str, tuple[str, ...]]:
 
 
 @contextmanager
-def errors_as_messages(*errors: type[Exception]) -> Iterator[None]:
+def exit_with_message_on_error(*errors: type[Exception]) -> Iterator[None]:
     """Ends the command with an error message instead of a traceback, if one of these exceptions is raised.
 
     OSError and errors of the API are handled as well.

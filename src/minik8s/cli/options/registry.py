@@ -11,7 +11,7 @@ from typing import Any
 
 import click
 
-from minik8s.cli.options.option_types import errors_as_messages, option_group
+from minik8s.cli.options.option_types import exit_with_message_on_error, option_group
 
 _FILE = click.Path(path_type=Path)
 _FLAGS = option_group(
@@ -88,7 +88,7 @@ def image_limit_flags(command: Callable[..., None]) -> Callable[..., None]:
         from minik8s.api.syntax import quantity
         from minik8s.node.runtime.images.limits import ImageLimits
 
-        with errors_as_messages(ValueError):
+        with exit_with_message_on_error(ValueError):
             layer_bytes = quantity.integer_value(image_layer_size_max)
         if layer_bytes <= 0:
             raise click.BadParameter("must be greater than 0, such as 64Gi", param_hint="--image-layer-size-max")

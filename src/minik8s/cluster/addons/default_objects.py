@@ -111,7 +111,7 @@ def ensure_dns_service(api: ApiClient, cluster: Cluster) -> bool:
     return True
 
 
-def ensure_metrics_rights(api: ApiClient) -> bool:
+def ensure_metrics_server_rbac(api: ApiClient) -> bool:
     """Create the roles of the metrics server and its users."""
     try:
         for path, document in metrics_roles.roles_and_bindings():
@@ -121,7 +121,7 @@ def ensure_metrics_rights(api: ApiClient) -> bool:
     return True
 
 
-def make_room_for_metrics(api: ApiClient, cluster: Cluster) -> bool:
+def delete_obsolete_metrics_objects(api: ApiClient, cluster: Cluster) -> bool:
     """Delete the objects that an earlier release created for our metrics server, unless they were changed to use
     another one."""
     try:
@@ -134,7 +134,7 @@ def make_room_for_metrics(api: ApiClient, cluster: Cluster) -> bool:
     return True
 
 
-def has_metrics(api: ApiClient) -> bool:
+def is_metrics_api_provided(api: ApiClient) -> bool:
     """Whether metrics are available, or the user has installed another metrics server."""
     try:
         if _metrics_api_service(api) is None:

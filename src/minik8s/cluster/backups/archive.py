@@ -52,7 +52,7 @@ class ArchiveWriter:
         self._number = 0
         file.write(self._start)
 
-    def add_part(self, name: str, pieces: Iterable[bytes]) -> None:
+    def add_entry(self, name: str, pieces: Iterable[bytes]) -> None:
         """Write one part."""
         self._write_frame(_NAME, name.encode())
         for piece in pieces:
@@ -97,7 +97,7 @@ class ArchiveReader:
         self._number = 0
         self._next = self._read_frame()
 
-    def read_parts(self) -> Iterator[tuple[str, IterableFile]]:
+    def read_entries(self) -> Iterator[tuple[str, IterableFile]]:
         """Yield the name and the content of each part. Read a part before you request the next one."""
         while self._next[0] == _NAME:
             part = IterableFile(self._read_data_chunks())

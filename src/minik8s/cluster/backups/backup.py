@@ -48,7 +48,7 @@ class BackupSummary(msgspec.Struct, frozen=True, kw_only=True):
 def save_backup(
     cluster: Cluster, directory: Path, file: Path, check: Check, *, passphrase: str = "", has_volumes: bool = False
 ) -> BackupSummary:
-    """Save a cluster. Raises ClusterError, ArchiveError, CallError, VolumesError, and then creates no file."""
+    """Save a cluster. Raises ClusterError, ArchiveError, StoreCallError, VolumesError, and then creates no file."""
     if cluster.store:
         raise ClusterError(f"cluster {cluster.name} uses an external store: back it up with the tools of that store")
     part = file.with_name(f"{file.name}.part")
@@ -56,8 +56,8 @@ def save_backup(
         part.unlink(missing_ok=True)
         with os.fdopen(os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as target:
             writer = ArchiveWriter(target, passphrase)
-            for name, pieces in _backup_parts(cluster, directory, has_volumes=has_volumes):
-                writer.add_part(name, pieces)
+            for name, pieces in _backup_archive_entries(cluster, directory, has_volumes=has_volumes):
+                writer.add_entry(name, pieces)
             writer.write_end_marker()
             target.flush()
             os.fsync(target.fileno())
@@ -103,7 +103,9 @@ def backups_to_delete(names: Iterable[str], cluster: str, keep: int) -> list[str
     return sorted(name for name in names if pattern.fullmatch(name))[:-keep]
 
 
-def _backup_parts(cluster: Cluster, directory: Path, *, has_volumes: bool) -> Iterator[tuple[str, Iterable[bytes]]]:
+def _backup_archive_entries(
+    cluster: Cluster, directory: Path, *, has_volumes: bool
+) -> Iterator[tuple[str, Iterable[bytes]]]:
     now = datetime.fromtimestamp(SystemClock().now_s(), UTC)
     about = BackupMetadata(made=f"{now:%Y-%m-%dT%H:%M:%SZ}", release=metadata.version("minik8s"))
     yield contents.ABOUT, [msgspec.json.encode(about)]
@@ -113,7 +115,7 @@ def _backup_parts(cluster: Cluster, directory: Path, *, has_volumes: bool) -> It
         yield f"{contents.KEYS}{name}", [(pki / name).read_bytes()]
     identity = ClusterCertificates(cluster, pki).store_client_identity()
     urls = [*cluster.store_urls, *(place.client for place in cluster.others.values())]
-    yield contents.STORE, store_members.stream_snapshot(store_members.up_to_date(urls, identity), identity)
+    yield contents.STORE, store_members.stream_snapshot(store_members.up_to_date_member_url(urls, identity), identity)
     if has_volumes:
         yield contents.VOLUMES, volumes.stream_volume_archive(directory / "volumes")
         if (directory / "disks").exists():

@@ -35,22 +35,24 @@ class BackupContents(msgspec.Struct, frozen=True):
 
 def read_backup_contents(source: BinaryIO, passphrase: str = "") -> BackupContents:
     """Read the start of a backup. Raises ArchiveError, as does reading the parts."""
-    parts = ArchiveReader(source, passphrase).read_parts()
-    about, cluster = _decode_next_part(parts, ABOUT, BackupMetadata), _decode_next_part(parts, RECORD, Cluster)
+    parts = ArchiveReader(source, passphrase).read_entries()
+    about, cluster = _decode_archive_entry(parts, ABOUT, BackupMetadata), _decode_archive_entry(parts, RECORD, Cluster)
     keys: dict[str, bytes] = {}
     for name, part in parts:
         if not name.startswith(KEYS):
-            return BackupContents(about, cluster, keys, _parts_as_files(itertools.chain([(name, part)], parts)))
+            return BackupContents(
+                about, cluster, keys, _archive_entries_as_files(itertools.chain([(name, part)], parts))
+            )
         keys[name.removeprefix(KEYS)] = part.read()
     raise ArchiveError("the backup has no store")
 
 
-def _parts_as_files(parts: Iterator[tuple[str, IterableFile]]) -> Iterator[tuple[str, BinaryIO]]:
+def _archive_entries_as_files(parts: Iterator[tuple[str, IterableFile]]) -> Iterator[tuple[str, BinaryIO]]:
     for name, part in parts:
         yield name, cast(BinaryIO, part)
 
 
-def _decode_next_part(parts: Iterator[tuple[str, IterableFile]], part_name: str, kind: type[T]) -> T:
+def _decode_archive_entry(parts: Iterator[tuple[str, IterableFile]], part_name: str, kind: type[T]) -> T:
     for name, part in parts:
         if name == part_name:
             try:

@@ -18,9 +18,13 @@ from minik8s.cluster.backups import contents, keys_dropped_on_restore, volumes
 from minik8s.cluster.backups.archive import ArchiveError
 from minik8s.cluster.backups.keys_dropped_on_restore import Selector
 from minik8s.cluster.directory import deletion, node_record
-from minik8s.cluster.directory.addresses import is_local_address, network_lock_names, route_destinations
+from minik8s.cluster.directory.addresses import host_route_destinations, is_local_address, network_lock_names
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster, new_store_token, save_cluster
-from minik8s.cluster.directory.requested_settings import check_advertise_address, check_ip_families, has_its_addresses
+from minik8s.cluster.directory.requested_settings import (
+    are_addresses_still_free,
+    check_advertise_address,
+    check_ip_families,
+)
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.processes.supervisor_state import reserve_host_wide_name
 from minik8s.kit.crypto.tls import write_private_file
@@ -108,7 +112,7 @@ def restored_cluster_record(old: Cluster, name: str, options: RestoreOptions) ->
     )
     check_advertise_address(cluster, cluster.nodes)
     check_ip_families(cluster)
-    return cluster if has_its_addresses(cluster) else msgspec.structs.replace(cluster, ports={})
+    return cluster if are_addresses_still_free(cluster) else msgspec.structs.replace(cluster, ports={})
 
 
 def _check_can_run_here(cluster: Cluster) -> None:
@@ -124,7 +128,7 @@ def _check_can_run_here(cluster: Cluster) -> None:
     except OSError:
         why = f"the backup's Services have addresses in {cluster.cidr}, which a running cluster uses"
         raise ClusterError(f"{why}: stop that one first (minik8s clusters lists them)") from None
-    for route in route_destinations() if cluster.has_networks and not cluster.is_rootless else ():
+    for route in host_route_destinations() if cluster.has_networks and not cluster.is_rootless else ():
         if route.overlaps(IPv4Network(cluster.cidr)):
             raise ClusterError(
                 f"the cluster needs the addresses {cluster.cidr}, but this machine has a route to {route}"

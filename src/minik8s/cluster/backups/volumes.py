@@ -74,7 +74,7 @@ def pack(root: Path, still: Still = nullcontext) -> None:
 
 def pack_disks(root: Path) -> None:
     """Write a tar archive of volumes of the driver `disks` to standard output."""
-    pack(root, volume_store.consistent_copy)
+    pack(root, volume_store.consistent_disk_copy)
 
 
 def extract(root: Path) -> None:

@@ -1,12 +1,12 @@
 """Changes the members of the store with etcd's Cluster calls, sent to any member that responds.
 
-All functions raise CallError. The change may have been made even then.
+All functions raise StoreCallError. The change may have been made even then.
 """
 
 from collections.abc import Sequence
 from contextlib import suppress
 
-from minik8s.cluster.clients.store_members import CallError, call_any_member
+from minik8s.cluster.clients.store_members import StoreCallError, call_any_member
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.kit.crypto.tls import Identity
 from minik8s.wire.etcd import rpc_pb2
@@ -17,7 +17,7 @@ def member_urls(cluster: Cluster, identity: Identity | None) -> dict[str, str]:
     urls = dict(zip(cluster.store_names or cluster.store_urls, cluster.store_urls, strict=True))
     if cluster.advertise_address and not cluster.store:
         urls |= {name: place.client for name, place in cluster.others.items()}
-        with suppress(CallError):  # Without a majority, use the last known members.
+        with suppress(StoreCallError):  # Without a majority, use the last known members.
             members = StoreMembership(list(urls.values()), identity).list_members()
             return {member.name: member.clientURLs[0] for member in members if member.clientURLs}
     return urls

@@ -13,7 +13,7 @@ from time import sleep
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
-from minik8s.api.fault_injection.faults import may_be_stale
+from minik8s.api.fault_injection.faults import request_allows_stale_read
 from minik8s.api.fault_injection.request_filter import (
     FAULT,
     RESPONSE_LOST,
@@ -68,11 +68,11 @@ def read_logged_requests(cluster: Cluster, directory: Path, meant: RequestFilter
         raise ClusterError(
             f"cluster {cluster.name} does not log requests: stop it, and start it with minik8s up --history-limit 100Mi"
         )
-    logged = filter(meant.matches, logged_until_now(cluster, directory))
+    logged = filter(meant.matches, read_requests_logged_so_far(cluster, directory))
     return [each for each in logged if meant.user or not is_component_user(each.user)]
 
 
-def logged_until_now(cluster: Cluster, directory: Path) -> list[LoggedRequest]:
+def read_requests_logged_so_far(cluster: Cluster, directory: Path) -> list[LoggedRequest]:
     """Return all requests in the audit logs, in the order of their arrival. Raises ClusterError.
 
     If an API server runs, its log contains all requests that it has answered before this call.
@@ -138,7 +138,7 @@ def parse_audit_event(event: dict[str, Any]) -> LoggedRequest:
         revisions=tuple(map(int, filter(None, notes.get(REVISIONS, "").split(",")))),
         fault=notes.get(FAULT, ""),
         is_lost=RESPONSE_LOST in notes,
-        may_be_stale=may_be_stale(verb, dict(parse_qsl(urlsplit(event["requestURI"]).query))),
+        may_be_stale=request_allows_stale_read(verb, dict(parse_qsl(urlsplit(event["requestURI"]).query))),
     )
 
 

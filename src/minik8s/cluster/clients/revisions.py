@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from minik8s.cluster.clients.store_members import CallError, call_any_member, watch_key_range
+from minik8s.cluster.clients.store_members import StoreCallError, call_any_member, watch_key_range
 from minik8s.kit.crypto.tls import Identity
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from minik8s.wire.etcd.kv_pb2 import KeyValue
@@ -35,7 +35,7 @@ class ObjectVersionRange(msgspec.Struct, frozen=True):
     oldest: int = 0  # 0: all versions are there
 
 
-def read_range(
+def read_key_range(
     urls: Sequence[str],
     identity: Identity | None,
     start: bytes,
@@ -44,7 +44,7 @@ def read_range(
     revision: int = 0,
     timeout_s: float = 10.0,
 ) -> Iterator[KeyValue]:
-    """Yield all keys of a range with their values, at one revision (0: the newest). Raises CallError.
+    """Yield all keys of a range with their values, at one revision (0: the newest). Raises StoreCallError.
 
     `timeout_s` limits each of several requests.
     """
@@ -59,17 +59,17 @@ def read_range(
         start, revision = response.kvs[-1].key + b"\0", revision or response.header.revision
 
 
-def read_revisions(urls: Sequence[str], identity: Identity | None, *, after: int = 0) -> ObjectVersionRange:
-    """Return all versions of objects after a revision that the store still has. Raises CallError."""
+def read_object_versions(urls: Sequence[str], identity: Identity | None, *, after: int = 0) -> ObjectVersionRange:
+    """Return all versions of objects after a revision that the store still has. Raises StoreCallError."""
     newest = call_any_member(urls, identity, "KV/Range", rpc.RangeRequest(key=_ROOT), rpc.RangeResponse)
     last = newest.header.revision
     reasons = []
     for url in urls:
         try:
             return _read_member_revisions(url, identity, after, last)
-        except CallError as error:
+        except StoreCallError as error:
             reasons.append(str(error))
-    raise CallError("; ".join(reasons))
+    raise StoreCallError("; ".join(reasons))
 
 
 def _read_member_revisions(url: str, identity: Identity | None, after: int, last: int) -> ObjectVersionRange:
@@ -78,7 +78,7 @@ def _read_member_revisions(url: str, identity: Identity | None, after: int, last
     oldest = compacted
     while compacted:
         oldest = compacted
-        kvs = read_range([url], identity, _ROOT, _END, revision=compacted)
+        kvs = read_key_range([url], identity, _ROOT, _END, revision=compacted)
         base = sorted((to_object_version(kv) for kv in kvs), key=lambda version: version.revision)
         changes, compacted = _read_changes(url, identity, compacted, last)
     return ObjectVersionRange([*base, *changes], after, last, oldest)
@@ -97,7 +97,7 @@ def _read_changes(url: str, identity: Identity | None, after: int, last: int) ->
             reached = response.events[-1].kv.mod_revision if response.events else response.header.revision
             if reached >= last and not response.created:
                 return [change for change in changes if change.revision <= last], 0
-    raise CallError(f"{url.partition('://')[2]}: the watch has ended early")
+    raise StoreCallError(f"{url.partition('://')[2]}: the watch has ended early")
 
 
 def to_object_version(kv: KeyValue) -> ObjectVersion:

@@ -76,7 +76,7 @@ def open_channel(url: str, identity: Identity | None, *, silence_s: float = 10.0
 _READS = ("KV/Range", "Cluster/MemberList")
 
 
-class CallError(Exception):
+class StoreCallError(Exception):
     """Raised when a gRPC call to the store fails. The message contains the errors of its members."""
 
 
@@ -91,12 +91,14 @@ def call_any_member(
     silence_s: float = 10.0,
 ) -> Any:
     """Send a request to the first member that can be reached. Returns its response, a message of `kind`. Raises
-    CallError."""
-    (answer,) = ask_in_turn(urls, identity, method, [request], kind, timeout_s=timeout_s, silence_s=silence_s)
+    StoreCallError."""
+    (answer,) = send_requests_sequentially(
+        urls, identity, method, [request], kind, timeout_s=timeout_s, silence_s=silence_s
+    )
     return answer
 
 
-def ask_in_turn(
+def send_requests_sequentially(
     urls: Sequence[str],
     identity: Identity | None,
     method: str,
@@ -106,7 +108,7 @@ def ask_in_turn(
     timeout_s: float = 10.0,
     silence_s: float = 10.0,
 ) -> list[Any]:
-    """Send several requests, one after the other on one connection. Returns the responses. Raises CallError."""
+    """Send several requests, one after the other on one connection. Returns the responses. Raises StoreCallError."""
     answers: list[Any] = []
     reasons = []
     # A write may have been executed although the response is missing, so it is not repeated at another member.
@@ -124,16 +126,16 @@ def ask_in_turn(
                 return answers
             except grpc.RpcError as error:
                 if error.code() not in passing:
-                    raise CallError(error.details()) from error
+                    raise StoreCallError(error.details()) from error
                 reasons.append(f"{url.partition('://')[2]}: {error.details()}")
-    raise CallError("; ".join(reasons))
+    raise StoreCallError("; ".join(reasons))
 
 
 def stream_from_member(
     url: str, identity: Identity | None, method: str, request: Any, kind: Any, *, silence_s: float = 10.0
 ) -> Iterator[Any]:
     """Yield the responses of one member, messages of `kind`. Another member cannot continue a stream. Raises
-    CallError."""
+    StoreCallError."""
     with open_channel(url, identity, silence_s=silence_s) as opened:
         call = opened.unary_stream(
             f"/etcdserverpb.{method}",
@@ -143,7 +145,7 @@ def stream_from_member(
         try:
             yield from call(request)
         except grpc.RpcError as error:
-            raise CallError(f"{url.partition('://')[2]}: {error.details()}") from error
+            raise StoreCallError(f"{url.partition('://')[2]}: {error.details()}") from error
 
 
 @contextlib.contextmanager
@@ -158,7 +160,7 @@ def watch_key_range(
     silence_s: float = 10.0,
 ) -> Iterator[Iterator[rpc_pb2.WatchResponse]]:
     """Watch a range of keys at one member, from `first_revision` on (0: from now on). Yields the responses, which end
-    with the block. Raises CallError.
+    with the block. Raises StoreCallError.
 
     With `has_progress`, responses without events follow, whose header contains the revision that the watch has reached.
     """
@@ -190,11 +192,11 @@ def _responses_until_cancelled(responses: Any, url: str) -> Iterator[Any]:
         yield from responses
     except grpc.RpcError as error:
         if error.code() is not grpc.StatusCode.CANCELLED:
-            raise CallError(f"{url.partition('://')[2]}: {error.details()}") from error
+            raise StoreCallError(f"{url.partition('://')[2]}: {error.details()}") from error
 
 
 def stream_snapshot(url: str, identity: Identity | None, *, silence_s: float = 10.0) -> Iterator[bytes]:
-    """Yield a backup of the store from one member. Raises CallError, also if it is incomplete."""
+    """Yield a backup of the store from one member. Raises StoreCallError, also if it is incomplete."""
     digest, tail = hashlib.sha256(), b""
     answers = stream_from_member(
         url,
@@ -209,20 +211,20 @@ def stream_snapshot(url: str, identity: Identity | None, *, silence_s: float = 1
         digest.update(tail)
         tail = response.blob
     if tail != digest.digest():
-        raise CallError("the backup is incomplete: the stream ended early")
+        raise StoreCallError("the backup is incomplete: the stream ended early")
 
 
-def up_to_date(urls: Sequence[str], identity: Identity | None) -> str:
-    """Return the URL of a member that has all acknowledged writes. Raises CallError."""
+def up_to_date_member_url(urls: Sequence[str], identity: Identity | None) -> str:
+    """Return the URL of a member that has all acknowledged writes. Raises StoreCallError."""
     reasons = []
     for url in urls:
         try:
             call_any_member([url], identity, "KV/Range", rpc_pb2.RangeRequest(key=b"\0"), rpc_pb2.RangeResponse)
-        except CallError as error:
+        except StoreCallError as error:
             reasons.append(str(error))
         else:
             return url
-    raise CallError("; ".join(reasons))
+    raise StoreCallError("; ".join(reasons))
 
 
 def fetch_member_status(

@@ -23,13 +23,13 @@ class NoFreeAddressError(Exception):
     """Raised when a new cluster finds no free port or network."""
 
 
-def free_port(taken: Collection[int], network: int, ip: str = "127.0.0.1") -> int:
+def find_free_port(taken: Collection[int], network: int, ip: str = "127.0.0.1") -> int:
     """Return a port that no program listens on and no other cluster has in its record. Raises NoFreeAddressError.
 
     The search starts at a different port for each network. So clusters that start at the same time and have different
     data directories do not choose the same port.
     """
-    for port in _rotate_numbers(len(PORTS) * network // NETWORKS.stop, PORTS):
+    for port in _iterate_with_wraparound(len(PORTS) * network // NETWORKS.stop, PORTS):
         if port not in taken and is_port_free(port, ip):
             return port
     raise NoFreeAddressError(f"no free port in {PORTS.start}-{PORTS.stop - 1}")
@@ -39,10 +39,10 @@ def preferred_or_free_port(ip: str, port: int, taken: Collection[int], network: 
     """Return `port` if this user can listen there at `ip`, otherwise a free port. Raises NoFreeAddressError."""
     if is_port_free(port, ip):
         return port
-    return free_port(taken, network, ip) if is_local_address(ip) else free_port(taken, network)
+    return find_free_port(taken, network, ip) if is_local_address(ip) else find_free_port(taken, network)
 
 
-def free_network(
+def find_free_network_number(
     taken: Collection[int],
     rng: random.Random,
     routed: Collection[IPv4Network] = (),
@@ -55,8 +55,8 @@ def free_network(
     elsewhere, for clusters that use 10/8 instead of 127/8. Until `promises` is closed, no other process on this machine
     gets the same networks, so that the cluster can start and claim them.
     """
-    for network in _rotate_numbers(rng.randrange(len(NETWORKS)), NETWORKS):
-        pairs = even_network_numbers(network, pod_networks)
+    for network in _iterate_with_wraparound(rng.randrange(len(NETWORKS)), NETWORKS):
+        pairs = occupied_network_numbers(network, pod_networks)
         if network % pod_networks or pairs[-1] not in NETWORKS or not set(pairs).isdisjoint(taken):
             continue
         if any(IPv4Network(f"10.{network}.0.0/15").overlaps(route) for route in routed):
@@ -71,7 +71,7 @@ def free_network(
     raise NoFreeAddressError(f"all {len(NETWORKS)} pairs of networks in 127/8 are taken: delete a cluster")
 
 
-def route_destinations(table: Path = Path("/proc/net/route")) -> list[IPv4Network]:
+def host_route_destinations(table: Path = Path("/proc/net/route")) -> list[IPv4Network]:
     """Return the destinations of this machine's routes. Those of half the address space or more (VPNs) are omitted:
     ours take precedence."""
     networks = []
@@ -91,7 +91,7 @@ def has_ipv6(switch: Path = Path("/proc/sys/net/ipv6/conf/default/disable_ipv6")
         return False
 
 
-def even_network_numbers(network: int, pod_networks: int = 1) -> range:
+def occupied_network_numbers(network: int, pod_networks: int = 1) -> range:
     """Return the even numbers of a cluster's networks: those for pods, and the one for Services after them."""
     return range(network, network + pod_networks + 1, 2)
 
@@ -104,10 +104,10 @@ def network_lock_name(network: int) -> str:
 
 def network_lock_names(network: int, pod_networks: int = 1) -> list[str]:
     """Return the names that a running cluster claims for all of its networks."""
-    return [network_lock_name(pair) for pair in even_network_numbers(network, pod_networks)]
+    return [network_lock_name(pair) for pair in occupied_network_numbers(network, pod_networks)]
 
 
-def _rotate_numbers(first: int, numbers: range) -> Iterator[int]:
+def _iterate_with_wraparound(first: int, numbers: range) -> Iterator[int]:
     """Yield all numbers, starting with the one at position `first`."""
     yield from numbers[first:]
     yield from numbers[:first]
@@ -135,7 +135,7 @@ def is_local_address(ip: str) -> bool:
         return True
 
 
-def may_listen(ip: str, port: int) -> bool:
+def has_permission_to_listen(ip: str, port: int) -> bool:
     """Whether this user has the permission to listen on a port. It may be in use."""
     with socket.socket(type=socket.SOCK_DGRAM) as probe:
         try:

@@ -39,7 +39,7 @@ class ClusterError(Exception):
     """A cluster cannot be created or read as requested. The message says what to do."""
 
 
-class _RecordFormat(msgspec.Struct):
+class _RecordFormatVersion(msgspec.Struct):
     """The format number of a record, which is checked before the rest is decoded."""
 
     format: int = 1
@@ -476,9 +476,9 @@ def read_versioned_record(file: Path, kind: type[T]) -> T | None:
     """Read a record that has a format number. Raises ClusterError."""
     try:
         data = file.read_bytes()
-        format_versions.check_format_version(file, msgspec.json.decode(data, type=_RecordFormat).format, FORMAT)
+        format_versions.check_format_version(file, msgspec.json.decode(data, type=_RecordFormatVersion).format, FORMAT)
         return msgspec.json.decode(data, type=kind)
-    except format_versions.NewerFormat as error:
+    except format_versions.DataFormatTooNewError as error:
         raise ClusterError(str(error)) from error
     except (FileNotFoundError, NotADirectoryError):
         return None

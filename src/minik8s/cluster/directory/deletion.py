@@ -16,12 +16,12 @@ from pathlib import Path
 import msgspec
 
 from minik8s.cluster.directory.cluster import JOINED_RECORD, RECORD, Cluster, ClusterError, image_pool_directory
-from minik8s.cluster.directory.kubelet_directories import delete_chosen_directory
+from minik8s.cluster.directory.kubelet_directories import delete_custom_root_directory
 from minik8s.cluster.processes.component_locks import lock_data_directory
-from minik8s.kit.process.format_versions import NewerFormat
+from minik8s.kit.process.format_versions import DataFormatTooNewError
 from minik8s.kit.process.python_command import PYTHON
 from minik8s.kit.rootless import run_as_namespace_root
-from minik8s.node.runtime.images.content_store import own_subdirectory
+from minik8s.node.runtime.images.content_store import current_user_subdirectory
 from minik8s.node.runtime.images.records import ImageRecords
 
 _MARK = "deleted.json"
@@ -58,7 +58,7 @@ def delete_files(directory: Path) -> None:
 
 
 def _delete_contents(directory: Path) -> None:
-    delete_chosen_directory(directory)  # Its path is in the record.
+    delete_custom_root_directory(directory)  # Its path is in the record.
     for record in (RECORD, JOINED_RECORD):
         with contextlib.suppress(FileNotFoundError):
             (directory / record).replace(directory / _MARK)
@@ -92,8 +92,8 @@ def create_or_roll_back(directory: Path) -> Iterator[None]:
 
 def _prune_image_layers(directory: Path) -> None:
     """Delete shared image layers that no cluster needs any more."""
-    with contextlib.suppress(NewerFormat):  # A later release can delete them.
-        ImageRecords(own_subdirectory(image_pool_directory(directory))).collect_garbage()
+    with contextlib.suppress(DataFormatTooNewError):  # A later release can delete them.
+        ImageRecords(current_user_subdirectory(image_pool_directory(directory))).collect_garbage()
 
 
 def _is_rootless(directory: Path) -> bool:

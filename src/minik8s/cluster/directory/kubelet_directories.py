@@ -48,7 +48,7 @@ def custom_root_directory(directory: Path) -> Path | None:
     return None
 
 
-def claim_chosen_directory(directory: Path) -> None:
+def claim_custom_root_directory(directory: Path) -> None:
     """Record that a cluster creates the content of its kubelet's root directory, unless there are pods already.
 
     Raises OSError.
@@ -65,7 +65,7 @@ def _is_owned_by_cluster(root: Path, directory: Path) -> bool:
     return False
 
 
-def release_chosen_directory(directory: Path) -> None:
+def unmount_custom_root_volumes(directory: Path) -> None:
     """Unmount the volumes that the stopped kubelet of a cluster has left outside of the cluster's directory.
 
     Raises OSError.
@@ -75,7 +75,7 @@ def release_chosen_directory(directory: Path) -> None:
         mount_propagation.stop_propagation(root)
 
 
-def delete_chosen_directory(directory: Path) -> None:
+def delete_custom_root_directory(directory: Path) -> None:
     """Delete what the kubelet of a cluster has outside of the cluster's directory. Raises OSError."""
     root = custom_root_directory(directory)
     if root is None or not _is_owned_by_cluster(root, directory):

@@ -14,14 +14,14 @@ from minik8s.api import releases
 from minik8s.cluster.directory import deletion, node_record
 from minik8s.cluster.directory.addresses import (
     NoFreeAddressError,
-    even_network_numbers,
-    free_network,
-    free_port,
+    find_free_network_number,
+    find_free_port,
     has_ipv6,
+    host_route_destinations,
     is_port_free,
     network_lock_names,
+    occupied_network_numbers,
     preferred_or_free_port,
-    route_destinations,
 )
 from minik8s.cluster.directory.cluster import (
     ADVERTISED_NODES_MAX,
@@ -142,7 +142,7 @@ def resolve_settings(
     return cluster
 
 
-def reserve_replica(cluster: Cluster, directory: Path) -> tuple[Cluster, str]:
+def reserve_new_store_member(cluster: Cluster, directory: Path) -> tuple[Cluster, str]:
     """Choose a name and ports for another store member, and record it as changing. Raises ClusterError, OSError."""
     used = {*cluster.initial_store_members, *cluster.store_names}
     name = next(name for number in count() if (name := f"{cluster.store_prefix}{number}") not in used)
@@ -156,7 +156,7 @@ def reserve_replica(cluster: Cluster, directory: Path) -> tuple[Cluster, str]:
         taken = {port for record in clusters if record for port in record.ports.values()}
         for listener in cluster.of_store(name):
             try:
-                ports[listener] = free_port(taken | set(ports.values()), cluster.network)
+                ports[listener] = find_free_port(taken | set(ports.values()), cluster.network)
             except NoFreeAddressError as error:
                 raise ClusterError(str(error)) from error
         cluster = msgspec.structs.replace(cluster, ports=ports, changing=name)
@@ -183,11 +183,13 @@ def _assign_addresses(
 ) -> Cluster:
     try:
         if previous is None:
-            routed = route_destinations() if settings.engine == "oci" else []
+            routed = host_route_destinations() if settings.engine == "oci" else []
             taken_pairs = {
-                pair for cluster in neighbours for pair in even_network_numbers(cluster.network, cluster.pod_networks)
+                pair
+                for cluster in neighbours
+                for pair in occupied_network_numbers(cluster.network, cluster.pod_networks)
             }
-            network = free_network(taken_pairs, rng, routed, promises, count_pod_networks(size["nodes"]))
+            network = find_free_network_number(taken_pairs, rng, routed, promises, count_pod_networks(size["nodes"]))
             cluster = _new_cluster_record(settings, size, network)
         else:
             # The directory may have been renamed, or be a copy of another cluster's. Then the name is new.
@@ -204,7 +206,7 @@ def _assign_addresses(
                 ports[listener] = (
                     preferred_or_free_port(ip, usual, in_use, cluster.network)
                     if usual
-                    else free_port(in_use, cluster.network)
+                    else find_free_port(in_use, cluster.network)
                 )
     except NoFreeAddressError as error:
         raise ClusterError(str(error)) from error
@@ -359,7 +361,7 @@ def check_endpoint(cluster: Cluster, endpoint: str) -> None:
         raise ClusterError(f"--control-plane-endpoint {endpoint!r}: use HOST or HOST:PORT, in lower-case letters")
 
 
-def has_its_addresses(cluster: Cluster) -> bool:
+def are_addresses_still_free(cluster: Cluster) -> bool:
     """Whether the ports and the network of a stopped cluster are still free."""
     try:
         with ExitStack() as claims:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from minik8s.api.fault_injection.fault_files import FaultFile, active_fault
+from minik8s.api.fault_injection.fault_files import FaultFile, activate_fault
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.api.fault_injection.request_filter import RequestSummary
 from minik8s.cluster.clients.api import ApiClient
@@ -36,7 +36,7 @@ class ApiFault:
     @property
     def hits(self) -> list[RequestSummary]:
         """The requests that were affected so far: `verb`, `resource`, `namespace`, `name`, `user`, `user_agent`."""
-        return list(self._entry.read_hit_requests())
+        return list(self._entry.read_affected_requests())
 
 
 @contextmanager
@@ -53,7 +53,7 @@ def inject_api_fault(cluster: Cluster, directory: Path, fault: Fault) -> Iterato
     text = f"injected the API fault {fault.kind}"
     with (
         fault_log.record_fault(directory, text, "apiserver") as record,
-        active_fault(fault, api_faults_directory(directory), ids.new_suffix(ids.system_random(), 8)) as entry,
+        activate_fault(fault, api_faults_directory(directory), ids.random_name_suffix(ids.system_random(), 8)) as entry,
     ):
         injected = ApiFault(entry)
         try:

@@ -60,7 +60,7 @@ def advance_clock(cluster: Cluster, directory: Path, by_s: float, step_s: float 
     traveller.delete_expired_events()
 
 
-def split_by_advance_order(processes: Mapping[str, Process]) -> tuple[dict[str, Process], dict[str, Process]]:
+def split_off_heartbeat_checkers(processes: Mapping[str, Process]) -> tuple[dict[str, Process], dict[str, Process]]:
     """Split components into those that move first, and those that check heartbeats, with all that share their
     processes."""
     watching = {process for name, process in processes.items() if name.startswith(_WATCHERS)}
@@ -89,7 +89,7 @@ class _ClockSkip:
         moved_s = clock_offset.read_offset(self._folder) + by_s
         clock_offset.write_offset(self._folder, moved_s)
         fault_log.append_fault(self._directory, fault_log.new_fault("", moved_s=by_s))
-        first, watchers = split_by_advance_order(self._component_processes())
+        first, watchers = split_off_heartbeat_checkers(self._component_processes())
         there = self._notify_new_time(moved_s, first)
         self._wait_for_heartbeats([name.removeprefix("kubelet-") for name in there], cluster_time_s(self._directory))
         self._notify_new_time(moved_s, watchers)

@@ -36,7 +36,11 @@ def fault_log_path(directory: Path) -> Path:
 def new_fault(text: str, component: str = "", *, moved_s: float = 0.0) -> LoggedFault:
     """Return a fault that begins now."""
     return LoggedFault(
-        ids.new_suffix(ids.system_random(), _ID_CHARACTERS), MachineClock().now_s(), text, component, moved_s=moved_s
+        ids.random_name_suffix(ids.system_random(), _ID_CHARACTERS),
+        MachineClock().now_s(),
+        text,
+        component,
+        moved_s=moved_s,
     )
 
 

@@ -76,17 +76,17 @@ class PartitionableConnection(RelayConnection):
 
     def _delay_event(self, event: Callable[[], object]) -> None:
         if not self._delayed:
-            self._schedule_cut_check()
+            self._schedule_partition_check()
         self._delayed.append(event)
         if self.transport and not self.transport.is_closing():
             self.transport.pause_reading()
 
-    def _schedule_cut_check(self) -> None:
-        asyncio.get_running_loop().call_later(_LOOK_EVERY_S, self._resume_unless_cut)
+    def _schedule_partition_check(self) -> None:
+        asyncio.get_running_loop().call_later(_LOOK_EVERY_S, self._resume_unless_partitioned)
 
-    def _resume_unless_cut(self) -> None:
+    def _resume_unless_partitioned(self) -> None:
         if self.is_cut():
-            self._schedule_cut_check()
+            self._schedule_partition_check()
             return
         delayed, self._delayed = self._delayed, []
         if self.transport and not self.transport.is_closing():

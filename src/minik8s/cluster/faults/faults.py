@@ -23,7 +23,7 @@ from minik8s.cluster.faults.split_processes import components_sharing_process, s
 from minik8s.cluster.processes.component_locks import (
     hold_shared_lock,
     is_locked,
-    keep_down_lock_path,
+    no_restart_lock_path,
     partition_lock_path,
 )
 from minik8s.cluster.processes.leftover_resources import find_container_processes
@@ -58,7 +58,7 @@ def _node_names(names: Sequence[str]) -> list[str]:
     return [name.removeprefix("kubelet-") for name in names if name.startswith("kubelet-")]
 
 
-def can_be_healthy(names: Collection[str], cluster: Cluster, hit: Collection[str]) -> bool:
+def can_be_healthy_despite_faults(names: Collection[str], cluster: Cluster, hit: Collection[str]) -> bool:
     """Whether these components can be healthy, and writes succeed, while the components `hit` have a fault."""
     members = {*cluster.store_names, *cluster.others}
     if members and 2 * len(members.intersection(hit)) >= len(members):
@@ -79,7 +79,7 @@ def needs_separate_processes(
     except FaultError:
         # Standby instances exist only beside separate processes.
         return any(target in cluster.elected(kind) for kind in ("scheduler", "controllers", "cloud"))
-    return not set(sharing).isdisjoint(hit) or not can_be_healthy(sharing, cluster, {*hit, *unwell})
+    return not set(sharing).isdisjoint(hit) or not can_be_healthy_despite_faults(sharing, cluster, {*hit, *unwell})
 
 
 class _AffectedComponents(msgspec.Struct, frozen=True):
@@ -108,7 +108,7 @@ class ClusterFaultInjector:
     def kill(self, target: str) -> Outage:
         """Kill a component (SIGKILL). The supervisor restarts it at once. Returns when writes succeed again."""
         victims = self._resolve_target(target)
-        can_write = self._can_be_well(victims)
+        can_write = self._can_recover_despite_faults(victims)
         with self._probe.measure_outage(f"killed {victims.title}", victims.names, can_write=can_write) as outage:
             victims.send_signal(signal.SIGKILL)
             outage.begin()
@@ -145,14 +145,14 @@ class ClusterFaultInjector:
         victims = self._resolve_target(target)
         with (
             self._measure_and_await_recovery("killed", victims, is_new=True) as outage,
-            self._hold_component_locks(victims, keep_down_lock_path),
+            self._hold_component_locks(victims, no_restart_lock_path),
         ):
             victims.send_signal(signal.SIGKILL)
             outage.begin()
             yield outage
 
     @contextmanager
-    def paused(self, target: str) -> Iterator[Outage]:
+    def keep_paused(self, target: str) -> Iterator[Outage]:
         """Freeze a component until the context ends: connections stay open, but it does not respond."""
         victims = self._resolve_target(target)
         with self._measure_and_await_recovery("paused", victims) as outage:
@@ -164,7 +164,7 @@ class ClusterFaultInjector:
                 victims.send_signal(signal.SIGCONT)
 
     @contextmanager
-    def cut(self, target: str) -> Iterator[Outage]:
+    def keep_partitioned(self, target: str) -> Iterator[Outage]:
         """Cut a store member off from the other members, or an API server from the store."""
         victims = self._resolve_target(target)
         if not self._cluster.links:
@@ -192,7 +192,7 @@ class ClusterFaultInjector:
     def _inject_scheduled_fault(self, step: ScheduledFault, over: Event) -> str:
         if step.verb == "restart":
             return f"restarted {', '.join(self.restart(step.target))}"
-        fault = {"kill": self.killed, "pause": self.paused, "cut": self.cut}[step.verb]
+        fault = {"kill": self.killed, "pause": self.keep_paused, "cut": self.keep_partitioned}[step.verb]
         with fault(step.target) as outage:
             over.wait(step.lasts_s)
         return str(outage)
@@ -256,7 +256,7 @@ class ClusterFaultInjector:
 
         Components that cannot recover because of another fault are checked at the end of that fault.
         """
-        can_write = self._can_be_well(victims)
+        can_write = self._can_recover_despite_faults(victims)
         with self._probe.measure_outage(f"{what} {victims.title}", victims.names, can_write=can_write) as outage:
             self._lasting.append(victims)
             try:
@@ -264,12 +264,14 @@ class ClusterFaultInjector:
             finally:
                 self._lasting.remove(victims)
                 self._unwell.append((victims, is_new))
-                for ended in [each for each in self._unwell if self._can_be_well(each[0])]:
+                for ended in [each for each in self._unwell if self._can_recover_despite_faults(each[0])]:
                     self._unwell.remove(ended)
                     self._wait_until_healthy(ended[0], is_new=ended[1])
 
-    def _can_be_well(self, victims: _AffectedComponents) -> bool:
-        return can_be_healthy(victims.names, self._cluster, [name for fault in self._lasting for name in fault.names])
+    def _can_recover_despite_faults(self, victims: _AffectedComponents) -> bool:
+        return can_be_healthy_despite_faults(
+            victims.names, self._cluster, [name for fault in self._lasting for name in fault.names]
+        )
 
     def _wait_until_healthy(self, victims: _AffectedComponents, *, is_new: bool) -> None:
         """Wait until the /readyz of each component succeeds; with `is_new`, in new processes."""

@@ -64,7 +64,7 @@ class Outage:
 
     def __str__(self) -> str:
         text = f"{self._what}; writes went on after {self.writes_after_s:.2f} s"
-        if (wait_s := self._longest_wait_s()) is None:
+        if (wait_s := self._longest_client_wait_s()) is None:
             return f"{text}; an API client got no write through"
         return f"{text}; API clients waited at most {wait_s:.2f} s"
 
@@ -72,7 +72,7 @@ class Outage:
     def longest_wait_s(self) -> float:
         """The longest time that a client of the API waited for a write, with its retries, from just before the fault
         until writes succeeded again. Waits for it. Raises FaultError if a client got no write through."""
-        if (wait_s := self._longest_wait_s()) is None:
+        if (wait_s := self._longest_client_wait_s()) is None:
             raise FaultError(f"{self._what}; an API client got no write through")
         return wait_s
 
@@ -103,10 +103,10 @@ class Outage:
         if self._thread.ident:
             self._thread.join()
         self._is_over.set()
-        self._longest_wait_s()
+        self._longest_client_wait_s()
         return self._gap_s if self._ways else None
 
-    def _longest_wait_s(self) -> float | None:
+    def _longest_client_wait_s(self) -> float | None:
         waits_s = [client.longest_wait_s() for client in self._clients]
         return None if None in waits_s else max(filter(None, waits_s), default=None)
 
@@ -170,7 +170,11 @@ class OutageProbe:
         with ExitStack() as opened:
             ways: list[Callable[[], PendingWrite]] = []
             if can_write:
-                ways = self._store_writers(hit, opened) if set(hit) & set(self._urls) else self._api_writers(opened)
+                ways = (
+                    self._store_write_probes(hit, opened)
+                    if set(hit) & set(self._urls)
+                    else self._api_write_probes(opened)
+                )
             fault = fault_log.new_fault(what, ",".join(hit))
             outage = Outage(what, ways, lambda gap_s: self._log_fault_outcome(fault, gap_s))
             try:
@@ -190,7 +194,7 @@ class OutageProbe:
         fault.writes_after_s = gap_s
         fault_log.append_fault(self._directory, fault)
 
-    def _store_writers(self, hit: Sequence[str], opened: ExitStack) -> list[Callable[[], PendingWrite]]:
+    def _store_write_probes(self, hit: Sequence[str], opened: ExitStack) -> list[Callable[[], PendingWrite]]:
         """Return functions that write through each member without the fault; through all members if there is none."""
         urls = [url for name, url in self._urls.items() if name not in hit] or list(self._urls.values())
         channels = [opened.enter_context(open_channel(url, self._store_client)) for url in urls]
@@ -199,9 +203,9 @@ class OutageProbe:
                 ready.result(timeout=SETTLE_S)
             except grpc.FutureTimeoutError as error:
                 raise FaultError("another member of the store cannot be reached") from error
-        return list(map(_make_put_writer, channels))
+        return list(map(_make_store_write_probe, channels))
 
-    def _api_writers(self, opened: ExitStack) -> list[Callable[[], PendingWrite]]:
+    def _api_write_probes(self, opened: ExitStack) -> list[Callable[[], PendingWrite]]:
         """Return a function that sends a dry run of creating a ConfigMap, over a new connection each time."""
         api = ApiClient(self._cluster.api_url, self._admin)
         pool = ThreadPoolExecutor(CALLS_MAX, "minik8s-write")
@@ -210,7 +214,7 @@ class OutageProbe:
         return [lambda: pool.submit(api.create, PROBE_PATH, document)]
 
 
-def _make_put_writer(opened: grpc.Channel) -> Callable[[], PendingWrite]:
+def _make_store_write_probe(opened: grpc.Channel) -> Callable[[], PendingWrite]:
     call = opened.unary_unary(
         "/etcdserverpb.KV/Put",
         request_serializer=rpc_pb2.PutRequest.SerializeToString,

@@ -1,7 +1,8 @@
 """The encrypted data that a machine needs to join the control plane: CA keys and settings of the cluster.
 
 As with `kubeadm init phase upload-certs`, it is stored in a Secret that the holder of a bootstrap token can read, and
-that is deleted with the token. The key to decrypt it is only shown to the user. Pure, except `bundle_of_cluster`.
+that is deleted with the token. The key to decrypt it is only shown to the user. Pure, except
+`build_control_plane_bundle`.
 """
 
 import base64
@@ -65,14 +66,14 @@ def decrypt_bundle(data: Mapping[str, str], key: str) -> ControlPlaneBundle:
     try:
         format_versions.check_format_version("the encrypted set of the cluster's certificates", version, FORMAT)
         opened = AESGCM(bytes.fromhex(key)).decrypt(text[:_NONCE_BYTES], text[_NONCE_BYTES:], _SEAL)
-    except format_versions.NewerFormat as error:
+    except format_versions.DataFormatTooNewError as error:
         raise BundleError(str(error)) from error
     except (InvalidTag, ValueError) as error:
         raise BundleError(f"--certificate-key does not match this token: {again}") from error
     return msgspec.json.decode(opened, type=ControlPlaneBundle)
 
 
-def bundle_of_cluster(cluster: Cluster, pki: Path) -> ControlPlaneBundle:
+def build_control_plane_bundle(cluster: Cluster, pki: Path) -> ControlPlaneBundle:
     """Return the data of this cluster for machines that join its control plane. Raises OSError."""
     own = {
         name: RemoteStoreMember(peer=cluster.linked_url(f"{name}/peer"), client=cluster.linked_url(f"{name}/client"))

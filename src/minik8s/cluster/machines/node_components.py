@@ -15,7 +15,7 @@ import msgspec
 
 from minik8s.cluster.clients import health
 from minik8s.cluster.clients.api import ApiClient, is_node_ready
-from minik8s.cluster.directory.kubelet_directories import claim_chosen_directory
+from minik8s.cluster.directory.kubelet_directories import claim_custom_root_directory
 from minik8s.cluster.directory.node_record import NodeRecord, node_client_identity
 from minik8s.cluster.plan import nodes
 from minik8s.cluster.plan.network import pod_cni_config
@@ -135,7 +135,7 @@ def is_ready(joined: NodeRecord, api: ApiClient) -> bool:
         return False
 
 
-def write_pod_network(joined: NodeRecord, directory: Path) -> None:
+def write_cni_config(joined: NodeRecord, directory: Path) -> None:
     """Write the CNI configuration of the container runtime. Raises OSError."""
     file = directory / "cni/minik8s.conflist"
     file.parent.mkdir(exist_ok=True)
@@ -151,8 +151,8 @@ def start(joined: NodeRecord, directory: Path, wait_s: float) -> None:
         wait_for(ready, READY, directory, state.supervisor.is_alive, wait_s, clock=SystemClock())
         return
     stop_cluster(directory)
-    claim_chosen_directory(directory)
-    write_pod_network(joined, directory)
+    claim_custom_root_directory(directory)
+    write_cni_config(joined, directory)
     supervisor = spawn_supervisor(directory, imports=())
     try:
         assert supervisor.stdin is not None

@@ -22,12 +22,12 @@ from minik8s.api.core_v1 import CONFIGMAPS, NODES, SECRETS, Node
 from minik8s.api.discovery_v1 import ENDPOINTSLICES
 from minik8s.api.errors import StatusError
 from minik8s.api.syntax.duration import human_duration
-from minik8s.client.certificates import RefusedError, kubelet_certificate_spec, request_certificate
+from minik8s.client.certificates import CertificateRefusedError, kubelet_certificate_spec, request_certificate
 from minik8s.client.client import Client
 from minik8s.client.transport_rest import RestTransport
 from minik8s.cluster.addons.join_objects import TERMS_NAME
 from minik8s.cluster.directory import node_record
-from minik8s.cluster.directory.addresses import route_destinations
+from minik8s.cluster.directory.addresses import host_route_destinations
 from minik8s.cluster.directory.node_record import JoinConfig
 from minik8s.cluster.loadbalancer.apiservers import SELECTOR, addresses_from_slices, format_backend
 from minik8s.cluster.machines.control_plane_bundle import ControlPlaneBundle, decrypt_bundle
@@ -76,7 +76,7 @@ async def enroll_node(
         await _check_node_name_unused(client, node)
         try:
             write_private_file(own.cert_file, await request_certificate(client, kubelet_certificate_spec(node)))
-        except RefusedError as error:
+        except CertificateRefusedError as error:
             raise DiscoveryError(str(error)) from error
     finally:
         await transport.close()
@@ -198,7 +198,7 @@ def _parse_join_config(data: dict[str, str]) -> JoinConfig:
 
 
 def _check_route_conflicts(network: str) -> None:
-    for route in route_destinations():
+    for route in host_route_destinations():
         if route.overlaps(IPv4Network(network)):
             raise DiscoveryError(
                 f"the cluster's network {network} overlaps with {route}, to which this machine has a route"

@@ -15,7 +15,7 @@ from minik8s.cluster.directory.certificates import FRONT_PROXY, ClusterCertifica
 from minik8s.cluster.directory.cluster import ADVERTISED_NODES_MAX, NODES_PER_PROCESS, Cluster
 from minik8s.cluster.directory.kubelet_directories import kubelet_directory
 from minik8s.cluster.plan import network_components, nodes, servers
-from minik8s.cluster.plan.network import outside_interface_names, render_networks
+from minik8s.cluster.plan.network import egress_link_addresses, plan_network_namespaces
 from minik8s.cluster.plan.network_components import egress_socket_path
 from minik8s.cluster.plan.shared_flags import SharedFlagBuilder
 from minik8s.cluster.plan.tasks import (
@@ -71,14 +71,14 @@ def build_cluster_plan(
         directory=str(directory),
         tasks=share_module_imports(tasks),
         claims=network_lock_names(cluster.network, cluster.pod_networks),
-        networks=render_networks(cluster) if cluster.has_networks else [],
+        networks=plan_network_namespaces(cluster) if cluster.has_networks else [],
         chores=[
             certificate_renewal_task(directory),
             *([history_recorder_task(directory)] if cluster.history_limit else []),
         ],
         follow_parent=follow_parent,
         gate=str(egress_socket_path(directory)) if cluster.is_rootless else "",
-        nameserver=outside_interface_names(cluster)[1] if cluster.is_rootless else "",
+        nameserver=egress_link_addresses(cluster)[1] if cluster.is_rootless else "",
     )
 
 

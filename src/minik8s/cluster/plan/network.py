@@ -5,8 +5,8 @@
 
 The host reaches nodes, pods and Services with routes only, without firewall rules. The switch has its own namespace, as
 the host's firewall may filter bridges of the host (Docker drops unknown packets there). Pure, except
-`write_pod_networks`: returns the `ip` commands for each namespace, which namespaces.py executes for the supervisor, and
-the CNI configuration of pods.
+`write_node_cni_configs`: returns the `ip` commands for each namespace, which namespaces.py executes for the supervisor,
+and the CNI configuration of pods.
 """
 
 import json
@@ -27,7 +27,7 @@ def host_interface_name(cluster: Cluster) -> str:
     return f"m8s-{cluster.network}"
 
 
-def render_networks(cluster: Cluster) -> list[NetworkNamespace]:
+def plan_network_namespaces(cluster: Cluster) -> list[NetworkNamespace]:
     """Return the networks in the order in which they are set up."""
     if cluster.machine:
         # If this machine is a node, it uses the machine's network. `minik8s routes` creates the routes to the others.
@@ -37,14 +37,14 @@ def render_networks(cluster: Cluster) -> list[NetworkNamespace]:
     for owner, link in plugs:
         switch += [f"link add {owner} type veth peer name {link} netns {{{owner}}}", f"link set {owner} master br0 up"]
     return [
-        *([_outside_namespace(cluster)] if cluster.is_rootless else []),
+        *([_egress_network_namespace(cluster)] if cluster.is_rootless else []),
         NetworkNamespace(name=SWITCH, commands=switch),
-        *(_node_namespace(cluster, node) for node in cluster.node_names),
-        _host_namespace(cluster),
+        *(_node_network_namespace(cluster, node) for node in cluster.node_names),
+        _host_network_namespace(cluster),
     ]
 
 
-def _node_namespace(cluster: Cluster, node: str) -> NetworkNamespace:
+def _node_network_namespace(cluster: Cluster, node: str) -> NetworkNamespace:
     return NetworkNamespace(
         name=node,
         # Packets that a node sends back where they came from are correct: its proxy has changed their address.
@@ -62,7 +62,7 @@ def _node_namespace(cluster: Cluster, node: str) -> NetworkNamespace:
     )
 
 
-def _host_namespace(cluster: Cluster) -> NetworkNamespace:
+def _host_network_namespace(cluster: Cluster) -> NetworkNamespace:
     link = host_interface_name(cluster)
     commands = [f"addr add {cluster.host_ip}/24 dev {link}", f"link set {link} up"]
     commands += [_pod_route_command(cluster, node) for node in cluster.node_names]
@@ -75,7 +75,7 @@ def _host_namespace(cluster: Cluster) -> NetworkNamespace:
     # The pods of other machines are reached through this machine.
     settings = {"net/ipv4/ip_forward": "1"} if cluster.advertise_address or cluster.is_rootless else {}
     if cluster.is_rootless:
-        here, there = outside_interface_names(cluster)
+        here, there = egress_link_addresses(cluster)
         commands += ["link set lo up", f"addr add {here}/30 dev {OUTSIDE}", f"link set {OUTSIDE} up"]
         commands += [f"route add default via {there}"]
     return NetworkNamespace(name=HOST, settings=settings, commands=commands, stale_link=link)
@@ -106,10 +106,10 @@ def _ipv6_pod_route_command(cluster: Cluster, node: str) -> str:
     return f"route add {cluster.node_pod_cidrs(node).split(',')[1]} via {cluster.node_ips(node)[1]}"
 
 
-def _outside_namespace(cluster: Cluster) -> NetworkNamespace:
+def _egress_network_namespace(cluster: Cluster) -> NetworkNamespace:
     """Return the network that a rootless cluster uses as the outside world. `minik8s egress` responds for all addresses
     there."""
-    here, there = outside_interface_names(cluster)
+    here, there = egress_link_addresses(cluster)
     port = cluster.ports["egress"]
     lead = f"ip daddr 127.0.0.1 tcp dport {cluster.ports['egress/health']} accept\n"
     lead += f"ip daddr {there} udp dport 53 redirect to :{port}\nip daddr @carried accept\n"
@@ -135,7 +135,7 @@ def _outside_namespace(cluster: Cluster) -> NetworkNamespace:
     )
 
 
-def outside_interface_names(cluster: Cluster) -> tuple[str, str]:
+def egress_link_addresses(cluster: Cluster) -> tuple[str, str]:
     """Return the two ends of the link to the outside: in the cluster's network, and outside."""
     edge = cluster.host_ip.rpartition(".255.")[0]
     return f"{edge}.253.1", f"{edge}.253.2"
@@ -150,7 +150,7 @@ def _pod_route_command(cluster: Cluster, node: str) -> str:
     return f"route add {cluster.node_pod_cidr(node)} via {cluster.node_ip(node)}"
 
 
-def write_pod_networks(cluster: Cluster, directory: Path) -> None:
+def write_node_cni_configs(cluster: Cluster, directory: Path) -> None:
     """Write the CNI configuration of each node's container runtime. Raises OSError."""
     for node in cluster.node_names:
         file = directory / "cni" / node / "minik8s.conflist"

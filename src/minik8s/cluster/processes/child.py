@@ -86,7 +86,7 @@ def run_component_in_child(
         signal.pthread_sigmask(signal.SIG_SETMASK, ())
         gc.enable()
         if task.is_first_member:
-            _require_member_data(log_file.parents[1], task.name)
+            _exit_if_store_data_lost(log_file.parents[1], task.name)
         command = importlib.import_module(task.module).command
         command.main(args=task.args, prog_name=f"minik8s {task.name}")
         code = 0
@@ -103,7 +103,7 @@ def run_component_in_child(
             os._exit(code)
 
 
-def _require_member_data(directory: Path, member: str) -> None:
+def _exit_if_store_data_lost(directory: Path, member: str) -> None:
     store_data_loss_guard.mark_member_has_data(directory, member)
     if loss := store_data_loss_guard.data_loss_error(directory, member):
         click.echo(loss, err=True)

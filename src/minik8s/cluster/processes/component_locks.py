@@ -14,14 +14,14 @@ __all__ = [
     "clock_offset_directory",
     "hold_shared_lock",
     "is_locked",
-    "keep_down_lock_path",
     "leader_identity_path",
     "lock_data_directory",
+    "no_restart_lock_path",
     "partition_lock_path",
 ]
 
 
-def keep_down_lock_path(directory: Path, component: str) -> Path:
+def no_restart_lock_path(directory: Path, component: str) -> Path:
     """While this file is locked, the supervisor of the cluster in `directory` does not restart the component."""
     return directory / "run" / f"{component}.down"
 

@@ -13,7 +13,7 @@ from minik8s.cluster.processes.process_identity import cpu_and_memory_usage
 from minik8s.cluster.processes.supervisor_state import ProcessExit, TaskState, log_path, read_state
 from minik8s.kit.process.rename_watcher import watch_for_renames
 from minik8s.kit.time.clock import rfc3339
-from minik8s.node.kubelet.pods.host_component import HostComponent
+from minik8s.node.kubelet.pods.host_component import HostProcessShownAsPod
 
 Document = dict[str, Any]
 
@@ -47,12 +47,12 @@ def pod_name(component: str, node: str) -> str:
     return _UPSTREAM[kind] if number in ("", "0") else f"{_UPSTREAM[kind]}-{number}"
 
 
-def host_components(tasks: Sequence[TaskState], node: str, directory: Path) -> list[HostComponent]:
+def host_components(tasks: Sequence[TaskState], node: str, directory: Path) -> list[HostProcessShownAsPod]:
     """Return the components that `node` shows: its own proxy, and on the first node all others of the machine."""
     kubelets = [task.name for task in tasks if task.name.startswith("kubelet")]
     is_first = not kubelets or kubelets[0] in ("kubelet", f"kubelet-{node}")
     return [
-        HostComponent(
+        HostProcessShownAsPod(
             _pod_manifest(task, name),
             _pod_status(task),
             log_path(directory, task.name),
@@ -64,7 +64,7 @@ def host_components(tasks: Sequence[TaskState], node: str, directory: Path) -> l
     ]
 
 
-async def watch_host_components(directory: Path, node: str) -> AsyncIterator[list[HostComponent]]:
+async def watch_host_components(directory: Path, node: str) -> AsyncIterator[list[HostProcessShownAsPod]]:
     """Yield the components that `node` shows, and yield them again whenever the supervisor has written its state."""
     async for _ in watch_for_renames(directory, settle_s=_SETTLE_S):
         if state := read_state(directory):

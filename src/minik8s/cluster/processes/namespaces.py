@@ -63,7 +63,7 @@ def call_in_network_namespace(pid: int, function: Callable[[], T]) -> T:
         kernel.enter_namespace(Path(f"/proc/{pid}/ns/net"))
         return function()
 
-    return kernel.in_new_thread(work)
+    return kernel.call_in_new_thread(work)
 
 
 def _proc_fd_path(fd: int) -> str:
@@ -81,6 +81,6 @@ def _configure_namespace(network: NetworkNamespace, paths: dict[str, str]) -> No
             return done
         return subprocess.run(["nft", "-f", "-"], input=network.rules, capture_output=True, text=True, check=False)
 
-    done = kernel.in_new_thread(work)
+    done = kernel.call_in_new_thread(work)
     if done.returncode:
         raise StartError(f"cannot set up the network of {network.name}: {done.stderr.strip()}")

@@ -28,7 +28,7 @@ from minik8s.cluster.processes.child import (
     preload_modules,
     run_component_in_child,
 )
-from minik8s.cluster.processes.component_locks import is_locked, keep_down_lock_path
+from minik8s.cluster.processes.component_locks import is_locked, no_restart_lock_path
 from minik8s.cluster.processes.component_process import ComponentProcess
 from minik8s.cluster.processes.component_process import restart_delay_s as restart_delay_s
 from minik8s.cluster.processes.fork_server import ForkServer, can_use_fork_server
@@ -49,7 +49,7 @@ from minik8s.cluster.processes.supervisor_state import (
     log_path,
     reserve_host_wide_name,
 )
-from minik8s.kit.crypto.lazy_trust_store import import_aiohttp
+from minik8s.kit.crypto.lazy_trust_store import import_aiohttp_with_lazy_ca_load
 from minik8s.kit.process import lazy_packages
 from minik8s.kit.process.errors import StartError
 from minik8s.kit.process.log import configure, get_logger
@@ -92,8 +92,8 @@ class Supervisor:
         if self.plan.predecessor:
             self._succession = SupervisorHandover(self.directory, self.plan.predecessor)
         else:
-            self._take_lock()
-            self._reserve_claimed_names()
+            self._lock_cluster_directory()
+            self._reserve_host_wide_names()
         self._create_namespaces()
         signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)
         # Adopt the children of a killed container runtime, so that no process outlives the cluster.
@@ -212,14 +212,14 @@ class Supervisor:
         self._write_state()
         former.unlink(missing_ok=True)
         succession.kill_old_supervisor()
-        self._take_lock()
-        self._reserve_claimed_names()
+        self._lock_cluster_directory()
+        self._reserve_host_wide_names()
         log.info("took over from the old supervisor", pid=succession.predecessor.pid)
 
     def _restart_component(self, slot: ComponentProcess, now_s: float) -> None:
         """Restart a component, or check again soon if a fault keeps it stopped (`minik8s fault kill --for`)."""
         if self._succession is None and any(
-            is_locked(keep_down_lock_path(self.directory, name)) for name in slot.task.component_names
+            is_locked(no_restart_lock_path(self.directory, name)) for name in slot.task.component_names
         ):
             slot.due_s = now_s + HELD_CHECK_S
             return
@@ -374,7 +374,7 @@ class Supervisor:
             self._is_state_written = False
             log.warning("cannot write the state", error=str(error))
 
-    def _take_lock(self) -> None:
+    def _lock_cluster_directory(self) -> None:
         fd = os.open(self.directory / LOCK_FILE, os.O_RDWR | os.O_CREAT, 0o600)
         self._held.append(fd)
         try:
@@ -382,7 +382,7 @@ class Supervisor:
         except BlockingIOError as error:
             raise StartError(f"{self.directory}: another supervisor runs this cluster") from error
 
-    def _reserve_claimed_names(self) -> None:
+    def _reserve_host_wide_names(self) -> None:
         for name in self.plan.claims:
             try:
                 self._held.append(reserve_host_wide_name(name).detach())
@@ -398,7 +398,7 @@ def main() -> int:
     configure()
     parent = os.getppid()
     gc.disable()
-    import_aiohttp()
+    import_aiohttp_with_lazy_ca_load()
     lazy_packages.defer_package_init("lightkube")
     # Import what every plan needs first, while `up` creates certificates.
     preload_modules(sys.argv[1:])

@@ -12,7 +12,7 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from minik8s.cluster.processes.component_locks import hold_shared_lock, keep_down_lock_path
+from minik8s.cluster.processes.component_locks import hold_shared_lock, no_restart_lock_path
 from minik8s.cluster.processes.process_identity import Process, wait_for_exit
 from minik8s.cluster.processes.supervisor_state import SupervisedTask
 
@@ -32,7 +32,7 @@ class SupervisorHandover:
         if task.name not in self._taken:
             held = self._taken[task.name] = ExitStack()
             for name in task.component_names:
-                held.enter_context(hold_shared_lock(keep_down_lock_path(self.directory, name)))
+                held.enter_context(hold_shared_lock(no_restart_lock_path(self.directory, name)))
 
     def hand_back_task(self, task: SupervisedTask) -> None:
         """Return the components of a task: the old supervisor starts them again."""

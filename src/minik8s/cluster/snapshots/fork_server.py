@@ -73,7 +73,7 @@ def _turn_fork_into_cluster(loop: ForkableLoop, connection: socket.socket, paren
         os.chdir(new)
         reopen_files_under(old, new)
         loop.continue_in_child(connection)
-        _write_records(loop, old, new)
+        _write_cluster_state_files(loop, old, new)
         connection.sendall(msgspec.json.encode(ForkResponse()))
         return request
     except (OSError, ValueError) as error:
@@ -96,7 +96,7 @@ def _copy_cluster_files(old: Path, new: Path) -> None:
         copy_tree(old / name, new / name)
 
 
-def _write_records(loop: ForkableLoop, old: Path, new: Path) -> None:
+def _write_cluster_state_files(loop: ForkableLoop, old: Path, new: Path) -> None:
     """Write the files by which other programs find this cluster."""
     cluster, own = load_cluster(old), find_process(os.getpid())
     assert cluster and own

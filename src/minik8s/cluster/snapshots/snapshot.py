@@ -23,7 +23,7 @@ STORE, NODES = "store.backup", "nodes"
 def take_snapshot(cluster: Cluster, directory: Path, target: Path) -> Cluster:
     """Save the running cluster of `directory` in the new directory `target`, and return the record of its forks.
 
-    Raises ClusterError, CallError, OSError.
+    Raises ClusterError, StoreCallError, OSError.
     """
     if cluster.engine != "fake":
         raise ClusterError(
@@ -39,7 +39,9 @@ def take_snapshot(cluster: Cluster, directory: Path, target: Path) -> Cluster:
     target.mkdir(mode=0o700, parents=True)
     identity = ClusterCertificates(cluster, directory / "pki").store_client_identity()
     with (target / STORE).open("wb") as file:
-        file.writelines(store_members.stream_snapshot(store_members.up_to_date(cluster.store_urls, identity), identity))
+        file.writelines(
+            store_members.stream_snapshot(store_members.up_to_date_member_url(cluster.store_urls, identity), identity)
+        )
     shutil.copytree(directory / "pki", target / "pki")
     _copy_node_state(directory, target, cluster.node_names)
     forked = msgspec.structs.replace(

@@ -12,13 +12,13 @@ from pathlib import Path
 from time import sleep
 
 from minik8s.cluster.addons.default_objects import (
+    delete_obsolete_metrics_objects,
     ensure_default_classes,
     ensure_device_classes,
     ensure_dns_service,
     ensure_join_objects,
-    ensure_metrics_rights,
-    has_metrics,
-    make_room_for_metrics,
+    ensure_metrics_server_rbac,
+    is_metrics_api_provided,
 )
 from minik8s.cluster.clients.api import ApiClient, is_node_ready
 from minik8s.cluster.directory.cluster import Cluster
@@ -65,7 +65,7 @@ class StartupWaiter:
         self._wait_until(self.api.is_ready, deadline_s, "the API")
         self.progress.report_phase_done("API ready", self.cluster.api_url)
         # Create these objects while nodes start, so that it takes no additional time.
-        self._wait_until(lambda: ensure_metrics_rights(self.api), deadline_s, "the metrics server's rights")
+        self._wait_until(lambda: ensure_metrics_server_rbac(self.api), deadline_s, "the metrics server's rights")
         classes = functools.partial(ensure_default_classes, self.api, self.cluster, self._disks_unavailable_reason)
         self._wait_until(classes, deadline_s, "the default classes")
         devices = functools.partial(ensure_device_classes, self.api, self.cluster)
@@ -75,7 +75,9 @@ class StartupWaiter:
             lambda: ensure_join_objects(self.api, self.cluster, self.authority), deadline_s, "the objects for joining"
         )
         # Nodes are usually the last to be ready, so the first check of the metrics server takes no additional time.
-        are_metrics_served = make_room_for_metrics(self.api, self.cluster) and has_metrics(self.api)
+        are_metrics_served = delete_obsolete_metrics_objects(self.api, self.cluster) and is_metrics_api_provided(
+            self.api
+        )
         ready: set[str] = set()
         self._wait_until(
             lambda: self._watch_until_nodes_ready(ready), deadline_s, f"nodes Ready ({self.cluster.nodes} expected)"
@@ -85,10 +87,10 @@ class StartupWaiter:
         )
         self._wait_until(self._has_default_service_account, deadline_s, "the ServiceAccount that pods run as")
         if not are_metrics_served:
-            room = functools.partial(make_room_for_metrics, self.api, self.cluster)
+            room = functools.partial(delete_obsolete_metrics_objects, self.api, self.cluster)
             self._wait_until(room, deadline_s, "the deletion of old metrics objects")
             late_s = min(deadline_s, self.clock.monotonic_s() + _METRICS_S)
-            self._wait_until(lambda: self._has_metrics(late_s), math.inf, "the metrics server")
+            self._wait_until(lambda: self._has_metrics_or_timed_out(late_s), math.inf, "the metrics server")
         if self.cluster.nodes and self.cluster.extra_config.get("kubelet.cluster-dir") != "":
             late_s = min(deadline_s, self.clock.monotonic_s() + _COMPONENT_PODS_S)
             self._wait_until(lambda: self._has_component_pods(late_s), math.inf, "the pods of the components")
@@ -97,14 +99,16 @@ class StartupWaiter:
         """Return why volumes are directories; "" if they can be disks. Called once, for a new cluster."""
         if self.cluster.engine != "oci" or not self.cluster.nodes:
             return "pods are not containers"
-        why = driver_socket.socket_path_error(self.directory) or loop_devices.support_error(self.directory)
+        why = driver_socket.socket_path_error(self.directory) or loop_devices.why_loop_mounts_unsupported(
+            self.directory
+        )
         if why:
             self.progress.print_line(f"volumes are directories without a size limit, as disks are not available: {why}")
         return why
 
-    def _has_metrics(self, late_s: float) -> bool:
+    def _has_metrics_or_timed_out(self, late_s: float) -> bool:
         """Whether metrics are available, or the wait for them is over."""
-        if has_metrics(self.api):
+        if is_metrics_api_provided(self.api):
             return True
         is_late = self.clock.monotonic_s() > late_s
         if is_late:

@@ -103,7 +103,7 @@ class ApiServerCore:
         self.config = config
         self.clock = clock
         self.is_bootstrapped = False
-        removed = removed_versions_of(config.kubernetes_release)
+        removed = removed_resources_for_release(config.kubernetes_release)
         stored = (*resources.STORED, *(each for each in removed if each.is_stored and not each.conversion))
         self.served = ServedResources((*resources.ALL, *removed))
         self.definitions = CrdTracker(self.served)
@@ -242,7 +242,7 @@ class ApiServerCore:
                     grpc_port=self.config.grpc_port,
                     now=timestamp(self.clock),
                 )
-                await self._create_first_objects()
+                await self._create_default_objects()
                 if "RBAC" in self.config.authorization_modes:
                     await reconcile(handler, self.registry, clock=self.clock, rng=self._rng)
                     await self.api.reader.wait_until_current()  # The authorizer reads the cache.
@@ -254,13 +254,13 @@ class ApiServerCore:
                 log.warning("cannot create the built-in objects yet; retrying", error=error.message)
                 await sleep(backoff.next_delay_s())
 
-    async def _create_first_objects(self) -> None:
+    async def _create_default_objects(self) -> None:
         """Creates the default FlowSchemas and the local APIServices, if there are none. Raises StatusError."""
         now, objects = timestamp(self.clock), []
         if self.has_fairness and not self.cache.kind_cache(FLOWSCHEMAS).entries:
             objects += initial_objects.default_flow_control_objects(now)
         if self.config.has_api_services and not self.cache.kind_cache(APISERVICES).entries:
-            objects += initial_objects.of_api_services(self.served, now)
+            objects += initial_objects.local_api_service_objects(self.served, now)
         await initial_objects.create_in_batches(
             self.registry, objects, now, self._rng
         )  # Another API server may be faster.
@@ -278,23 +278,23 @@ class ApiServerCore:
         backoff = Backoff(self._rng, max_s=5.0)
         while True:
             try:
-                self.cache.is_progress_sound = is_progress_sound((await self._store.status()).version)
+                self.cache.is_progress_sound = is_etcd_progress_notify_reliable((await self._store.status()).version)
                 return
             except StoreError as error:
                 log.debug("cannot read the version of the store yet", error=str(error))
                 await sleep(backoff.next_delay_s())
 
 
-def removed_versions_of(minor: int) -> Sequence[Resource]:
+def removed_resources_for_release(minor: int) -> Sequence[Resource]:
     """Returns the kinds in API versions that the release 1.MINOR served, and that newer releases removed."""
     if minor == releases.NEWEST:
         return ()
     from minik8s.control.apiserver import removed_versions  # Imported late, because it is rarely needed.
 
-    return removed_versions.resources_served_by(minor)
+    return removed_versions.resources_served_by_release(minor)
 
 
-def is_progress_sound(version: str) -> bool:
+def is_etcd_progress_notify_reliable(version: str) -> bool:
     """Whether the progress notifications of this etcd version are reliable.
 
     Other versions send them too early (etcd issue 15220), or do not respond to new watches (issue 17507).

@@ -33,7 +33,7 @@ from minik8s.control.apiserver.writes import subresources
 from minik8s.control.apiserver.writes.pipeline import WriteCall, WritePipeline, success_status
 
 
-class AggregatedReads(Protocol):
+class AggregatedApiReader(Protocol):
     """Reads resources that aggregated API servers serve."""
 
     def find_server(self, request: Request) -> Any | None:
@@ -62,7 +62,7 @@ class KubernetesApi:
         self.authorizer = authorizer
         # (group, `resource` or `resource/subresource`) → the handler of requests for resources that are not stored.
         self.answers: dict[tuple[str, str], Answer] = {}
-        self.remote_reads: AggregatedReads | None = None  # of aggregated API servers: set by `core`
+        self.remote_reads: AggregatedApiReader | None = None  # of aggregated API servers: set by `core`
         self.first_policy: asyncio.Event | None = None  # until the default RBAC roles exist
 
     def as_user(self, user: User) -> "UserRequestHandler":

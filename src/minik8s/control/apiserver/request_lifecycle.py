@@ -168,7 +168,7 @@ class RequestLifecycle:
                 with self._track_long_running(request):
                     yield exchange
             else:
-                kind = self._admit_in_flight(intent, request)
+                kind = self._acquire_max_in_flight_slot(intent, request)
                 try:
                     async with asyncio.timeout(self._request_timeout_s(request, timeout)) as timer:
                         yield exchange
@@ -235,7 +235,7 @@ class RequestLifecycle:
         finally:
             self.long_running -= 1
 
-    def _admit_in_flight(self, intent: Attributes, request: Request | None) -> str:
+    def _acquire_max_in_flight_slot(self, intent: Attributes, request: Request | None) -> str:
         """Counts a request as in flight, and returns its kind. Raises StatusError TooManyRequests."""
         try:
             return self.in_flight.admit(intent.user, intent.verb)

@@ -49,7 +49,7 @@ def _no_warnings(document: Document, old: Document | None) -> list[str]:
     return []
 
 
-def _no_op_without_warnings(document: Document) -> Sequence[str]:
+def _no_op_post_admission_hook(document: Document) -> Sequence[str]:
     """The default of `settle`: changes nothing, and returns no warnings."""
     return ()
 
@@ -102,7 +102,7 @@ class Resource:
     first_status: Mapping[str, Any] | None = field(default_factory=dict, hash=False)
     on_create: Callable[[Document], None] = _no_op_hook
     # Sets fields of a new object that depend on admission. Called once; returns warnings for the client.
-    settle: Callable[[Document], Sequence[str]] = _no_op_without_warnings
+    settle: Callable[[Document], Sequence[str]] = _no_op_post_admission_hook
     on_update: Callable[[Document, Document], None] = _no_op_hook  # (new, old); the status is that of the old one
     validate: Callable[[Document], list[Cause]] = _no_errors
     validate_create: Callable[[Document], list[Cause]] = _no_errors  # rules for new objects only, after `validate`

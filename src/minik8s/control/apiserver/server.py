@@ -181,7 +181,7 @@ class ApiServer:
         core.companions.append(FairnessKeeper(core.api.as_user(SERVER), gate.changed, self._clock).run)
         return gate
 
-    def _keys_of_accounts(self) -> Mapping[str, tuple[bytes, str]]:
+    def _openid_discovery_documents(self) -> Mapping[str, tuple[bytes, str]]:
         address = f"https://{self._config.bind_address}:{self.secure_port}"
         return openid_discovery.build_discovery_documents(self._config.core.authentication.accounts, address)
 
@@ -210,7 +210,7 @@ class ApiServer:
             stopping.cancel()
         log.info("drained", in_flight=self._calls.in_flight.total_in_flight, open=self._calls.long_running)
 
-    def _server_facts(self) -> ServerProcessInfo:
+    def _process_info_for_zpages(self) -> ServerProcessInfo:
         version = version_info(self._config.core.kubernetes_release)["gitVersion"].removeprefix("v").partition("+")[0]
         return ServerProcessInfo(self._started_s, version, VERSION["goVersion"], _LISTED, self._config.flags)
 
@@ -229,7 +229,10 @@ class ApiServer:
             api=self.api,
             authenticator=self.core.authenticator,
             documents=DiscoveryDocuments(
-                self.core.served, self._keys_of_accounts(), self.core.remotes, self._config.core.kubernetes_release
+                self.core.served,
+                self._openid_discovery_documents(),
+                self.core.remotes,
+                self._config.core.kubernetes_release,
             ),
             aggregator=self.core.aggregator,
             kubelets=self._kubelets,
@@ -239,7 +242,7 @@ class ApiServer:
             metrics=self._metrics,
             checks=self.checks(),
             registry=self.registry,
-            facts=self._server_facts(),
+            facts=self._process_info_for_zpages(),
             faults=ActiveFaultsDirectory(self._config.faults_dir) if self._config.faults_dir else None,
         )
         app = http.make_application(parts, clock=self._clock, rng=self._rng)

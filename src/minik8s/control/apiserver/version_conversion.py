@@ -51,7 +51,7 @@ async def convert_from_stored(resource: Resource, bodies: list[bytes]) -> list[b
     return bodies
 
 
-async def as_read_after_write(resource: Resource, document: Document) -> Document:
+async def round_trip_through_storage(resource: Resource, document: Document) -> Document:
     """Returns a document as a client would read it after a write: the response to a dry run."""
     if resource.custom is None:
         return document
@@ -80,7 +80,7 @@ def convert_response(resource: Resource, response: Response) -> Response:
     return replace(response, body=_encode(_from_stored_version(resource, document)))
 
 
-def registry_for(registry: Registry, resource: Resource) -> "Registry | VersionConvertingRegistry":
+def registry_for_api_version(registry: Registry, resource: Resource) -> "Registry | VersionConvertingRegistry":
     """Returns the registry through which the pipeline reads and writes objects in this version."""
     return VersionConvertingRegistry(registry, resource.custom) if resource.custom else registry
 

@@ -41,7 +41,7 @@ def routes_to_delete(routes: Iterable[Route], desired: Iterable[Route], cluster_
     to_delete = []
     for route in routes:
         match = by_cidr.get((route.cidr, route.node))
-        if (match is None or not is_desired_route(route, match)) and _is_within(route.cidr, cluster_cidr):
+        if (match is None or not is_desired_route(route, match)) and _is_within_cluster_cidr(route.cidr, cluster_cidr):
             to_delete.append(route)
     return to_delete
 
@@ -137,7 +137,7 @@ class RouteController:
         return True
 
 
-def _is_within(cidr: str, cluster_cidr: str) -> bool:
+def _is_within_cluster_cidr(cidr: str, cluster_cidr: str) -> bool:
     """Whether the first or last address of a route's range is in the cluster's.
 
     False for a range that cannot be parsed.

@@ -24,14 +24,14 @@ class MetricPoint(msgspec.Struct, frozen=True):
     started_at_s: float = 0.0
 
 
-class Scrape(msgspec.Struct, frozen=True):
+class KubeletScrapeResult(msgspec.Struct, frozen=True):
     """The samples of a node and its containers from one scrape of its kubelet."""
 
     node: MetricPoint | None
     containers: Mapping[ContainerKey, MetricPoint] = msgspec.field(default_factory=dict)
 
 
-def parse(text: str, *, now_s: float) -> Scrape:
+def parse(text: str, *, now_s: float) -> KubeletScrapeResult:
     """Parses the text of a kubelet's /metrics/resource. Raises ValueError if it is not in Prometheus' text format.
 
     Nodes and containers without CPU time or memory are left out, as in metrics-server. Samples without a timestamp get
@@ -46,7 +46,7 @@ def parse(text: str, *, now_s: float) -> Scrape:
         key: _metric_point(samples, "container", key, started.get(key, (0.0, 0.0))[0])
         for key in samples.get("container_cpu_usage_seconds_total", {})
     }
-    return Scrape(
+    return KubeletScrapeResult(
         _metric_point(samples, "node", ("", "", ""), 0.0), {key: point for key, point in containers.items() if point}
     )
 

@@ -17,7 +17,7 @@ import aiohttp
 from minik8s.api.core_v1 import NODES, Node
 from minik8s.api.errors import StatusError
 from minik8s.client.client import Client
-from minik8s.control.metrics.kubelet_metrics import Scrape, parse
+from minik8s.control.metrics.kubelet_metrics import KubeletScrapeResult, parse
 from minik8s.control.metrics.usage import ResourceUsageStore
 from minik8s.kit.net.http_client import open_session, read_whole_body
 from minik8s.kit.process.log import get_logger
@@ -89,9 +89,9 @@ class Scraper:
                 pause_s = self._resolution_s if self._looks > 1 else min(SOON_S, self._resolution_s)
                 await sleep(max(0.0, started_s + pause_s - self._clock.monotonic_s()))
                 if self._looks > 1 and self._clock.monotonic_s() - self._read_at_s > READ_S:
-                    await self._wait_for_reader(started_s + self._nodes * IDLE_PER_NODE_S)
+                    await self._wait_for_usage_request(started_s + self._nodes * IDLE_PER_NODE_S)
 
-    async def _wait_for_reader(self, until_s: float) -> None:
+    async def _wait_for_usage_request(self, until_s: float) -> None:
         self._wanted.clear()
         with suppress(TimeoutError):
             async with asyncio.timeout(until_s - self._clock.monotonic_s()):
@@ -115,11 +115,11 @@ class Scraper:
                 scrape = await self._fetch_metrics(session, url)
         except (aiohttp.ClientError, TimeoutError, OSError, ValueError) as error:
             log.warning("cannot scrape a kubelet", node=name, error=str(error) or type(error).__name__)
-            scrape = Scrape(None)
+            scrape = KubeletScrapeResult(None)
         self._usages.store_scrape(name, scrape)
         return scrape.node is not None
 
-    async def _fetch_metrics(self, session: aiohttp.ClientSession, url: str) -> Scrape:
+    async def _fetch_metrics(self, session: aiohttp.ClientSession, url: str) -> KubeletScrapeResult:
         async with session.get(url, raise_for_status=True, allow_redirects=False) as answer:
             body = await read_whole_body(answer, ANSWER_BYTES_MAX)
         return parse(body.decode(), now_s=self._clock.now_s())

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 
 import msgspec
 
-from minik8s.control.metrics.kubelet_metrics import ContainerKey, MetricPoint, Scrape
+from minik8s.control.metrics.kubelet_metrics import ContainerKey, KubeletScrapeResult, MetricPoint
 
 
 class MeasuredUsage(msgspec.Struct, frozen=True):
@@ -25,8 +25,8 @@ class MeasuredUsage(msgspec.Struct, frozen=True):
 class _NodeScrapes:
     """The last two scrapes of one node."""
 
-    latest: Scrape = field(default_factory=lambda: Scrape(None))
-    before: Scrape = field(default_factory=lambda: Scrape(None))
+    latest: KubeletScrapeResult = field(default_factory=lambda: KubeletScrapeResult(None))
+    before: KubeletScrapeResult = field(default_factory=lambda: KubeletScrapeResult(None))
 
 
 class ResourceUsageStore:
@@ -36,7 +36,7 @@ class ResourceUsageStore:
         self._nodes: dict[str, _NodeScrapes] = {}
         self._pods: Mapping[tuple[str, str], Mapping[str, MeasuredUsage]] | None = None  # None: has to be computed
 
-    def store_scrape(self, node_name: str, scrape: Scrape) -> None:
+    def store_scrape(self, node_name: str, scrape: KubeletScrapeResult) -> None:
         """Stores a scrape of a node. Ignores it if the samples have not changed."""
         usages = self._nodes.setdefault(node_name, _NodeScrapes())
         is_older = usages.latest.node and scrape.node and scrape.node.at_s <= usages.latest.node.at_s

@@ -59,7 +59,7 @@ def affinity_of(pod: Pod) -> Affinity:
     )
 
 
-def with_own_labels(
+def merge_match_label_keys(
     selector: Any, labels: Mapping[str, str], same: Iterable[str] | None, other: Iterable[str] | None = None
 ) -> ParsedLabelSelector | None:
     """Adds to a LabelSelector the pod's own values of matchLabelKeys (`same`) and mismatchLabelKeys (`other`).
@@ -80,7 +80,7 @@ def _parse_term(pod: Pod, term: Any) -> AffinityTerm:
     labels = pod.metadata.labels or {}
     return AffinityTerm(
         term.topologyKey,
-        with_own_labels(term.labelSelector, labels, term.matchLabelKeys, term.mismatchLabelKeys),
+        merge_match_label_keys(term.labelSelector, labels, term.matchLabelKeys, term.mismatchLabelKeys),
         frozenset(term.namespaces or own),
         from_label_selector(term.namespaceSelector),
     )

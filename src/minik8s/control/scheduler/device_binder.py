@@ -118,7 +118,7 @@ class PodDeviceBinder:
         """Whether the pod has to wait for the creation of its claims. It is then reported to `on_claim`."""
         if not dynamicresources.may_need_devices(pod):
             return False
-        for key in resource_claims.claim_keys(pod):
+        for key in resource_claims.pod_claim_keys(pod):
             self._waiting.setdefault(key, set()).add(queue_key)
         if not self._is_synced():
             return True
@@ -151,21 +151,21 @@ class PodDeviceBinder:
         except ClaimsUnavailable as error:
             return str(error)
         cycle.obsolete = self._claims.by_index("extended", pod.metadata.uid or "")
-        if cycle.is_needed:
+        if cycle.is_plugin_needed:
             self._cycles[pod.metadata.uid or ""] = cycle
         return ""
 
-    def with_class_resources(self, info: PodInfo) -> PodInfo:
+    def with_device_class_resources(self, info: PodInfo) -> PodInfo:
         """Returns a prepared pod with the resources that DeviceClasses provide."""
         cycle = self._cycles.get(info.uid)
-        return cycle.with_class_resources(info) if cycle else info
+        return cycle.with_device_class_resources(info) if cycle else info
 
     def filters(self, info: PodInfo) -> dict[str, Filter]:
         """Returns the filter for a pod with claims."""
         cycle = self._cycles.get(info.uid)
         return {dynamicresources.NAME: cycle.filter_node} if cycle else {}
 
-    def rankings(self, info: PodInfo, weight: int) -> dict[str, tuple[Ranking, int]]:
+    def weighted_score_functions(self, info: PodInfo, weight: int) -> dict[str, tuple[Ranking, int]]:
         """Returns the ranking for a pod with claims."""
         cycle = self._cycles.get(info.uid)
         return {dynamicresources.NAME: (cycle.score_nodes, weight)} if cycle else {}
@@ -188,13 +188,13 @@ class PodDeviceBinder:
         cycle = self._cycles.get(info.uid)
         if cycle is None:
             return
-        cycle.extended = cycle.extended_claim_on(node)
+        cycle.extended = cycle.extended_resource_claim_for_node(node)
         for claim, selected in cycle.selected_devices(node):
             assert claim.metadata is not None and claim.metadata.uid is not None
             document = allocation_document(claim, selected, node, lambda: ids.new_uuid(self._rng))
             cycle.unwritten[claim.metadata.uid] = document
             self._pending.add(claim.metadata.uid)
-            self._set_allocated(claim.metadata.uid, document)
+            self._record_claim_allocation(claim.metadata.uid, document)
         for claim in cycle.claims:
             # The pod must not be retried because of its own writes.
             self._waiting.get(key_of(claim), set()).discard(f"{info.key} {info.uid}")
@@ -298,7 +298,7 @@ class PodDeviceBinder:
         """Creates the claim for extended resources, and returns the pod's status about it. Raises SchedulingError."""
         assert cycle.extended is not None and cycle.extended.claim.metadata is not None
         # The name is chosen here, so that a repeated request cannot create a second claim.
-        document = cycle.extended.to_document(ids.new_suffix(self._rng))
+        document = cycle.extended.to_document(ids.random_name_suffix(self._rng))
         meta = document["metadata"]
         meta["finalizers"] = [resource_claims.FINALIZER]
         try:
@@ -314,7 +314,7 @@ class PodDeviceBinder:
         self._pending.discard(provisional)
         self._pending.add(claim.metadata.uid)
         self._allocated.delete_claim(provisional)
-        self._set_allocated(claim.metadata.uid, cycle.unwritten[claim.metadata.uid])
+        self._record_claim_allocation(claim.metadata.uid, cycle.unwritten[claim.metadata.uid])
         return {"resourceClaimName": claim.metadata.name, "requestMappings": cycle.extended.mappings}
 
     async def _create_claim(self, document: dict[str, Any]) -> ResourceClaim:
@@ -399,7 +399,7 @@ class PodDeviceBinder:
     def _is_synced(self) -> bool:
         return bool(self.informers) and all(informer.synced.is_set() for informer in self.informers)
 
-    def _set_allocated(self, uid: str, document: Mapping[str, Any]) -> None:
+    def _record_claim_allocation(self, uid: str, document: Mapping[str, Any]) -> None:
         devices = msgspec.convert(document, AllocationResult).devices
         self._allocated.set_claim(uid, (devices and devices.results) or ())
 

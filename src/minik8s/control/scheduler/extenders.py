@@ -24,7 +24,7 @@ from minik8s.control.scheduler.config.schema import ExtenderTls
 from minik8s.control.scheduler.plugins.defaultpreemption import CandidateSearch, PreemptionCandidate, PreemptionResult
 from minik8s.control.scheduler.pod_info import PodInfo
 from minik8s.control.scheduler.queue import ANYTHING
-from minik8s.control.scheduler.scheduling_cycle import FeasibleNodes, ResolvableByPreemption, SchedulingError
+from minik8s.control.scheduler.scheduling_cycle import FeasibleNodes, PreemptionResolvableReasons, SchedulingError
 from minik8s.control.scheduler.snapshot import NodeInfo, Snapshot
 from minik8s.kit.crypto.tls import context_trusting_ca
 from minik8s.kit.net.http_client import open_session, proxy_for
@@ -80,7 +80,7 @@ class ExtenderClient:
                 why = f'claims a filtered node "{name}" which is not found in the input node list'
                 raise SchedulingError(f'extender "{url}" {why}')
         reasons: dict[str, Sequence[str]] = {
-            name: ResolvableByPreemption((why,)) for name, why in (answer.get("failednodes") or {}).items()
+            name: PreemptionResolvableReasons((why,)) for name, why in (answer.get("failednodes") or {}).items()
         }
         reasons |= {name: (why,) for name, why in (answer.get("failedandunresolvablenodes") or {}).items()}
         return set(names), reasons

@@ -28,7 +28,7 @@ class NodeFitResult(msgspec.Struct, frozen=True):
     score: int = 0
 
 
-def node_results(
+def fit_results_per_node(
     pod: Pod,
     snapshot: Snapshot,
     profile: Profile,
@@ -54,7 +54,7 @@ def node_results(
         **profile.prepare_filters(info, snapshot),
         **(devices or {}),
     }
-    named = nodeaffinity.named_nodes(info)
+    named = nodeaffinity.node_names_required_by_affinity(info)
     results, feasible = [], []
     for node in nodes:
         if named is not None and node.name not in named:
@@ -78,7 +78,7 @@ def node_results(
         percentage=100,
     )
     totals = scheduling_cycle.total_scores(
-        found, tastes=profile.normalized_scores, rankings=profile.rankings_for(info, snapshot)
+        found, tastes=profile.normalized_scores, rankings=profile.score_functions_for_pod(info, snapshot)
     )
     scored = [NodeFitResult(node.name, score=total) for node, total in zip(found.nodes, totals, strict=True)]
     return sorted(scored, key=lambda one: -one.score) + results

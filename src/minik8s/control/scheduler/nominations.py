@@ -47,7 +47,7 @@ class PodNominator:
         return [info for info, place in self._pods.values() if place == node and info.priority < priority]
 
     @contextmanager
-    def as_seen_by_pod(self, info: PodInfo) -> Iterator[None]:
+    def hide_own_and_lower_nominations(self, info: PodInfo) -> Iterator[None]:
         """Removes from the snapshot, for a while, the pod's own nomination and those of pods with a lower priority."""
         hidden = [
             (nominated, node)

@@ -19,7 +19,7 @@ REQUIRED = 0
 
 
 @dataclass(slots=True)
-class PodGroup:
+class SameLabelPodGroup:
     """Scheduled pods of one namespace with equal labels and in the same state (`presence`), counted by node."""
 
     namespace: str
@@ -32,7 +32,7 @@ class PodCounts:
     """The scheduled pods, counted by node, labels, affinity terms, priority, controller and claims."""
 
     def __init__(self) -> None:
-        self._groups: dict[str, dict[tuple[frozenset[tuple[str, str]], str], PodGroup]] = {}  # by namespace
+        self._groups: dict[str, dict[tuple[frozenset[tuple[str, str]], str], SameLabelPodGroup]] = {}  # by namespace
         self.apart: dict[AffinityTerm, Hosts] = {}  # required anti-affinity terms of scheduled pods
         self.priorities: dict[int, int] = {}  # priority → number of pods
         self.siblings: dict[str, Hosts] = {}  # by the UID of their controller, without pods that are being deleted
@@ -47,12 +47,12 @@ class PodCounts:
         """Stops counting a pod on a node."""
         self._count_pod(info, node, -1)
 
-    def groups_in_namespaces(self, namespaces: Iterable[str] | None = None) -> Iterable[PodGroup]:
+    def groups_in_namespaces(self, namespaces: Iterable[str] | None = None) -> Iterable[SameLabelPodGroup]:
         """Returns the groups of some namespaces; None: of all."""
         for name in self._groups if namespaces is None else namespaces:
             yield from self._groups.get(name, {}).values()
 
-    def matching_groups(self, terms: Iterable[AffinityTerm], namespaces: Namespaces) -> list[PodGroup]:
+    def matching_groups(self, terms: Iterable[AffinityTerm], namespaces: Namespaces) -> list[SameLabelPodGroup]:
         """Returns the groups that all of the terms select."""
         first, *rest = terms
         named = first.namespaces if first.namespace_selector is None else None
@@ -68,7 +68,7 @@ class PodCounts:
         key = (frozenset(info.labels.items()), info.presence)
         group = groups.get(key)
         if group is None:
-            group = groups[key] = PodGroup(info.namespace, dict(info.labels), info.presence)
+            group = groups[key] = SameLabelPodGroup(info.namespace, dict(info.labels), info.presence)
         _adjust_count(group.hosts, node, change)
         if not group.hosts:
             del groups[key]

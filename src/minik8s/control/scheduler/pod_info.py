@@ -5,7 +5,7 @@ from typing import Any
 
 import msgspec
 
-from minik8s.api.compute_resources.resource_lists import is_of_pods
+from minik8s.api.compute_resources.resource_lists import is_pod_level_resource
 from minik8s.api.core_v1 import Node, Pod
 from minik8s.api.meta_v1 import controller_of
 from minik8s.api.syntax import quantity
@@ -122,9 +122,9 @@ def requests_of(pod: Pod, least: Amounts | None = None, *, of_containers: bool =
         else:
             moment = dict(sidecars)
             _add_amounts(moment, requests)
-        _raise_amounts_to(peak, moment)
-    _raise_amounts_to(total, peak)
-    if not of_containers and (whole := _as_a_whole(pod)):
+        _update_max_amounts(peak, moment)
+    _update_max_amounts(total, peak)
+    if not of_containers and (whole := _pod_level_requests(pod)):
         total |= whole
     _add_amounts(total, parse_amounts(pod.spec.overhead or {}))
     return total
@@ -147,7 +147,11 @@ def _requests_for_scoring(pod: Pod, requests: Amounts) -> Amounts:
     """Returns the pod's cpu and memory for the scoring of nodes."""
     assert pod.spec is not None
     # No requests are assumed for resources with a pod-level request.
-    least = {name: amount for name, amount in _LEAST.items() if name not in requests} if _as_a_whole(pod) else _LEAST
+    least = (
+        {name: amount for name, amount in _LEAST.items() if name not in requests}
+        if _pod_level_requests(pod)
+        else _LEAST
+    )
     containers = (*pod.spec.containers, *(pod.spec.initContainers or ()))
     if any(
         not least.keys() <= ((container.resources and container.resources.requests) or {}).keys()
@@ -166,12 +170,14 @@ def _incoming_pod_requests(pod: Pod) -> Amounts:
     return {name: requests.get(name, 0) for name in _LEAST}
 
 
-def _as_a_whole(pod: Pod) -> Amounts:
+def _pod_level_requests(pod: Pod) -> Amounts:
     """Returns the pod-level requests, which take precedence over those of the containers."""
     resources = pod.spec and pod.spec.resources
     if not resources or not resources.requests:
         return {}
-    requests = parse_amounts({name: amount for name, amount in resources.requests.items() if is_of_pods(name)})
+    requests = parse_amounts(
+        {name: amount for name, amount in resources.requests.items() if is_pod_level_resource(name)}
+    )
     status = pod.status
     if requests and status and status.resources:
         has = parse_amounts(status.resources.requests or {}), parse_amounts(status.allocatedResources or {})
@@ -208,7 +214,7 @@ def _effective_requests(pod: Pod, requests: Amounts, *has: Amounts) -> Amounts:
     )
     most = {} if is_in_vain else dict(requests)
     for each in has:
-        _raise_amounts_to(most, each)
+        _update_max_amounts(most, each)
     return most
 
 
@@ -233,6 +239,6 @@ def _add_amounts(total: Amounts, more: Amounts) -> None:
         total[name] = total.get(name, 0) + amount
 
 
-def _raise_amounts_to(total: Amounts, floor: Amounts) -> None:
+def _update_max_amounts(total: Amounts, floor: Amounts) -> None:
     for name, amount in floor.items():
         total[name] = max(total.get(name, 0), amount)

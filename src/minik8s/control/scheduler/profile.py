@@ -43,7 +43,7 @@ class Profile(msgspec.Struct, frozen=True):
         filters = {name: prepare(info, snapshot) for name, prepare in self.prepares.items()}
         return {name: filter_ for name, filter_ in filters.items() if filter_ is not None}
 
-    def rankings_for(self, info: PodInfo, snapshot: Snapshot) -> dict[str, tuple[Ranking, int]]:
+    def score_functions_for_pod(self, info: PodInfo, snapshot: Snapshot) -> dict[str, tuple[Ranking, int]]:
         """Creates the rankings for one pod."""
         return {name: (partial(rank, info, snapshot), weight) for name, (rank, weight) in self.ranks.items()}
 
@@ -74,7 +74,7 @@ def _build_profile(settings: Settings, config: Configuration, path: str, client:
     user_plugins = UserPluginRunner(
         {name: _create_plugin(class_, name, args.get(name) or {}, client) for name, class_ in classes.items()}, plugins
     )
-    if ignored := _left_to_extenders(config):
+    if ignored := _resources_ignored_by_scheduler(config):
         fit: NodeResourcesFitArgs = args[noderesources.FIT]
         args[noderesources.FIT] = replace(fit, ignoredResources=(*fit.ignoredResources, *ignored))
     parts = {name: make(args.get(name)) for name, make in PARTS.items()}
@@ -109,7 +109,7 @@ def _create_plugin(plugin: type[Plugin], name: str, args: Mapping[str, Any], cli
         raise ValueError(f'initializing plugin "{name}": {type(error).__name__}: {error}') from error
 
 
-def _left_to_extenders(config: Configuration) -> list[str]:
+def _resources_ignored_by_scheduler(config: Configuration) -> list[str]:
     return [
         resource.name
         for extender in config.extenders

@@ -78,7 +78,7 @@ class SchedulingQueue:
     def delete(self, key: str) -> None:
         """Removes a pod that was deleted or scheduled."""
         if entry := self._entries.pop(key, None):
-            self._detach_entry(entry)
+            self._remove_entry_from_subqueues(entry)
 
     async def pop(self) -> str:
         """Waits for the next pod and returns it.
@@ -99,7 +99,7 @@ class SchedulingQueue:
         entry = _first_live_entry(self._ready) or _first_live_entry(self._backing_off)
         if entry is None:
             return None
-        self._detach_entry(entry)
+        self._remove_entry_from_subqueues(entry)
         entry.tried_s, entry.is_changed = now_s, False
         return entry.key
 
@@ -112,7 +112,7 @@ class SchedulingQueue:
             self._add_to_waiting(entry)
             if entry.is_changed:
                 self._push_to_heap(self._ready, entry.order, entry)
-            elif since is not None and self._last_change_number(plugins) > since:
+            elif since is not None and self._last_relevant_event_number(plugins) > since:
                 self._back_off(entry)
 
     def mark_gated(self, key: str, *plugins: str) -> None:
@@ -171,7 +171,7 @@ class SchedulingQueue:
     def _backoff_s(self, tries: int) -> float:
         return min(self._backoff_max_s, self._backoff_first_s * 2.0 ** min(tries - 1, 16))
 
-    def _last_change_number(self, plugins: frozenset[str]) -> int:
+    def _last_relevant_event_number(self, plugins: frozenset[str]) -> int:
         """Returns the number of the last change that concerned the plugins."""
         return self.wakes if ANYTHING in plugins else max(self._changes.get(plugin, 0) for plugin in (_ALL, *plugins))
 
@@ -202,20 +202,20 @@ class SchedulingQueue:
             self._push_to_heap(self._backing_off, (int(entry.rested_s), entry.order), entry)
 
     def _add_to_waiting(self, entry: _QueuedPod) -> None:
-        self._detach_entry(entry)
+        self._remove_entry_from_subqueues(entry)
         self._waiting[entry.key] = entry
         self._tickets += 1
         self._waiting_for.setdefault(entry.plugins, {})[entry.key] = self._tickets
         self._arrived.set()  # `pop` may be waiting for a shorter time.
 
     def _push_to_heap(self, line: _Line, rank: Any, entry: _QueuedPod) -> None:
-        self._detach_entry(entry)
+        self._remove_entry_from_subqueues(entry)
         self._tickets += 1
         entry.ticket = self._tickets
         heapq.heappush(line, (rank, entry.ticket, entry))
         self._arrived.set()
 
-    def _detach_entry(self, entry: _QueuedPod) -> None:
+    def _remove_entry_from_subqueues(self, entry: _QueuedPod) -> None:
         if self._waiting.pop(entry.key, None):
             del self._waiting_for[entry.plugins][entry.key]
             if not self._waiting_for[entry.plugins]:

@@ -38,7 +38,7 @@ DEVICE_CLASSES = DEVICES | {noderesources.FIT}
 """The plugins that depend on DeviceClasses, which can provide resources that nodes lack."""
 
 
-def plugins_for_node_change(old: Node, new: Node) -> frozenset[str]:
+def plugins_affected_by_node_change(old: Node, new: Node) -> frozenset[str]:
     """Returns the plugins that a change of a node concerns; none for a heartbeat."""
     assert old.spec is not None and new.spec is not None and old.metadata is not None and new.metadata is not None
     plugins: set[str] = set()
@@ -55,7 +55,7 @@ def plugins_for_node_change(old: Node, new: Node) -> frozenset[str]:
     return frozenset(plugins)
 
 
-def plugins_for_pod_change(old: PodInfo | None, new: PodInfo | None) -> frozenset[str]:
+def plugins_affected_by_pod_change(old: PodInfo | None, new: PodInfo | None) -> frozenset[str]:
     """Returns the plugins that a change of a scheduled pod concerns. None stands for a pod that uses no resources."""
     if old is None or new is None:
         return NEIGHBOURS if new else ROOM if old else frozenset()

@@ -226,7 +226,7 @@ class Scheduler:
             nominated = self._nominations.delete(uid)
             before = self._snapshot.find_pod(uid)
             self._snapshot.set_pod(new)
-            concerned = queueing_hints.plugins_for_pod_change(before, self._snapshot.find_pod(uid))
+            concerned = queueing_hints.plugins_affected_by_pod_change(before, self._snapshot.find_pod(uid))
             if old is None or not old.spec.nodeName:
                 concerned |= queueing_hints.NEIGHBOURS if nominated in ("", new.spec.nodeName) else queueing_hints.ROOM
             if concerned:
@@ -255,7 +255,7 @@ class Scheduler:
         self._snapshot.set_node(new)
         if old is None:
             self._queue.on_cluster_change()
-        elif concerned := queueing_hints.plugins_for_node_change(old, new):
+        elif concerned := queueing_hints.plugins_affected_by_node_change(old, new):
             self._queue.on_cluster_change(concerned)
 
     def _on_namespace_change(self, type_: str, old: Namespace | None, new: Namespace) -> None:

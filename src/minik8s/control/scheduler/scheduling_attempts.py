@@ -104,14 +104,14 @@ class SchedulingAttemptRunner:
     async def _begin_attempt(self, profile: Profile, key: str, info: PodInfo, since: int) -> Awaitable[None]:
         if profile.user_plugins and (plugin := profile.user_plugins.gating_plugin(info)):
             self._queue.mark_gated(key, plugin, ANYTHING)
-            return _no_writes()
+            return _no_op_write()
         if dynamicresources.NAME in profile.enabled["preEnqueue"] and self._devices.must_wait_for_claims(info.pod, key):
             self._queue.mark_gated(key, dynamicresources.NAME)
-            return _no_writes()
+            return _no_op_write()
         with self._meters.duration.time():
             decision = await self._schedule_pod(profile, info)
         if key not in self._queue:
-            return _no_writes()  # The pod was deleted or bound while an extender or plugin ran.
+            return _no_op_write()  # The pod was deleted or bound while an extender or plugin ran.
         if decision.node:
             nominated = self._nominations.delete(info.uid)
             self._snapshot.assume(info, decision.node)
@@ -132,15 +132,15 @@ class SchedulingAttemptRunner:
     async def _schedule_pod(self, profile: Profile, info: PodInfo) -> ScheduleResult:
         nodes, plugins = self._snapshot.nodes(), profile.enabled["preFilter"]
         if volumebinding.NAME in plugins and (refusal := self._volumes.volume_needs(info.pod).refusal):
-            return _all_nodes_rejected(nodes, refusal, volumebinding.NAME)
+            return _all_nodes_rejected_result(nodes, refusal, volumebinding.NAME)
         if dynamicresources.NAME in plugins and dynamicresources.may_need_devices(info.pod):
             if refusal := self._devices.prepare_cycle(info.pod, _binding_timeout_s(profile)):
-                return _all_nodes_rejected(nodes, refusal, dynamicresources.NAME)
-            info = self._devices.with_class_resources(info)
-        named_nodes = nodeaffinity.named_nodes(info) if nodeaffinity.NAME in plugins else None
+                return _all_nodes_rejected_result(nodes, refusal, dynamicresources.NAME)
+            info = self._devices.with_device_class_resources(info)
+        named_nodes = nodeaffinity.node_names_required_by_affinity(info) if nodeaffinity.NAME in plugins else None
         if named_nodes is not None:
             if not named_nodes:
-                return _all_nodes_rejected(nodes, nodeaffinity.CONFLICT, nodeaffinity.NAME)
+                return _all_nodes_rejected_result(nodes, nodeaffinity.CONFLICT, nodeaffinity.NAME)
             nodes = [node for name in sorted(named_nodes) if (node := self._snapshot.find_node(name))]
         # Try the nominated node first.
         likely = self._snapshot.find_node(self._nominations.node_of(info.uid))
@@ -156,7 +156,7 @@ class SchedulingAttemptRunner:
         return ScheduleResult(reasons=reasons, plugins=decision.plugins | {nodeaffinity.NAME})
 
     async def _evaluate_nodes(self, nodes: Sequence[NodeInfo], profile: Profile, info: PodInfo) -> ScheduleResult:
-        with self._nominations.as_seen_by_pod(info):
+        with self._nominations.hide_own_and_lower_nominations(info):
             feasible = scheduling_cycle.find_feasible_nodes(
                 info,
                 nodes,
@@ -169,10 +169,11 @@ class SchedulingAttemptRunner:
             )
             if not self._extenders or not feasible.nodes:
                 return self._select_node(profile, info, feasible)
-        # Extenders run outside of `as_seen_by_pod`, because event handlers need the complete snapshot in the meantime.
+        # Extenders run outside of `hide_own_and_lower_nominations`, because event handlers need the complete snapshot
+        # in the meantime.
         feasible = await self._extenders.filter(info, feasible)
         more = await self._extenders.total_scores(info, feasible.nodes) if len(feasible.nodes) > 1 else None
-        with self._nominations.as_seen_by_pod(info):
+        with self._nominations.hide_own_and_lower_nominations(info):
             return self._select_node(profile, info, feasible, more)
 
     def _select_node(
@@ -182,9 +183,9 @@ class SchedulingAttemptRunner:
         feasible: scheduling_cycle.FeasibleNodes,
         more: Mapping[str, int] | None = None,
     ) -> ScheduleResult:
-        rankings = profile.rankings_for(info, self._snapshot)
+        rankings = profile.score_functions_for_pod(info, self._snapshot)
         if weight := profile.enabled["score"].get(dynamicresources.NAME):
-            rankings |= self._devices.rankings(info, weight)
+            rankings |= self._devices.weighted_score_functions(info, weight)
         return scheduling_cycle.select_best_node(
             feasible, tastes=profile.normalized_scores, rankings=rankings, rng=self._rng, more=more
         )
@@ -208,7 +209,7 @@ class SchedulingAttemptRunner:
         outcome, notes = PreemptionResult(), []
         for name in profile.enabled["postFilter"] if decision.reasons else ():
             if name == defaultpreemption.NAME:
-                outcome = await self._preempt(profile, self._devices.with_class_resources(info), decision)
+                outcome = await self._preempt(profile, self._devices.with_device_class_resources(info), decision)
             elif name == dynamicresources.NAME:
                 notes += await self._devices.deallocate(info)
             elif profile.user_plugins.has_plugin(name) and (
@@ -229,7 +230,7 @@ class SchedulingAttemptRunner:
     async def _preempt(self, profile: Profile, info: PodInfo, decision: ScheduleResult) -> PreemptionResult:
         """Selects pods to preempt, and treats them as terminating from now on."""
         args = profile.args[defaultpreemption.NAME]
-        with self._nominations.as_seen_by_pod(info):
+        with self._nominations.hide_own_and_lower_nominations(info):
             search = defaultpreemption.find_candidates(
                 info,
                 self._snapshot,
@@ -409,11 +410,11 @@ def _binding_timeout_s(profile: Profile) -> float:
     return parse_duration_ns(profile.args[dynamicresources.NAME].bindingTimeout) / 1e9
 
 
-def _all_nodes_rejected(nodes: Sequence[NodeInfo], refusal: str, plugin: str) -> ScheduleResult:
+def _all_nodes_rejected_result(nodes: Sequence[NodeInfo], refusal: str, plugin: str) -> ScheduleResult:
     """Returns the result for a pod that a plugin rejects on every node."""
     reasons = {node.name: (refusal,) for node in nodes}
     return ScheduleResult(reasons=reasons, plugins=frozenset({plugin}), refusal=refusal)
 
 
-async def _no_writes() -> None:
+async def _no_op_write() -> None:
     """Does nothing: the attempt needs no writes."""

@@ -37,7 +37,7 @@ Ranking = Callable[[Sequence[NodeInfo]], Sequence[int] | None]
 """A function that returns the scores of all nodes at once; None if they are equal."""
 
 
-class ResolvableByPreemption(tuple[str, ...]):
+class PreemptionResolvableReasons(tuple[str, ...]):
     """Reasons against a node that preemption can resolve, because they depend on its pods.
 
     Plain tuples are unresolvable.

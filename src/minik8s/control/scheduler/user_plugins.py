@@ -12,7 +12,7 @@ from minik8s.control.scheduler.config.plugin_expansion import Enabled
 from minik8s.control.scheduler.extension import Plugin, State
 from minik8s.control.scheduler.plugin_functions import PluginFunctions
 from minik8s.control.scheduler.pod_info import PodInfo
-from minik8s.control.scheduler.scheduling_cycle import Filter, PodRejected, ResolvableByPreemption, SchedulingError
+from minik8s.control.scheduler.scheduling_cycle import Filter, PodRejected, PreemptionResolvableReasons, SchedulingError
 from minik8s.control.scheduler.snapshot import NodeInfo, Snapshot
 
 _PERMIT_MAX_S = 15 * 60.0  # as upstream
@@ -51,13 +51,13 @@ class UserPluginRunner:
             if does_prepare and (
                 why := _call_plugin(name, "PreFilter", plugin.pre_filter, state, info, snapshot.nodes())
             ):
-                return lambda info, node: ResolvableByPreemption((why,))
+                return lambda info, node: PreemptionResolvableReasons((why,))
             if name not in self._enabled["filter"]:
                 return None
 
             def filter_node(info: PodInfo, node: NodeInfo) -> Sequence[str]:
                 why = _call_plugin(name, "Filter", plugin.filter, state, info, node)
-                return ResolvableByPreemption((why,)) if why else ()
+                return PreemptionResolvableReasons((why,)) if why else ()
 
             return filter_node
 

@@ -72,10 +72,10 @@ async def read_driver_info(plugin: CsiConnection) -> CsiDriverInfo:
         capabilities = await plugin.call(csi.ControllerGetCapabilitiesRequest())
         abilities = {capability.rpc.type for capability in capabilities.capabilities}
     has_topology = service.VOLUME_ACCESSIBILITY_CONSTRAINTS in services
-    return CsiDriverInfo(info.name, plugin, abilities, has_topology, await _grows_on_nodes(plugin))
+    return CsiDriverInfo(info.name, plugin, abilities, has_topology, await _supports_node_expansion(plugin))
 
 
-async def _grows_on_nodes(plugin: CsiConnection) -> bool:
+async def _supports_node_expansion(plugin: CsiConnection) -> bool:
     """Whether the driver's node service can expand volumes.
 
     As upstream, the request goes to the same socket. False for a driver whose node service has a socket of its own.

@@ -76,7 +76,7 @@ def volume_document(
     }
 
 
-def volume_mismatch(request: csi.CreateVolumeRequest, created: csi.Volume) -> str:
+def created_volume_mismatch_reason(request: csi.CreateVolumeRequest, created: csi.Volume) -> str:
     """Returns how a created volume differs from the request; "" if it does not.
 
     If the driver reports no size, the requested size is assumed.
@@ -184,7 +184,7 @@ class Provisioner:
         Raises CsiConnectionError, and ParameterError if the volume differs from the request.
         """
         volume: csi.Volume = (await self._driver.call(request)).volume
-        if why := volume_mismatch(request, volume):
+        if why := created_volume_mismatch_reason(request, volume):
             try:
                 await self._driver.call(csi.DeleteVolumeRequest(volume_id=volume.volume_id, secrets=request.secrets))
             except CsiConnectionError as error:

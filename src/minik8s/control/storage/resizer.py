@@ -88,7 +88,7 @@ class VolumeResizer:
             message = f'resize volume "{name}" by resizer "{self._driver.name}" failed: {error}'
             self._emit_event(claim, WARNING, "VolumeResizeFailed", message)
             if error.is_final:
-                await self._report_refusal(claim, error, writes)
+                await self._report_infeasible_expansion(claim, error, writes)
             raise internal(message) from error
         has = quantity.format_quantity(max(answer.capacity_bytes, quantity.integer_value(size)), "binary")
         await writes.patch(
@@ -108,7 +108,9 @@ class VolumeResizer:
             await write_claim_status(claim, status | {"allocatedResourceStatuses": None}, writes)
             self._emit_event(claim, NORMAL, "VolumeResizeSuccessful", "Resize volume succeeded")
 
-    async def _report_refusal(self, claim: PersistentVolumeClaim, error: CsiConnectionError, writes: Writes) -> None:
+    async def _report_infeasible_expansion(
+        self, claim: PersistentVolumeClaim, error: CsiConnectionError, writes: Writes
+    ) -> None:
         """Writes to the claim's status that the driver refuses the new size, with the reason."""
         status: dict[str, Any] = {}
         if not _has_condition(claim, _ERROR):

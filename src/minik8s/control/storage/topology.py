@@ -31,12 +31,12 @@ def allowed_segments(
     all_segments: list[Segments] = []
     for csinode in csinodes:
         place = node_segments(driver, csinode, nodes.get((csinode.metadata and csinode.metadata.name) or ""))
-        if place and place not in all_segments and is_allowed(place, storageclass):
+        if place and place not in all_segments and is_in_allowed_topologies(place, storageclass):
             all_segments.append(place)
     return sorted(all_segments, key=lambda place: sorted(place.items()))
 
 
-def is_allowed(place: Mapping[str, str], storageclass: StorageClass | None) -> bool:
+def is_in_allowed_topologies(place: Mapping[str, str], storageclass: StorageClass | None) -> bool:
     """Whether the allowedTopologies of a StorageClass include a segment.
 
     Labels that the driver does not use are ignored.

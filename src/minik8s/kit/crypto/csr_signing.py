@@ -45,7 +45,7 @@ class InvalidCsr(ValueError):
     """A certificate signing request that cannot be parsed, or whose signature is invalid."""
 
 
-def read_request(pem: bytes) -> x509.CertificateSigningRequest:
+def parse_and_verify_csr(pem: bytes) -> x509.CertificateSigningRequest:
     """Parses a certificate signing request and verifies its signature. Raises InvalidCsr."""
     try:
         request = x509.load_pem_x509_csr(pem)

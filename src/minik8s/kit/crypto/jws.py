@@ -184,7 +184,7 @@ def string_list_claim(claims: Mapping[str, Any], name: str) -> tuple[str, ...]:
     return tuple(values)
 
 
-def check_times(
+def check_token_validity_period(
     claims: Mapping[str, Any], now_s: float, leeway_s: float, *, not_before_leeway_s: float | None = None
 ) -> None:
     """Raises BadToken if the token has expired, is not valid yet, or has no expiry time."""

@@ -67,7 +67,7 @@ def _pem_blocks(pem: bytes) -> Iterator[tuple[str, bytes]]:
         if begin := _BEGIN.fullmatch(line):
             kind, lines = begin[1], []
         elif kind and line == b"-----END %b-----" % kind:
-            content = [text.translate(None, b" \t") for text in dropwhile(_is_header, lines)]
+            content = [text.translate(None, b" \t") for text in dropwhile(_is_pem_header_line, lines)]
             if _is_base64(b"".join(content)):
                 yield kind.decode(errors="replace"), b"\n".join([b"-----BEGIN %b-----" % kind, *content, line, b""])
             kind = b""
@@ -75,7 +75,7 @@ def _pem_blocks(pem: bytes) -> Iterator[tuple[str, bytes]]:
             lines.append(line)
 
 
-def _is_header(line: bytes) -> bool:
+def _is_pem_header_line(line: bytes) -> bool:
     return b":" in line
 
 

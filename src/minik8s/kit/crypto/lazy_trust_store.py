@@ -10,7 +10,7 @@ import sys
 from typing import Any
 
 
-def import_aiohttp() -> None:
+def import_aiohttp_with_lazy_ca_load() -> None:
     """Imports aiohttp without loading the CA certificates of this machine."""
     if "aiohttp" in sys.modules:
         return

@@ -85,7 +85,7 @@ class CertificateAuthority:
         identity = Identity(self.directory / f"{file_name}.crt", self.directory / f"{file_name}.key", self.cert_file)
         alternatives = [_general_name(host) for host in hosts]
         if identity.cert_file.exists() and identity.key_file.exists():
-            if _is_valid_for(identity.cert_file, alternatives):
+            if _certificate_covers_hosts(identity.cert_file, alternatives):
                 return identity
             key = serialization.load_pem_private_key(identity.key_file.read_bytes(), None)
             assert isinstance(key, ec.EllipticCurvePrivateKey)
@@ -238,7 +238,7 @@ def write_private_file(path: Path, data: bytes) -> None:
     scratch.replace(path)
 
 
-def _is_valid_for(file: Path, hosts: Iterable[x509.GeneralName]) -> bool:
+def _certificate_covers_hosts(file: Path, hosts: Iterable[x509.GeneralName]) -> bool:
     """Returns whether a certificate names all of these hosts."""
     cert = x509.load_pem_x509_certificate(file.read_bytes())
     names = [

@@ -15,7 +15,7 @@ def new_uuid(rng: random.Random) -> str:
     return f"{digits[:8]}-{digits[8:12]}-{digits[12:16]}-{digits[16:20]}-{digits[20:]}"
 
 
-def new_suffix(rng: random.Random, length: int = 5) -> str:
+def random_name_suffix(rng: random.Random, length: int = 5) -> str:
     """Returns the random suffix of a name that is generated from `generateName`."""
     number = rng.randrange(len(_SUFFIX_ALPHABET) ** length)  # one call, as the system's random source is slow
     characters = []

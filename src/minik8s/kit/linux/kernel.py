@@ -1,7 +1,7 @@
 """Linux system calls that Python 3.11 lacks: mounts, namespaces and seccomp filters. They raise OSError.
 
-`in_new_thread` runs a function in a temporary thread, so that it can change its namespaces or working directory without
-affecting the rest of the process.
+`call_in_new_thread` runs a function in a temporary thread, so that it can change its namespaces or working directory
+without affecting the rest of the process.
 """
 
 import ctypes
@@ -59,7 +59,7 @@ def unmount(target: Path, *, is_patient: bool = True) -> None:
         call_libc("umount2", os.fsencode(target), _MNT_DETACH if is_patient else 0)
 
 
-def unmount_top(target: Path) -> None:
+def unmount_topmost_mount(target: Path) -> None:
     """Removes the uppermost mount at `target`, as soon as it is unused."""
     call_libc("umount2", os.fsencode(target), _MNT_DETACH)
 
@@ -80,12 +80,12 @@ def unmount_below(directory: Path) -> None:
 
 
 def unshare(flags: int) -> None:
-    """Calls unshare(2) for the calling thread. Use it within `in_new_thread`."""
+    """Calls unshare(2) for the calling thread. Use it within `call_in_new_thread`."""
     call_libc("unshare", flags)
 
 
 def enter_namespace(namespace: Path) -> None:
-    """Calls setns(2) for the calling thread. Use it within `in_new_thread`."""
+    """Calls setns(2) for the calling thread. Use it within `call_in_new_thread`."""
     fd = os.open(namespace, os.O_RDONLY | os.O_CLOEXEC)
     try:
         call_libc("setns", fd, 0)
@@ -94,7 +94,8 @@ def enter_namespace(namespace: Path) -> None:
 
 
 def install_seccomp_filter(program: bytes) -> None:
-    """Installs a seccomp filter (BPF program) for the calling thread and its children. Use it within `in_new_thread`.
+    """Installs a seccomp filter (BPF program) for the calling thread and its children. Use it within
+    `call_in_new_thread`.
 
     This sets no_new_privs, so set-user-ID programs run without the rights of their owner.
     """
@@ -137,7 +138,7 @@ def new_network_namespace() -> int:
         unshare(CLONE_NEWNET)
         return os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
 
-    return in_new_thread(make)
+    return call_in_new_thread(make)
 
 
 def mapped_id_count(kind: str = "uid") -> int:
@@ -163,7 +164,7 @@ def is_mounted(path: Path) -> bool:
         return False
 
 
-def in_new_thread(function: Callable[[], T]) -> T:
+def call_in_new_thread(function: Callable[[], T]) -> T:
     """Calls `function` in a new thread and waits for its result. The thread ends with the call."""
     future: Future[T] = Future()
 

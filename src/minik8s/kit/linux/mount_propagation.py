@@ -45,7 +45,7 @@ def stop_propagation(directory: Path) -> None:
     """Removes the mount that `ensure_propagation` has made, if there is one. Raises OSError."""
     directory = directory.resolve()
     if is_bound_to_itself(parse_mounts(_MOUNT_INFO.read_bytes()), directory):
-        kernel.unmount_top(directory)
+        kernel.unmount_topmost_mount(directory)
 
 
 def mount_containing(mounts: Sequence[MountEntry], path: Path) -> MountEntry:

@@ -37,7 +37,9 @@ if "max_headers" in inspect.signature(aiohttp.ClientSession).parameters:  # Olde
     _LIMITS["max_headers"] = HEADER_BYTES_MAX // 64
 
 
-async def send_writes_once(request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
+async def no_write_retry_middleware(
+    request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType
+) -> aiohttp.ClientResponse:
     """A middleware that keeps aiohttp from repeating a PUT or DELETE whose connection has closed, as Go's clients.
 
     The server may have executed it.

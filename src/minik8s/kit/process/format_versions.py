@@ -6,14 +6,14 @@ Every reader of a format calls `check_format_version` before it writes anything.
 from minik8s.kit.process.errors import StartError
 
 
-class NewerFormat(StartError):
+class DataFormatTooNewError(StartError):
     """The data was written by a newer release with an unknown format. Nothing was changed."""
 
 
 def check_format_version(what: object, version: int, supported: int) -> None:
-    """Raises NewerFormat if the format `version` of `what` is newer than `supported`."""
+    """Raises DataFormatTooNewError if the format `version` of `what` is newer than `supported`."""
     if version > supported:
-        raise NewerFormat(
+        raise DataFormatTooNewError(
             f"{what} has format {version}, and this minik8s reads up to {supported}: install the release that wrote "
             "it, or a later one"
         )

@@ -73,7 +73,7 @@ def configure(level: str = "info", stream: TextIO | None = None) -> None:
     stream = stream or sys.stderr
     root = logging.getLogger()
     if root.level == logging.getLevelName(level.upper()) and any(
-        _writes_to_stream(stream, each) for each in root.handlers
+        _is_own_handler_for_stream(stream, each) for each in root.handlers
     ):
         return  # Setting a level modifies all loggers, and so copies memory pages that forked processes share.
     handler = logging.StreamHandler(stream)
@@ -83,7 +83,7 @@ def configure(level: str = "info", stream: TextIO | None = None) -> None:
     logging.getLogger("aiohttp.server").addFilter(_is_server_side_failure)
 
 
-def _writes_to_stream(stream: TextIO, handler: logging.Handler) -> bool:
+def _is_own_handler_for_stream(stream: TextIO, handler: logging.Handler) -> bool:
     return (
         isinstance(handler, logging.StreamHandler)
         and handler.stream is stream

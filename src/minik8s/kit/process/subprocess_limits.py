@@ -10,7 +10,7 @@ from contextlib import suppress
 _PARTING_S = 5.0
 
 _limited: "set[subprocess.Popen[str]]" = set()  # running commands with a time limit
-_starting = threading.Lock()  # so that `end_all_commands` does not miss a command that has just started
+_starting = threading.Lock()  # so that `terminate_time_limited_commands` does not miss a command that has just started
 
 
 class ProgramTimeout(OSError):
@@ -62,7 +62,7 @@ def check_output(*command: str, timeout_s: float | None, good: Container[int] = 
     return done.stdout
 
 
-def end_all_commands() -> None:
+def terminate_time_limited_commands() -> None:
     """Ends all commands with a time limit. Call it on shutdown, which would otherwise wait for their threads."""
     with _starting:
         running = list(_limited)

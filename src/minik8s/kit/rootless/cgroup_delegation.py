@@ -44,7 +44,7 @@ def find_delegated_cgroup(
     return place if members <= {os.getpid(), os.getppid()} else None
 
 
-def unlimited_resources(place: Path) -> list[str]:
+def missing_cgroup_controllers(place: Path) -> list[str]:
     """Returns the resources (cpu, memory, pids) that cannot be limited in this cgroup. Raises OSError."""
     return sorted({"cpu", "memory", "pids"} - {*(place / "cgroup.controllers").read_text().split()})
 

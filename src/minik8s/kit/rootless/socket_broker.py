@@ -51,7 +51,7 @@ class SocketBroker:
         with self._open_request_channel({"nameservers": True}) as channel:
             return [str(each) for each in _decode_response(channel.recv(_MESSAGE_BYTES_MAX))["nameservers"]]
 
-    def start_uplink(self, name: str, network: str) -> None:
+    def start_userspace_network(self, name: str, network: str) -> None:
         """Starts one of CARRIERS for the caller's network, and waits for its link, which has addresses of `network`.
 
         Raises OSError.

@@ -74,7 +74,7 @@ class ClientCall:
         self.send_pending()
         if not self._ending:
             await self._wait_for_arrival()
-        self._raise_failure()
+        self._raise_if_call_failed()
         if len(self._messages) != 1:
             raise RpcError(StatusCode.INTERNAL, f"the response of a unary call has {len(self._messages)} messages")
         return self._messages[0]
@@ -85,7 +85,7 @@ class ClientCall:
         Raises RpcError if the call has ended.
         """
         if self._ending:
-            self._raise_failure()
+            self._raise_if_call_failed()
             raise RpcError(StatusCode.CANCELLED, "the call has ended")
         self._pending += with_length_prefix(message)
         self.send_pending()
@@ -104,7 +104,7 @@ class ClientCall:
         """Waits until the server has accepted the call. Raises RpcError if it refused the call."""
         while not self._has_begun and not self._ending:
             await self._wait_for_arrival()
-        self._raise_failure()
+        self._raise_if_call_failed()
 
     async def __aiter__(self) -> AsyncIterator[bytes]:
         """Yields messages until the server ends the call. Raises RpcError if the call failed."""
@@ -115,7 +115,7 @@ class ClientCall:
                 self._refill_window()
                 yield message
             if self._ending:
-                self._raise_failure()
+                self._raise_if_call_failed()
                 return
             await self._wait_for_arrival()
 
@@ -179,7 +179,9 @@ class ClientCall:
             return
         parts: list[bytes] = []
         if self._pending:
-            parts, self._sent = self._write_buffer.cut_data_frames(self, self._pending, self._sent, self._farewell)
+            parts, self._sent = self._write_buffer.split_into_data_frames(
+                self, self._pending, self._sent, self._farewell
+            )
             if self._sent * 2 >= len(self._pending):  # Only when half of it was sent, as each time the rest is copied.
                 self._pending, self._sent = self._pending[self._sent :], 0
         elif self._farewell:
@@ -195,7 +197,7 @@ class ClientCall:
 
     # Internal methods.
 
-    def _raise_failure(self) -> None:
+    def _raise_if_call_failed(self) -> None:
         if self._ending and self._ending.code is not StatusCode.OK:
             raise self._ending
 

@@ -91,7 +91,7 @@ class ClientConnection(BufferedConnection):
                     if call := self._calls.get(stream_id):
                         call.on_headers(answer, is_last=bool(flags & frames.END_STREAM))
                 else:
-                    self._on_control(kind, stream_id, flags, payload)
+                    self._on_control_frame(kind, stream_id, flags, payload)
         except Http2ConnectionError as error:
             self._why = f"the server broke the protocol: {error.why}"
             self.write_buffer.send(frames.encode_goaway(0, error.code, error.why))
@@ -106,7 +106,7 @@ class ClientConnection(BufferedConnection):
         if call := self._calls.get(stream_id):  # otherwise the call has ended meanwhile
             call.on_data(frames.strip_padding(payload, flags), size, is_last=bool(flags & frames.END_STREAM))
 
-    def _on_control(self, kind: int, stream_id: int, flags: int, payload: bytes) -> None:
+    def _on_control_frame(self, kind: int, stream_id: int, flags: int, payload: bytes) -> None:
         match kind:
             case frames.SETTINGS if not flags & frames.ACK:
                 self._on_settings(frames.parse_settings(payload))
@@ -147,7 +147,7 @@ class ClientConnection(BufferedConnection):
             if stream_id > last & frames.WINDOW_MAX:
                 call.end(CallNotProcessed(StatusCode.UNAVAILABLE, self._why))
         self._wake_waiting_callers()
-        self._leave_if_idle()
+        self._close_if_no_active_calls()
 
     # Methods for channels.
 
@@ -198,7 +198,7 @@ class ClientConnection(BufferedConnection):
         if self._waiting:
             self._wake_waiting_callers()
         if not self.is_open:
-            self._leave_if_idle()
+            self._close_if_no_active_calls()
 
     # Internal methods.
 
@@ -211,7 +211,7 @@ class ClientConnection(BufferedConnection):
                 waiting.set_result(None)
                 room -= 1
 
-    def _leave_if_idle(self) -> None:
+    def _close_if_no_active_calls(self) -> None:
         if not self._calls and not self._transport.is_closing():
             self._loop.call_soon(self._flush_and_close)
 

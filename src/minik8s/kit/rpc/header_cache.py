@@ -38,17 +38,21 @@ class HeaderDecoder(Generic[Meaning]):
         """
         if meaning := self._remembered.get(block):
             return meaning
-        newest, size = self._table_state()
+        newest, size = self._dynamic_table_fingerprint()
         fields = self._decode_fields(block)
         meaning = self._read(fields)
-        if (after := self._table_state())[0] is not newest or after[1] != size or self._cache_bytes > _CACHE_BYTES_MAX:
+        if (
+            (after := self._dynamic_table_fingerprint())[0] is not newest
+            or after[1] != size
+            or self._cache_bytes > _CACHE_BYTES_MAX
+        ):
             self._clear_cache()
         elif len(block) <= _REMEMBERED_BYTES_MAX:
             self._remembered[block] = meaning
             self._cache_bytes += len(block) + sum(len(name) + len(value) + _FIELD_BYTES for name, value in fields)
         return meaning
 
-    def skip(self, block: bytes) -> None:
+    def decode_and_discard(self, block: bytes) -> None:
         """Decodes a block that is not needed, as it may change the table. Raises Http2ConnectionError."""
         self._clear_cache()
         self._decode_fields(block)
@@ -64,7 +68,7 @@ class HeaderDecoder(Generic[Meaning]):
             raise Http2ConnectionError(ErrorCode.COMPRESSION_ERROR, str(error)) from error
         return [(bytes(name).decode("latin-1"), bytes(value).decode("latin-1")) for name, value in pairs]
 
-    def _table_state(self) -> tuple[object, tuple[int, int]]:
+    def _dynamic_table_fingerprint(self) -> tuple[object, tuple[int, int]]:
         """Returns the newest entry and the sizes of the table, which show every change of it."""
         table = self._decoder.header_table
         return (table.dynamic_entries[0] if table.dynamic_entries else None), (

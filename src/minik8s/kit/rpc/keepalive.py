@@ -7,7 +7,7 @@ from minik8s.kit.rpc import frames
 from minik8s.kit.rpc.frames import ErrorCode, Http2ConnectionError
 from minik8s.kit.rpc.limits import RpcLimits
 from minik8s.kit.rpc.write_buffer import WriteBuffer
-from minik8s.kit.time.aligned_ticks import until_tick_s
+from minik8s.kit.time.aligned_ticks import seconds_until_next_tick
 
 _STRIKES_MAX = 2
 _TOGETHER_MAX = 64  # More pings at the same moment would delay other work, as those of a thousand simulated nodes.
@@ -69,7 +69,7 @@ class KeepAlive:
     def _schedule_idle_check(self) -> None:
         wait_s = self._limits.keepalive_s
         if KeepAlive._running <= _TOGETHER_MAX:
-            wait_s = until_tick_s(self._loop.time(), wait_s)
+            wait_s = seconds_until_next_tick(self._loop.time(), wait_s)
         self._timer = self._loop.call_later(wait_s, self._ping_if_idle)
 
     def _ping_if_idle(self) -> None:

@@ -29,10 +29,10 @@ class StreamingMethod(msgspec.Struct, frozen=True):
 
 Method = UnaryMethod | StreamingMethod
 Resolve = Callable[[GrpcRequestHeaders], Method]
-"""Returns the method for the headers of a request. For unknown methods, use `failing_method`."""
+"""Returns the method for the headers of a request. For unknown methods, use `always_failing_method`."""
 
 
-def failing_method(error: RpcError) -> Method:
+def always_failing_method(error: RpcError) -> Method:
     """Returns a method that fails every call with this error."""
 
     async def refuse(call: ServerCall) -> None:

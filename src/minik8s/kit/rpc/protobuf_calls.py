@@ -12,7 +12,7 @@ from google.protobuf.message_factory import GetMessageClass
 from minik8s.kit.rpc.channel import Channel
 from minik8s.kit.rpc.headers import GrpcRequestHeaders
 from minik8s.kit.rpc.limits import RpcLimits
-from minik8s.kit.rpc.methods import Method, Resolve, UnaryMethod, failing_method
+from minik8s.kit.rpc.methods import Method, Resolve, UnaryMethod, always_failing_method
 from minik8s.kit.rpc.server_call import ServerCall
 from minik8s.kit.rpc.status import RpcError, StatusCode
 
@@ -128,7 +128,7 @@ def method_resolver(methods: Mapping[str, Method]) -> Resolve:
     """Returns a function that finds methods by path, and refuses unknown ones."""
 
     def resolve(head: GrpcRequestHeaders) -> Method:
-        return methods.get(head.path) or failing_method(
+        return methods.get(head.path) or always_failing_method(
             RpcError(StatusCode.UNIMPLEMENTED, f"unknown method {head.path}")
         )
 

@@ -166,7 +166,7 @@ class ServerCall:
             else:
                 parts.append(self._write_buffer.header_frames(0, self.stream_id, headers.INITIAL))
         if self._pending:
-            cut, self._sent = self._write_buffer.cut_data_frames(self, self._pending, self._sent)
+            cut, self._sent = self._write_buffer.split_into_data_frames(self, self._pending, self._sent)
             parts += cut
             if self._sent * 2 >= len(self._pending):  # Only when half of it was sent, as each time the rest is copied.
                 self._pending, self._sent = self._pending[self._sent :], 0

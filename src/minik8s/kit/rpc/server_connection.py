@@ -93,7 +93,7 @@ class ServerConnection(BufferedConnection):
                 elif kind == frames.HEADERS:
                     self._on_headers(stream_id, flags, payload)
                 else:
-                    self._on_control(kind, stream_id, flags, payload)
+                    self._on_control_frame(kind, stream_id, flags, payload)
         except NotHttp2 as error:
             if self._fallback:
                 self._hand_over_transport(self._fallback(), error.data)
@@ -129,7 +129,7 @@ class ServerConnection(BufferedConnection):
             raise Http2ConnectionError(ErrorCode.PROTOCOL_ERROR, f"a client cannot open stream {stream_id}")
         call = self.calls.get(stream_id)
         if call or stream_id <= self._last_stream_id:
-            self._decoder.skip(block)
+            self._decoder.decode_and_discard(block)
             if call and not flags & frames.END_STREAM:
                 raise Http2ConnectionError(ErrorCode.PROTOCOL_ERROR, "a second header block within a call")
             if call:
@@ -200,7 +200,7 @@ class ServerConnection(BufferedConnection):
                 return
             self._start_call_task(call, call.unary(message))
 
-    def _on_control(self, kind: int, stream_id: int, flags: int, payload: bytes) -> None:
+    def _on_control_frame(self, kind: int, stream_id: int, flags: int, payload: bytes) -> None:
         match kind:
             case frames.SETTINGS if not flags & frames.ACK:
                 values = frames.parse_settings(payload)

@@ -87,7 +87,7 @@ class WriteBuffer:
         update, self._table_update = self._table_update, b""
         return frames.encode_header_frames(flags, stream_id, update + block)
 
-    def cut_data_frames(
+    def split_into_data_frames(
         self, call: SendingCall, data: bytes, start: int, last_flags: int = 0
     ) -> tuple[list[bytes], int]:
         """Returns the DATA frames that can be sent now for `data` from `start`, and the position of the rest.

@@ -66,7 +66,7 @@ class SpdyConnection:
             self._is_closing = True
             self._write_buffer.end()
             for stream in list(self._streams.values()):
-                stream.on_loss("the connection is closed")
+                stream.abort_with_reason("the connection is closed")
             self._arrived.put_nowait(None)
             await self._link.close()
 
@@ -152,7 +152,7 @@ class SpdyConnection:
                     if isinstance(frame, DataFrame):
                         self._on_data(frame)
                     else:
-                        self._on_control(frame)
+                        self._on_control_frame(frame)
                 if self._write_buffer.unsent_bytes > self._limits.unsent_bytes_max:
                     raise SpdyProtocolError("the peer does not read the responses")
                 await self._may_receive.wait()
@@ -175,7 +175,7 @@ class SpdyConnection:
             self._crowded.add(stream.id)
             self._may_receive.clear()
 
-    def _on_control(self, frame: ControlFrame) -> None:
+    def _on_control_frame(self, frame: ControlFrame) -> None:
         match frame.kind:
             case frames.SYN_STREAM:
                 self._on_syn_stream(frame)
@@ -188,7 +188,7 @@ class SpdyConnection:
                         stream.on_data(b"", is_last=True)
             case frames.RST_STREAM:
                 if stream := self._streams.get(frame.uint31_at()):
-                    stream.on_loss("the stream was reset by the peer")
+                    stream.abort_with_reason("the stream was reset by the peer")
             case frames.WINDOW_UPDATE:
                 if stream := self._streams.get(frame.uint31_at()):
                     stream.on_window_update(frame.uint31_at(4))

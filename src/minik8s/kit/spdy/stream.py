@@ -89,7 +89,7 @@ class SpdyStream:
         if not self._is_finished and self._error is None:
             self._is_finished = True
             self._carrier.send(frames.encode_data(self.id, b"", is_last=True))
-            self._forget_if_over()
+            self._remove_if_both_sides_closed()
 
     async def reset(self) -> None:
         """Ends both directions and drops unread data. Does nothing if the stream has ended."""
@@ -120,14 +120,14 @@ class SpdyStream:
             self.unread_bytes += len(payload)
         self._is_ended = is_last
         self._may_read.set()
-        self._forget_if_over()
+        self._remove_if_both_sides_closed()
 
     def on_window_update(self, size_bytes: int) -> None:
         """Handles the peer's report that it has read `size_bytes`."""
         self._ahead_bytes = max(0, self._ahead_bytes - size_bytes)
         self._may_write.set()
 
-    def on_loss(self, why: str) -> None:
+    def abort_with_reason(self, why: str) -> None:
         """Ends the stream with a reason. Received data can still be read."""
         if self._error is None and not (self._is_finished and self._is_ended):
             self._error = why
@@ -147,7 +147,7 @@ class SpdyStream:
             self._carrier.send(frames.encode_rst_stream(self.id, status))
         self._chunks.clear()
         unread_bytes, self.unread_bytes = self.unread_bytes, 0
-        self.on_loss("the stream was reset")
+        self.abort_with_reason("the stream was reset")
         self._carrier.on_data_consumed(self, unread_bytes)
 
     def _sendable_bytes(self) -> int:
@@ -160,6 +160,6 @@ class SpdyStream:
             return frames.DATA_BYTES_MAX
         return min(frames.DATA_BYTES_MAX, window_bytes - self._ahead_bytes)
 
-    def _forget_if_over(self) -> None:
+    def _remove_if_both_sides_closed(self) -> None:
         if self._is_finished and self._is_ended:
             self._carrier.remove_stream(self)

@@ -3,7 +3,7 @@
 _SHORTEST = 0.1
 
 
-def until_tick_s(now_s: float, period_s: float) -> float:
+def seconds_until_next_tick(now_s: float, period_s: float) -> float:
     """Returns how long to wait until the next multiple of `period_s`, but at least a tenth of the period.
 
     `now_s` is the monotonic time, which all processes of a machine share. So work with the same period happens at the

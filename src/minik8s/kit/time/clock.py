@@ -55,7 +55,7 @@ def clock_offset_s(clock: Clock) -> float:
     return SystemClock.moved_s if isinstance(clock, SystemClock) else 0.0
 
 
-def without_offset(clock: Clock) -> Clock:
+def clock_without_offset(clock: Clock) -> Clock:
     """Returns a clock without the user's offset, for certificates and leader election, which other systems see."""
     return MachineClock() if isinstance(clock, SystemClock) else clock
 

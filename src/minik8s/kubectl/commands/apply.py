@@ -24,7 +24,7 @@ from minik8s.kubectl.write_requests import (
     VALIDATE,
     compute_patch,
     create,
-    error_with_source,
+    error_with_manifest_path,
     field_manager_flag,
     patch,
     with_last_applied,
@@ -90,7 +90,7 @@ def _apply_object(kubectl: CommandContext, item: ResourceArgument, flags: FlagVa
         current = kubectl.rest.get(item.url_path())
     except ServerStatusError as failure:
         if failure.reason != "NotFound":
-            raise error_with_source(failure, "retrieving current configuration of", item.source) from failure
+            raise error_with_manifest_path(failure, "retrieving current configuration of", item.source) from failure
         item.document = without_nulls(desired)  # As kubectl: a later apply would delete these fields.
         create(kubectl, item, flags)
         return "created"
@@ -109,7 +109,7 @@ def _apply_object(kubectl: CommandContext, item: ResourceArgument, flags: FlagVa
     try:
         patch(kubectl, item, change, flags, content_type)
     except ServerStatusError as failure:
-        raise error_with_source(failure, "applying patch:\nto", item.source) from failure
+        raise error_with_manifest_path(failure, "applying patch:\nto", item.source) from failure
     return "configured"
 
 

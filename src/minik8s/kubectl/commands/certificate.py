@@ -10,7 +10,9 @@ from minik8s.kubectl.output.printers import OUTPUT, ObjectPrinter
 from minik8s.kubectl.resource_arguments import FILENAME, SELECTOR, fetch_live_objects
 
 
-def _decision_command(kind: str, decision: str) -> Callable[[CommandContext, PositionalArguments, FlagValues], None]:
+def _make_approve_or_deny_command(
+    kind: str, decision: str
+) -> Callable[[CommandContext, PositionalArguments, FlagValues], None]:
     def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
         errors, report = ErrorCollector(), ObjectPrinter(flags)
         targets = words if not words or "/" in words[0] else ["certificatesigningrequests", *words]
@@ -38,13 +40,13 @@ COMMAND = CommandSpec(
         CommandSpec(
             "approve (-f FILENAME | NAME)",
             "Approve a certificate signing request",
-            _decision_command("Approved", "approved"),
+            _make_approve_or_deny_command("Approved", "approved"),
             _FLAGS,
         ),
         CommandSpec(
             "deny (-f FILENAME | NAME)",
             "Deny a certificate signing request",
-            _decision_command("Denied", "denied"),
+            _make_approve_or_deny_command("Denied", "denied"),
             _FLAGS,
         ),
     ),

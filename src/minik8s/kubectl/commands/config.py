@@ -11,7 +11,7 @@ from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition,
 from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.kubeconfig_edits import file_for_entry, set_current_context, set_property, write_entry
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.output.printers import OUTPUT, printer_for_flags, to_name
+from minik8s.kubectl.output.printers import OUTPUT, format_as_kind_and_name, printer_for_flags
 from minik8s.kubectl.output.tabwriter import align_columns
 
 Document = dict[str, Any]
@@ -29,7 +29,7 @@ def _run_view(kubectl: CommandContext, words: PositionalArguments, flags: FlagVa
             {"name": each["name"], key: _redact_entry(each[key], flags)} for each in document[section]
         ] or None
     write = printer_for_flags(flags)
-    if write is None or write is to_name:
+    if write is None or write is format_as_kind_and_name:
         raise CommandError(f"unable to match a printer suitable for the output format {go_quote(flags.output)}")
     print(write(document), end="")
 
@@ -79,7 +79,7 @@ def _current_context(kubectl: CommandContext, words: PositionalArguments, flags:
     print(name)
 
 
-def _list_names_command(section: str) -> Callable[[CommandContext, PositionalArguments, FlagValues], None]:
+def _make_list_names_command(section: str) -> Callable[[CommandContext, PositionalArguments, FlagValues], None]:
     def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
         print(
             "\n".join(["NAME", *(each["name"] for each in clientconfig.load_merged_config(flags.kubeconfig)[section])])
@@ -173,7 +173,7 @@ def _rename_context(kubectl: CommandContext, words: PositionalArguments, flags: 
     print(f"Context {go_quote(old)} renamed to {go_quote(new)}.")
 
 
-def _delete_entry_command(section: str) -> Callable[[CommandContext, PositionalArguments, FlagValues], None]:
+def _make_delete_entry_command(section: str) -> Callable[[CommandContext, PositionalArguments, FlagValues], None]:
     def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
         name, kind = _single_argument(words), SECTIONS[section]
         document, place = (
@@ -218,15 +218,19 @@ COMMAND = CommandSpec(
     commands=(
         CommandSpec("current-context", "Display the current-context", _current_context),
         CommandSpec(
-            "delete-cluster NAME", "Delete the specified cluster from the kubeconfig", _delete_entry_command("clusters")
+            "delete-cluster NAME",
+            "Delete the specified cluster from the kubeconfig",
+            _make_delete_entry_command("clusters"),
         ),
         CommandSpec(
-            "delete-context NAME", "Delete the specified context from the kubeconfig", _delete_entry_command("contexts")
+            "delete-context NAME",
+            "Delete the specified context from the kubeconfig",
+            _make_delete_entry_command("contexts"),
         ),
         CommandSpec(
-            "delete-user NAME", "Delete the specified user from the kubeconfig", _delete_entry_command("users")
+            "delete-user NAME", "Delete the specified user from the kubeconfig", _make_delete_entry_command("users")
         ),
-        CommandSpec("get-clusters", "Display clusters defined in the kubeconfig", _list_names_command("clusters")),
+        CommandSpec("get-clusters", "Display clusters defined in the kubeconfig", _make_list_names_command("clusters")),
         CommandSpec(
             "get-contexts [NAME]",
             "Describe one or many contexts",
@@ -236,7 +240,7 @@ COMMAND = CommandSpec(
                 FlagDefinition("no-headers", kind="bool", help="No headers."),
             ),
         ),
-        CommandSpec("get-users", "Display users defined in the kubeconfig", _list_names_command("users")),
+        CommandSpec("get-users", "Display users defined in the kubeconfig", _make_list_names_command("users")),
         CommandSpec("rename-context OLD NEW", "Rename a context from the kubeconfig file", _rename_context),
         CommandSpec("set PROPERTY_NAME PROPERTY_VALUE", "Set an individual value in a kubeconfig file", _run_set),
         CommandSpec("set-cluster NAME", "Set a cluster entry in kubeconfig", _set_cluster, (_EMBED,)),

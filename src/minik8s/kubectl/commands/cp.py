@@ -25,7 +25,7 @@ class CopyLocation:
 def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> int:
     if len(words) != 2:
         raise CommandError("source and destination are required")
-    source, target = (_parse_endpoint(word) for word in words)
+    source, target = (_parse_copy_location(word) for word in words)
     if bool(source.pod) == bool(target.pod):
         raise CommandError("one of src or dest must be a remote file specification")
     if not source.path or not target.path:
@@ -37,7 +37,7 @@ def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) 
     return code
 
 
-def _parse_endpoint(word: str) -> CopyLocation:
+def _parse_copy_location(word: str) -> CopyLocation:
     pod, colon, path = word.partition(":")
     is_ours = not colon or word.startswith((".", "/"))
     return CopyLocation("", word) if is_ours else CopyLocation(pod, path)
@@ -60,7 +60,7 @@ class _RemoteContainer:
         """Runs a command in the container, and returns its exit code."""
         from minik8s.kubectl import remote_command
 
-        ends = remote_command.StreamDescriptors(stdin=stdin, stdout=stdout)
+        ends = remote_command.StdioFileDescriptors(stdin=stdin, stdout=stdout)
         status = remote_command.run(self._rest, self._path, ends, command=list(command), container=self._container)
         return remote_command.exit_code(status)
 

@@ -11,7 +11,7 @@ from minik8s.kubectl.connection.rest import STRATEGIC_PATCH
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.create.generator import parse_key_value_pairs
 from minik8s.kubectl.resource_arguments import ResourceArgument, parse_arguments
-from minik8s.kubectl.wait_for_object import Deadline, watch_states
+from minik8s.kubectl.wait_for_object import Deadline, watch_object_states
 
 Document = dict[str, Any]
 _ALPHABET = "bcdfghjklmnpqrstvwxz2456789"  # as for generateName, so that names contain no words
@@ -61,7 +61,7 @@ def _add_ephemeral_container(
 ) -> tuple[ResourceArgument, str]:
     """Adds an ephemeral container to the pod."""
     container = debug_pods.with_security_profile(
-        _debug_container(_debug_container_name(flags), flags, command), flags.profile
+        _debug_container_spec(_debug_container_name(flags), flags, command), flags.profile
     )
     container |= {"targetContainerName": flags.target} if flags.target else {}
     change = {"spec": {"ephemeralContainers": [container]}}
@@ -75,7 +75,7 @@ def _create_pod_copy(
     """Creates a copy of the pod, with a debugging container unless only images are changed."""
     pod = kubectl.rest.get(item.url_path())
     is_needed = flags.image or flags.container or command
-    container = _debug_container(_debug_container_name(flags), flags, command) if is_needed else None
+    container = _debug_container_spec(_debug_container_name(flags), flags, command) if is_needed else None
     keeps = {
         "labels": flags.keep_labels,
         "annotations": flags.keep_annotations,
@@ -109,7 +109,7 @@ def _create_node_debug_pod(
     if not flags.quiet:
         print(f"Creating debugging pod {name} with container {container} on node {node}.", flush=True)
     item = ResourceArgument(kubectl.discovery.find_resource("pods"), kubectl.namespace, name)
-    pod = debug_pods.node_debug_pod(node, name, _debug_container(container, flags, command), flags.profile)
+    pod = debug_pods.node_debug_pod(node, name, _debug_container_spec(container, flags, command), flags.profile)
     kubectl.rest.request_document("POST", item.resource.url_path(item.namespace), pod)
     return item, container
 
@@ -127,7 +127,7 @@ def _random_suffix() -> str:
     return "".join(secrets.choice(_ALPHABET) for _ in range(5))
 
 
-def _debug_container(name: str, flags: FlagValues, command: list[str]) -> Document:
+def _debug_container_spec(name: str, flags: FlagValues, command: list[str]) -> Document:
     container: Document = {"name": name, "terminationMessagePolicy": "File"}
     container |= {"image": flags.image} if flags.image else {}
     container |= {"imagePullPolicy": flags.image_pull_policy} if flags.image_pull_policy else {}
@@ -142,7 +142,7 @@ def _debug_container(name: str, flags: FlagValues, command: list[str]) -> Docume
 
 def _wait_for_container(kubectl: CommandContext, item: ResourceArgument, name: str, timeout_s: float) -> Document:
     """Waits until the container is running or has ended, and returns the pod. Raises CommandError."""
-    for state in watch_states(kubectl, item, Deadline(timeout_s)):
+    for state in watch_object_states(kubectl, item, Deadline(timeout_s)):
         if state is None:
             raise CommandError(f'pods "{item.name}" not found')
         for status in (each for kind in _STATUSES for each in state.get("status", {}).get(kind) or []):

@@ -20,7 +20,7 @@ from minik8s.kubectl.resource_arguments import (
     parse_arguments,
 )
 from minik8s.kubectl.wait_for_object import Deadline, wait_until_deleted
-from minik8s.kubectl.write_requests import error_with_source
+from minik8s.kubectl.write_requests import error_with_manifest_path
 
 _FORCED = (
     "Warning: Immediate deletion does not wait for confirmation that the running resource has been terminated."
@@ -53,7 +53,7 @@ def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) 
             except ServerStatusError as failure:
                 if failure.reason == "NotFound" and is_lenient:
                     continue
-                raise error_with_source(failure, "deleting", item.source) from failure
+                raise error_with_manifest_path(failure, "deleting", item.source) from failure
             _print_deleted(item, flags)
             uid = (answer.get("details") or {}).get("uid") or (answer.get("metadata") or {}).get("uid")
             if uid:
@@ -87,7 +87,7 @@ def _objects_to_delete(
                 if name
                 else list_objects(kubectl, resource, namespace, flags)
             )
-    if kubectl.is_namespace_asked and any(not item.resource.is_namespaced for item in items):
+    if kubectl.has_namespace_flag and any(not item.resource.is_namespaced for item in items):
         print("Warning: deleting cluster-scoped resources, not scoped to the provided namespace", file=sys.stderr)
     return items
 

@@ -6,7 +6,7 @@ from typing import Any
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import ErrorCollector
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.editor import changed_by_hand
+from minik8s.kubectl.editor import edit_document_until_saved
 from minik8s.kubectl.output.printers import OUTPUT, ObjectPrinter, without_managed_fields
 from minik8s.kubectl.resource_arguments import FILENAME, ResourceArgument, fetch_live_objects
 from minik8s.kubectl.write_requests import VALIDATE, compute_patch, field_manager_flag, patch
@@ -27,7 +27,9 @@ def _edit_object(kubectl: CommandContext, item: ResourceArgument, flags: FlagVal
     """Lets the user edit one object. Returns whether it was changed."""
     before = item.document if flags.show_managed_fields else without_managed_fields(item.document)
     is_json = flags.output == "json"
-    return changed_by_hand(before, lambda after: _save_changes(kubectl, item, before, after, flags), is_json=is_json)
+    return edit_document_until_saved(
+        before, lambda after: _save_changes(kubectl, item, before, after, flags), is_json=is_json
+    )
 
 
 def _save_changes(

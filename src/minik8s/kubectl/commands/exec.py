@@ -27,7 +27,7 @@ def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) 
     container = flags.container or select_container(pod, "", is_quiet=flags.quiet)
     from minik8s.kubectl import remote_command
 
-    ends = remote_command.StreamDescriptors(
+    ends = remote_command.StdioFileDescriptors(
         stdin=0 if flags.stdin else None, is_terminal=remote_command.uses_terminal(flags)
     )
     metadata = pod["metadata"]

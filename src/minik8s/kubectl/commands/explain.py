@@ -34,7 +34,7 @@ def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) 
     lines += [f"KIND:       {resource.kind}", f"VERSION:    {resource.version}", ""]
     print("\n".join(lines))
     for part in path:
-        property_ = (pages.schema_with_fields(schema).get("properties") or {}).get(part)
+        property_ = (pages.resolve_to_object_schema(schema).get("properties") or {}).get(part)
         if property_ is None:
             raise CommandError(f"field {go_quote(part)} does not exist")
         schema = property_
@@ -47,7 +47,7 @@ class _SchemaFormatter:
     def __init__(self, document: Document) -> None:
         self._schemas = document["components"]["schemas"]
 
-    def schema_with_fields(self, schema: Document) -> Document:
+    def resolve_to_object_schema(self, schema: Document) -> Document:
         """Returns the schema with the fields: it follows references, list items and map values."""
         while True:
             if reference := _referenced_schema_name(schema):
@@ -68,7 +68,7 @@ class _SchemaFormatter:
         described = list(dict.fromkeys(self._description_lines(schema)))
         lines.append("DESCRIPTION:")
         lines += [*(line for each in described for line in _wrap_text(each)), "    "] if described else ["    <empty>"]
-        below = self.schema_with_fields(schema)
+        below = self.resolve_to_object_schema(schema)
         if below.get("properties"):
             lines += ["FIELDS:", *self._field_lines(below, 1, recursive, ())]
         return "\n".join([*lines, ""])
@@ -92,7 +92,7 @@ class _SchemaFormatter:
                 yield from _wrap_text(each.get("description") or "<no description>")
                 yield ""
                 continue
-            below = self.schema_with_fields(each)
+            below = self.resolve_to_object_schema(each)
             if below.get("properties") and id(below) not in above:
                 yield from self._field_lines(below, level + 1, recursive, (*above, id(below)))
 

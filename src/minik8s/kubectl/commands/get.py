@@ -16,7 +16,7 @@ from minik8s.kubectl.resource_arguments import (
     FIELD_SELECTOR,
     FILENAME,
     SELECTOR,
-    error_with_selectors,
+    list_error_naming_selectors,
     list_pages,
     objects_from_files,
     parse_arguments,
@@ -87,7 +87,7 @@ def _fetch_pages(
     try:
         yield from list_pages(kubectl, path, limit, accept=accept, **query)
     except ServerStatusError as failure:
-        raise error_with_selectors(resource, query, failure) from failure
+        raise list_error_naming_selectors(resource, query, failure) from failure
 
 
 def _print_tables(kubectl: CommandContext, targets: list[Target], flags: FlagValues, errors: ErrorCollector) -> None:

@@ -11,6 +11,6 @@ def outcome_message(before: dict[str, Any], after: dict[str, Any], overwrite: bo
     return "unlabeled" if len(after) < len(before) and not overwrite else "labeled"
 
 
-COMMAND = metadata_edits.build_command(
+COMMAND = metadata_edits.build_metadata_edit_command(
     "label [--overwrite] (-f FILENAME | TYPE NAME) KEY_1=VAL_1 ... KEY_N=VAL_N", "labels", outcome_message, ""
 )

@@ -94,11 +94,11 @@ def _container_port_by_name(pod: Document, name: str) -> int:
 async def _forward_ports(
     kubectl: CommandContext, pod: Document, pairs: list[tuple[int, int]], hosts: dict[str, bool]
 ) -> None:
-    from minik8s.kubectl.remote_command import dial
+    from minik8s.kubectl.remote_command import open_spdy_connection
 
     metadata = pod["metadata"]
     path = f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}/portforward"
-    async with dial(kubectl.rest, path, _VERSION) as connection, contextlib.AsyncExitStack() as stack:
+    async with open_spdy_connection(kubectl.rest, path, _VERSION) as connection, contextlib.AsyncExitStack() as stack:
         carrier = PortForwarder(connection)
         if not any([await carrier.listen(stack, hosts, local, remote) for local, remote in pairs]):
             ports = " ".join(f"{{{local} {remote}}}" for local, remote in pairs)

@@ -119,7 +119,7 @@ class _ProxyHandler(BaseHTTPRequestHandler):
         return data
 
     def _forward_request(self, path: str, body: bytes | None, headers: dict[str, str]) -> None:
-        with self.rest.request_unchecked(self.command, path, body, headers) as answer:
+        with self.rest.request_allowing_error_status(self.command, path, body, headers) as answer:
             self.send_response(answer.status)
             for name, value in answer.getheaders():
                 if name.lower() not in _KEPT_BACK:

@@ -11,7 +11,7 @@ from minik8s.kubectl.write_requests import (
     SAVE_CONFIG,
     VALIDATE,
     create,
-    error_with_source,
+    error_with_manifest_path,
     field_manager_flag,
     with_last_applied,
     write_query_parameters,
@@ -47,7 +47,7 @@ def replace_object(kubectl: CommandContext, item: ResourceArgument, flags: FlagV
         path = item.url_path(vars(flags).get("subresource") or "")
         item.document = kubectl.rest.request_document("PUT", path, item.document, **write_query_parameters(flags))
     except ServerStatusError as failure:
-        raise error_with_source(failure, "replacing", item.source) from failure
+        raise error_with_manifest_path(failure, "replacing", item.source) from failure
 
 
 def _delete_and_wait(kubectl: CommandContext, item: ResourceArgument, flags: FlagValues) -> None:

@@ -18,7 +18,7 @@ from minik8s.kubectl.rollouts import (
     revision_of,
     rollout_status,
 )
-from minik8s.kubectl.wait_for_object import Deadline, WaitTimeout, watch_states
+from minik8s.kubectl.wait_for_object import Deadline, WaitTimeout, watch_object_states
 from minik8s.kubectl.write_requests import field_manager_flag, patch
 
 Document = dict[str, Any]
@@ -42,7 +42,7 @@ def _watch_rollout_status(
     kubectl: CommandContext, item: ResourceArgument, flags: FlagValues, deadline: Deadline
 ) -> None:
     printed = ""
-    for state in watch_states(kubectl, item, deadline):
+    for state in watch_object_states(kubectl, item, deadline):
         if state is None:
             raise CommandError("object has been deleted")
         if flags.revision and revision_of(state) != flags.revision:
@@ -66,7 +66,7 @@ def _run_history(kubectl: CommandContext, words: PositionalArguments, flags: Fla
                 if flags.revision not in revisions:
                     raise CommandError(f"unable to find the specified revision {flags.revision}")
                 print(f"{item.qualified_name} with revision #{flags.revision}")
-                print(_template_text(revisions[flags.revision]))
+                print(_describe_revision_template(revisions[flags.revision]))
                 continue
             print(f"{item.qualified_name} ")
             if not revisions:
@@ -79,7 +79,7 @@ def _run_history(kubectl: CommandContext, words: PositionalArguments, flags: Fla
     errors.raise_collected()
 
 
-def _template_text(revision: Document) -> str:
+def _describe_revision_template(revision: Document) -> str:
     from minik8s.kubectl.describers.containers import write_pod_template
     from minik8s.kubectl.describers.description_writer import DescriptionWriter
 
@@ -161,7 +161,7 @@ def _check_kind_supported(item: ResourceArgument, part: str) -> None:
         raise CommandError(f"no {part} has been implemented for {item.resource.kind}")
 
 
-def _patching_command(
+def _make_patching_command(
     outcome: str, change: Callable[[ResourceArgument], Document]
 ) -> Callable[[CommandContext, PositionalArguments, FlagValues], None]:
     def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
@@ -213,14 +213,16 @@ COMMAND = CommandSpec(
         CommandSpec(
             "pause RESOURCE",
             "Mark the provided resource as paused",
-            _patching_command("paused", _pause_patch_builder(True)),
+            _make_patching_command("paused", _pause_patch_builder(True)),
             _WRITE,
         ),
-        CommandSpec("restart RESOURCE", "Restart a resource", _patching_command("restarted", _restart_patch), _WRITE),
+        CommandSpec(
+            "restart RESOURCE", "Restart a resource", _make_patching_command("restarted", _restart_patch), _WRITE
+        ),
         CommandSpec(
             "resume RESOURCE",
             "Resume a paused resource",
-            _patching_command("resumed", _pause_patch_builder(False)),
+            _make_patching_command("resumed", _pause_patch_builder(False)),
             _WRITE,
         ),
         CommandSpec(

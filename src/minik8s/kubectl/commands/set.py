@@ -11,7 +11,7 @@ from minik8s.kubectl.connection.rest import MERGE_PATCH, STRATEGIC_PATCH
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.create.access_generators import subjects_from_flags
 from minik8s.kubectl.create.generator import parse_key_value_pairs
-from minik8s.kubectl.metadata_edits import split_arguments
+from minik8s.kubectl.metadata_edits import split_targets_and_edits
 from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter
 from minik8s.kubectl.resource_arguments import (
     ALL,
@@ -50,7 +50,7 @@ def _patch_each_object(
 
 
 def _set_image(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
-    targets, images, _ = split_arguments(words, "image")
+    targets, images, _ = split_targets_and_edits(words, "image")
     if not images:
         raise CommandError("at least one image update is required")
 
@@ -66,7 +66,7 @@ def _set_image(kubectl: CommandContext, words: PositionalArguments, flags: FlagV
 
 
 def _set_env(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
-    targets, variables, unwanted = split_arguments([*words, *flags.env], "environment variable")
+    targets, variables, unwanted = split_targets_and_edits([*words, *flags.env], "environment variable")
     values: list[Document] = [{"name": name, "value": value} for name, value in variables.items()]
     if flags.from_:
         values += _env_from_object(kubectl, flags)

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote
 
-from minik8s.api.syntax.names import path_segment_name
+from minik8s.api.syntax.names import path_segment_name_error
 from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.rest import RestClient
 
@@ -48,7 +48,7 @@ class DiscoveredResource:
 
         Raises CommandError for names that would lead to another path.
         """
-        if unfit := path_segment_name(name):
+        if unfit := path_segment_name_error(name):
             raise CommandError(f"invalid resource name {go_quote(name)}: [{unfit}]")
         root = f"/apis/{self.api_version}" if self.group else f"/api/{self.version}"
         place = f"/namespaces/{namespace}" if namespace and self.is_namespaced else ""

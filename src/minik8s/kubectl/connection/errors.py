@@ -19,7 +19,7 @@ class CommandError(Exception):
         message = str(self)
         return message if message.startswith("error: ") else f"error: {message}"
 
-    def message_in_list(self) -> str:
+    def message_in_error_list(self) -> str:
         """Returns the text to print if there are several errors."""
         return self.message().removeprefix("error: ")
 
@@ -56,8 +56,8 @@ class ServerStatusError(CommandError):
             return f"The request is invalid: {self}"
         return self._generic_message()
 
-    def message_in_list(self) -> str:
-        return self._generic_message() if self.reason == "Invalid" else super().message_in_list()
+    def message_in_error_list(self) -> str:
+        return self._generic_message() if self.reason == "Invalid" else super().message_in_error_list()
 
     def _generic_message(self) -> str:
         message = f"{self.doing}: {self}" if self.doing else str(self)
@@ -72,7 +72,7 @@ class MultipleErrors(CommandError):
         self.faults = faults
 
     def message(self) -> str:
-        return "\n".join(error.message_in_list() for error in self.faults)
+        return "\n".join(error.message_in_error_list() for error in self.faults)
 
 
 def go_quote(text: str) -> str:

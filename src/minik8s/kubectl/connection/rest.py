@@ -103,7 +103,7 @@ class RestClient:
             yield response
 
     @contextlib.contextmanager
-    def request_unchecked(
+    def request_allowing_error_status(
         self, method: str, path: str, body: bytes | None, headers: dict[str, str], **query: Any
     ) -> Iterator[http.client.HTTPResponse]:
         """Sends a request, and returns any response, including errors. Raises CommandError."""
@@ -146,9 +146,12 @@ class RestClient:
     def _request_with_retries(
         self, method: str, path: str, data: bytes | None, headers: dict[str, str], query: dict[str, Any]
     ) -> Iterator[http.client.HTTPResponse]:
-        """As `request_unchecked`. If the server is busy, retries after Retry-After, up to ten times as client-go."""
+        """As `request_allowing_error_status`.
+
+        If the server is busy, retries after Retry-After, up to ten times as client-go.
+        """
         for retries_left in range(retry_after.RETRIES_MAX, -1, -1):
-            with self.request_unchecked(method, path, data, headers, **query) as response:
+            with self.request_allowing_error_status(method, path, data, headers, **query) as response:
                 wait_s = retry_after.retry_delay_if_busy_s(
                     response.status, response.headers["Retry-After"], response.headers["Date"]
                 )

@@ -68,5 +68,5 @@ class CommandContext:
         return self.access.namespace
 
     @property
-    def is_namespace_asked(self) -> bool:
+    def has_namespace_flag(self) -> bool:
         return bool(self.flags.namespace)

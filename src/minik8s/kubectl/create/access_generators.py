@@ -5,7 +5,7 @@ from typing import Any
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ServerStatusError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.create.generator import generator, new_object_metadata, parse_key_value_pairs
+from minik8s.kubectl.create.generator import make_create_subcommand, new_object_metadata, parse_key_value_pairs
 from minik8s.kubectl.output.printers import OUTPUT, printer_for_flags
 
 Document = dict[str, Any]
@@ -139,7 +139,8 @@ _SUBJECTS = (
 _CLUSTERROLE = FlagDefinition("clusterrole", help="ClusterRole that the binding refers to.")
 
 COMMANDS = (
-    generator("serviceaccount NAME", "Create a service account with the specified name", _generate_service_account,
+    make_create_subcommand("serviceaccount NAME", "Create a service account with the specified name",
+                           _generate_service_account,
               aliases=("sa",)),
     CommandSpec(
         "token SERVICE_ACCOUNT_NAME",
@@ -155,18 +156,20 @@ COMMANDS = (
             *OUTPUT,
         ),
     ),
-    generator("role NAME --verb=verb --resource=resource.group/subresource", "Create a role with single rule",
+    make_create_subcommand("role NAME --verb=verb --resource=resource.group/subresource",
+                           "Create a role with single rule",
               _generate_role, *_RULES),
-    generator("clusterrole NAME --verb=verb --resource=resource.group", "Create a cluster role", _generate_cluster_role,
+    make_create_subcommand("clusterrole NAME --verb=verb --resource=resource.group", "Create a cluster role",
+                           _generate_cluster_role,
               *_RULES,
               FlagDefinition("non-resource-url", kind="list", help="Non-resource URLs that the role applies to."),
               FlagDefinition("aggregation-rule", kind="list",
                              help="Labels of the ClusterRoles to combine, as KEY=VALUE.")),
-    generator("rolebinding NAME --clusterrole=NAME|--role=NAME [--user=username]",
+    make_create_subcommand("rolebinding NAME --clusterrole=NAME|--role=NAME [--user=username]",
               "Create a role binding for a particular role or cluster role", _generate_role_binding, _CLUSTERROLE,
               *_SUBJECTS,
               FlagDefinition("role", help="Role that the binding refers to.")),
-    generator("clusterrolebinding NAME --clusterrole=NAME [--user=username]",
+    make_create_subcommand("clusterrolebinding NAME --clusterrole=NAME [--user=username]",
               "Create a cluster role binding for a particular cluster role", _generate_cluster_binding, _CLUSTERROLE,
               *_SUBJECTS),
 )  # fmt: skip

@@ -6,11 +6,11 @@ import os
 from pathlib import Path
 from typing import Any
 
-from minik8s.kubectl.configmap_secret_data import configmap_data, of_env_file, strip_quotes
+from minik8s.kubectl.configmap_secret_data import configmap_data, parse_env_file, strip_quotes
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues
 from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.create.generator import generator, new_object_metadata, parse_key_value_pairs
+from minik8s.kubectl.create.generator import make_create_subcommand, new_object_metadata, parse_key_value_pairs
 
 Document = dict[str, Any]
 
@@ -76,7 +76,7 @@ def _entries_from_flags(flags: FlagValues) -> dict[str, bytes]:
     for key, value in parse_key_value_pairs(vars(flags).get("from_literal") or [], "literal").items():
         add(key, strip_quotes(value).encode())
     for place in vars(flags).get("from_env_file") or []:
-        for name, content in of_env_file(_read_file(place), place, os.environ):
+        for name, content in parse_env_file(_read_file(place), place, os.environ):
             add(name, content)
     return entries
 
@@ -149,44 +149,46 @@ _SOURCES = (
 )
 
 COMMANDS = (
-    generator("configmap NAME [--from-file=[key=]source] [--from-literal=key1=value1]",
+    make_create_subcommand("configmap NAME [--from-file=[key=]source] "
+                                   "[--from-literal=key1=value1]",
               "Create a config map from a local file, directory or literal value", _generate_configmap, *_SOURCES,
               aliases=("cm",)),
     CommandSpec(
         "secret (docker-registry | generic | tls)",
         "Create a secret using a specified subcommand",
         commands=(
-            generator("generic NAME [--type=string] [--from-file=[key=]source] [--from-literal=key1=value1]",
+            make_create_subcommand(
+                      "generic NAME [--type=string] [--from-file=[key=]source] [--from-literal=key1=value1]",
                       "Create a secret from a local file, directory, or literal value", _generate_generic_secret,
                       *_SOURCES,
                       FlagDefinition("type", help="The type of secret to create.")),
-            generator("docker-registry NAME --docker-username=user --docker-password=password",
+            make_create_subcommand("docker-registry NAME --docker-username=user --docker-password=password",
                       "Create a secret for use with a Docker registry", _generate_registry_secret, _FROM_FILE,
                       FlagDefinition("docker-server", default="https://index.docker.io/v1/", help="Server location."),
                       FlagDefinition("docker-username", help="Username."),
                       FlagDefinition("docker-password", help="Password."),
                       FlagDefinition("docker-email", help="Email.")),
-            generator("tls NAME --cert=path/to/cert/file --key=path/to/key/file", "Create a TLS secret",
+            make_create_subcommand("tls NAME --cert=path/to/cert/file --key=path/to/key/file", "Create a TLS secret",
                       _generate_tls_secret,
                       FlagDefinition("cert", help="Path to PEM encoded public key certificate."),
                       FlagDefinition("key", help="Path to private key associated with given certificate.")),
         ),
     ),
-    generator("namespace NAME", "Create a namespace with the specified name", _generate_namespace,
+    make_create_subcommand("namespace NAME", "Create a namespace with the specified name", _generate_namespace,
               aliases=("ns",)),
-    generator("quota NAME [--hard=key1=value1,key2=value2] [--scopes=Scope1,Scope2]",
+    make_create_subcommand("quota NAME [--hard=key1=value1,key2=value2] [--scopes=Scope1,Scope2]",
               "Create a quota with the specified name", _generate_quota,
               FlagDefinition("hard", kind="list", help="RESOURCE=QUANTITY, separated by commas."),
               FlagDefinition("scopes", kind="list",
                              help="Scopes that an object must match to count against the quota."),
               aliases=("resourcequota",)),
-    generator("poddisruptionbudget NAME --selector=SELECTOR --min-available=N",
+    make_create_subcommand("poddisruptionbudget NAME --selector=SELECTOR --min-available=N",
               "Create a pod disruption budget with the specified name", _generate_disruption_budget,
               FlagDefinition("selector", help="A label selector; only equality-based requirements are supported."),
               FlagDefinition("min-available", help="Minimum number or percentage of available pods."),
               FlagDefinition("max-unavailable", help="Maximum number or percentage of unavailable pods."),
               aliases=("pdb",)),
-    generator("priorityclass NAME --value=VALUE --global-default=BOOL",
+    make_create_subcommand("priorityclass NAME --value=VALUE --global-default=BOOL",
               "Create a priority class with the specified name", _generate_priority_class,
               FlagDefinition("value", kind="int", help="The value of this priority class."),
               FlagDefinition("global-default", kind="bool", help="Use it for pods without a PriorityClass."),

@@ -8,7 +8,7 @@ from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition,
 from minik8s.kubectl.connection.errors import CommandError, ServerStatusError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter, dry_run_strategy
-from minik8s.kubectl.resource_arguments import ResourceArgument, argument_for_document
+from minik8s.kubectl.resource_arguments import ResourceArgument, resource_argument_from_manifest
 
 Document = dict[str, Any]
 _PLAIN = ("Namespace", "Role", "ClusterRole")  # kinds whose errors kubectl prints without a prefix
@@ -16,7 +16,7 @@ Build = Callable[[CommandContext, str, list[str], FlagValues], Document]
 """Function that makes the object from (kubectl, name, other arguments, flags)."""
 
 
-def generator(
+def make_create_subcommand(
     usage: str, short: str, build: Build, *flags: FlagDefinition, aliases: tuple[str, ...] = ()
 ) -> CommandSpec:
     """Returns a subcommand of `create`, whose first argument is the object's name."""
@@ -53,10 +53,10 @@ def create_or_print(
     report = ObjectPrinter(flags)
     if dry_run_strategy(flags) == "client":
         item = offline_resource_argument(document)
-        if kubectl.is_namespace_asked and item.resource.is_namespaced:
+        if kubectl.has_namespace_flag and item.resource.is_namespaced:
             document["metadata"]["namespace"] = kubectl.namespace
     else:
-        item = argument_for_document(kubectl, document)
+        item = resource_argument_from_manifest(kubectl, document)
     if vars(flags).get("save_config"):
         item.document = write_requests.with_last_applied(item.document)
     write_requests.create(kubectl, item, flags)

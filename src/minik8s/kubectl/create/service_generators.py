@@ -6,7 +6,7 @@ from typing import Any
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues
 from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.create.generator import generator, new_object_metadata
+from minik8s.kubectl.create.generator import make_create_subcommand, new_object_metadata
 
 Document = dict[str, Any]
 _RULE = re.compile(r"([^/=]*)(/[^=*]*)?(\*)?=([^:,]+):([^,]+)(?:,tls(?:=(.*))?)?")
@@ -26,7 +26,7 @@ def parse_service_port(text: str, protocol: str = "TCP") -> Document:
     }
 
 
-def _service_generator(kind: str) -> Any:
+def _make_service_generator(kind: str) -> Any:
     def build(kubectl: CommandContext, name: str, words: list[str], flags: FlagValues) -> Document:
         labels = {"app": name}
         values = vars(flags)
@@ -104,21 +104,22 @@ COMMANDS = (
         "service (clusterip | nodeport | loadbalancer | externalname)",
         "Create a service using a specified subcommand",
         commands=(
-            generator("clusterip NAME --tcp=<port>:<targetPort>", "Create a ClusterIP service",
-                      _service_generator("ClusterIP"),
+            make_create_subcommand("clusterip NAME --tcp=<port>:<targetPort>", "Create a ClusterIP service",
+                      _make_service_generator("ClusterIP"),
                       _TCP, FlagDefinition("clusterip", help='Cluster IP to assign; "None" for a headless service.')),
-            generator("nodeport NAME --tcp=port:targetPort", "Create a NodePort service",
-                      _service_generator("NodePort"), _TCP,
+            make_create_subcommand("nodeport NAME --tcp=port:targetPort", "Create a NodePort service",
+                      _make_service_generator("NodePort"), _TCP,
                       FlagDefinition("node-port", kind="int", help="The port on each node.")),
-            generator("loadbalancer NAME --tcp=port:targetPort", "Create a LoadBalancer service",
-                      _service_generator("LoadBalancer"), _TCP),
-            generator("externalname NAME --external-name external.name", "Create an ExternalName service",
-                      _service_generator("ExternalName"), _TCP,
+            make_create_subcommand("loadbalancer NAME --tcp=port:targetPort", "Create a LoadBalancer service",
+                      _make_service_generator("LoadBalancer"), _TCP),
+            make_create_subcommand("externalname NAME --external-name external.name", "Create an ExternalName service",
+                      _make_service_generator("ExternalName"), _TCP,
                       FlagDefinition("external-name", help="External name of service.")),
         ),
         aliases=("svc",),
     ),
-    generator("ingress NAME --rule=host/path=service:port[,tls[=secret]]", "Create an ingress with the specified name",
+    make_create_subcommand("ingress NAME --rule=host/path=service:port[,tls[=secret]]",
+                           "Create an ingress with the specified name",
               _generate_ingress,
               FlagDefinition("rule", kind="array",
                              help="host/path=service:port[,tls=secretname]; a path may end in *."),

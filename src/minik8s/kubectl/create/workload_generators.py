@@ -5,7 +5,7 @@ from typing import Any
 from minik8s.kubectl.connection.command_line import FlagDefinition, FlagValues
 from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.create.generator import generator, new_object_metadata
+from minik8s.kubectl.create.generator import make_create_subcommand, new_object_metadata
 from minik8s.kubectl.resource_arguments import parse_arguments
 
 Document = dict[str, Any]
@@ -109,7 +109,7 @@ def _generate_cronjob(kubectl: CommandContext, name: str, command: list[str], fl
 _IMAGE = FlagDefinition("image", help="Image name to run.")
 
 COMMANDS = (
-    generator(
+    make_create_subcommand(
         "deployment NAME --image=image -- [COMMAND] [args...]",
         "Create a deployment with the specified name",
         _generate_deployment,
@@ -118,14 +118,14 @@ COMMANDS = (
         FlagDefinition("replicas", "r", kind="int", default=1, help="Number of replicas to create."),
         aliases=("deploy",),
     ),
-    generator(
+    make_create_subcommand(
         "job NAME --image=image [--from=cronjob/name] -- [COMMAND] [args...]",
         "Create a job with the specified name",
         _generate_job,
         _IMAGE,
         FlagDefinition("from", help="The name of the resource to create a Job from (only cronjob is supported)."),
     ),
-    generator(
+    make_create_subcommand(
         "cronjob NAME --image=image --schedule='0/5 * * * ?' -- [COMMAND] [args...]",
         "Create a cron job with the specified name",
         _generate_cronjob,

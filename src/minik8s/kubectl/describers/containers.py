@@ -23,7 +23,7 @@ def write_pod_template(page: DescriptionWriter, pod_template: Document) -> None:
         write_containers(page, "  Init Containers", spec["initContainers"], [], None, " ")
     write_containers(page, "  Containers", spec["containers"], [], None, " ")
     write_volumes(page, spec.get("volumes") or [], "  ")
-    write_placement(page, spec, "  ")
+    write_selectors_and_tolerations(page, spec, "  ")
 
 
 def write_containers(
@@ -224,7 +224,7 @@ def _projected_source_lines(sources: list[Document]) -> Iterator[str]:
             yield f"TokenExpirationSeconds:\t{projection.get('expirationSeconds', 3600)}"
 
 
-def write_placement(page: DescriptionWriter, spec: Document, indent: str = "") -> None:
+def write_selectors_and_tolerations(page: DescriptionWriter, spec: Document, indent: str = "") -> None:
     """Writes node selectors and tolerations."""
     page.write_labels(f"{indent}Node-Selectors", spec.get("nodeSelector"))
     texts = [_format_toleration(each) for each in spec.get("tolerations") or []]

@@ -53,4 +53,4 @@ def pod(kubectl: CommandContext, page: DescriptionWriter, document: Document) ->
     containers.write_volumes(page, spec.get("volumes") or [])
     if status.get("qosClass"):
         page.write_line(f"QoS Class:\t{status['qosClass']}")
-    containers.write_placement(page, spec)
+    containers.write_selectors_and_tolerations(page, spec)

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from minik8s.kubectl.configmap_secret_data import configmap_data, of_env_file, strip_quotes
+from minik8s.kubectl.configmap_secret_data import configmap_data, parse_env_file, strip_quotes
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.yaml_text import load_yaml
 from minik8s.kubectl.kustomize import transform
@@ -153,7 +153,7 @@ def _generator_data_entries(generator: Document, directory: Path) -> Iterator[tu
         path = resolve_file_path(directory, name if equals else text)
         yield key if equals else path.name, path.read_bytes()
     for name in [*(generator.get("envs") or []), *([generator["env"]] if generator.get("env") else [])]:
-        yield from of_env_file(resolve_file_path(directory, name).read_bytes(), name, {})
+        yield from parse_env_file(resolve_file_path(directory, name).read_bytes(), name, {})
 
 
 def _patch_and_transform(layer: Document, directory: Path, parts: list[KustomizedObject]) -> list[KustomizedObject]:

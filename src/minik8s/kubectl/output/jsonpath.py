@@ -9,7 +9,7 @@ from minik8s.kubectl.connection.errors import CommandError
 _RELAXED = re.compile(r"\{\.?([^{}]+)\}|\.?([^{}]+)")
 
 
-def find_each(template: str, document: Any) -> list[list[Any]]:
+def find_values_per_expression(template: str, document: Any) -> list[list[Any]]:
     """Returns the values that each part of a template selects. Raises CommandError."""
     try:
         return jsonpath.find(template, document)
@@ -21,7 +21,9 @@ def find_each(template: str, document: Any) -> list[list[Any]]:
 
 def render(template: str, document: Any) -> str:
     """Returns the text of the template for `document`. Raises CommandError."""
-    return "".join(" ".join(map(jsonpath.format_value, values)) for values in find_each(template, document))
+    return "".join(
+        " ".join(map(jsonpath.format_value, values)) for values in find_values_per_expression(template, document)
+    )
 
 
 def find(path: str, document: Any) -> list[Any]:
@@ -32,4 +34,4 @@ def find(path: str, document: Any) -> list[Any]:
     if match is None:
         forms = "expected a 'name1.name2' or '.name1.name2' or '{name1.name2}' or '{.name1.name2}'"
         raise CommandError(f"unexpected path string, {forms}")
-    return find_each(f"{{.{match[1] or match[2]}}}", document)[0]
+    return find_values_per_expression(f"{{.{match[1] or match[2]}}}", document)[0]

@@ -36,10 +36,10 @@ def to_json(document: Any) -> str:
     return encode_go_json(document, indent=4) + "\n"
 
 
-def to_name(document: Document) -> str:
+def format_as_kind_and_name(document: Document) -> str:
     """Formats each object as `deployment.apps/web`, one per line."""
     if document.get("kind", "").endswith("List") and "items" in document:
-        return "".join(to_name(item) for item in document["items"])
+        return "".join(format_as_kind_and_name(item) for item in document["items"])
     group = document.get("apiVersion", "").rpartition("/")[0]
     kind = document["kind"].lower() + (f".{group}" if group else "")
     return f"{kind}/{document['metadata']['name']}\n"
@@ -54,7 +54,7 @@ def printer_for_flags(flags: FlagValues) -> Printer | None:
         write = to_json if form == "json" else dump_yaml
         return lambda document: write(document if flags.show_managed_fields else without_managed_fields(document))
     if form == "name":
-        return to_name
+        return format_as_kind_and_name
     if form.endswith("-file") or form == "templatefile":
         form, argument = form.removesuffix("-file").replace("templatefile", "template"), _read_template_file(argument)
     elif not equals:
@@ -66,7 +66,7 @@ def printer_for_flags(flags: FlagValues) -> Printer | None:
         case "jsonpath":
             return lambda document: _render_template(argument, lambda: jsonpath.render(argument, document))
         case "jsonpath-as-json":
-            return lambda document: "".join(map(to_json, jsonpath.find_each(argument, document)))
+            return lambda document: "".join(map(to_json, jsonpath.find_values_per_expression(argument, document)))
         case "go-template" | "template":
             from minik8s.kubectl.output.gotemplate import GoTemplate
 
@@ -118,7 +118,7 @@ class ObjectPrinter:
     @property
     def prints_whole_objects(self) -> bool:
         """Whether complete objects are printed."""
-        return self._printer is not None and self._printer is not to_name
+        return self._printer is not None and self._printer is not format_as_kind_and_name
 
     def print_result(self, item: ResourceArgument, operation: str) -> None:
         """Prints `deployment.apps/web created`, or the complete object."""

@@ -59,9 +59,9 @@ class ControllerService:
             size_bytes = disk_size_bytes(request.capacity_range, least_bytes)
             about = StoredVolume(id_, request.name, size_bytes, source)
             self._volumes.create(about, content)
-        elif about.source != source or not is_within_range(about.size_bytes, request.capacity_range):
+        elif about.source != source or not is_within_capacity_range(about.size_bytes, request.capacity_range):
             raise CsiError("ALREADY_EXISTS", f"volume {request.name} exists with a different size or source")
-        return csi.CreateVolumeResponse(volume=self._volume_message(about))
+        return csi.CreateVolumeResponse(volume=self._to_csi_volume(about))
 
     def DeleteVolume(self, request: csi.DeleteVolumeRequest) -> csi.DeleteVolumeResponse:
         require_fields(volume_id=request.volume_id)
@@ -84,7 +84,7 @@ class ControllerService:
     def ListVolumes(self, request: csi.ListVolumesRequest) -> csi.ListVolumesResponse:
         volumes, token = paginate_volumes(self._volumes.list(), request.starting_token, request.max_entries)
         return csi.ListVolumesResponse(
-            entries=[{"volume": self._volume_message(volume)} for volume in volumes], next_token=token
+            entries=[{"volume": self._to_csi_volume(volume)} for volume in volumes], next_token=token
         )
 
     def GetCapacity(self, request: csi.GetCapacityRequest) -> csi.GetCapacityResponse:
@@ -114,7 +114,7 @@ class ControllerService:
             self._snapshots.create(about, self._volumes.disk_path(volume.id))
         elif about.source != source:
             raise CsiError("ALREADY_EXISTS", f"snapshot {request.name} exists with a different source volume")
-        return csi.CreateSnapshotResponse(snapshot=_snapshot_message(about))
+        return csi.CreateSnapshotResponse(snapshot=_to_csi_snapshot(about))
 
     def DeleteSnapshot(self, request: csi.DeleteSnapshotRequest) -> csi.DeleteSnapshotResponse:
         require_fields(snapshot_id=request.snapshot_id)
@@ -130,7 +130,7 @@ class ControllerService:
         ]
         snapshots, token = paginate_volumes(matching, request.starting_token, request.max_entries)
         return csi.ListSnapshotsResponse(
-            entries=[{"snapshot": _snapshot_message(snapshot)} for snapshot in snapshots], next_token=token
+            entries=[{"snapshot": _to_csi_snapshot(snapshot)} for snapshot in snapshots], next_token=token
         )
 
     def _find_volume(self, id_: str) -> StoredVolume:
@@ -149,7 +149,7 @@ class ControllerService:
             raise CsiError("NOT_FOUND", f"there is no {kind} {id_} to copy from")
         return f"{kind}s/{id_}", shelf.disk_path(id_), original.size_bytes
 
-    def _volume_message(self, about: StoredVolume) -> csi.Volume:
+    def _to_csi_volume(self, about: StoredVolume) -> csi.Volume:
         volume = csi.Volume(volume_id=about.id, capacity_bytes=about.size_bytes, accessible_topology=[self._topology])
         kind, _, id_ = about.source.partition("/")
         if kind == "snapshots":
@@ -181,7 +181,7 @@ def disk_size_bytes(capacity_range: csi.CapacityRange, least_bytes: int = 0) -> 
     )
     size_bytes = max(wish_bytes, least_bytes)
     size_bytes = max(SIZE_BYTES_MIN, -(-size_bytes // _BLOCK_BYTES) * _BLOCK_BYTES)
-    if not is_within_range(size_bytes, capacity_range):
+    if not is_within_capacity_range(size_bytes, capacity_range):
         raise CsiError(
             "OUT_OF_RANGE",
             f"no disk size fits between {capacity_range.required_bytes} and {capacity_range.limit_bytes} bytes",
@@ -189,7 +189,7 @@ def disk_size_bytes(capacity_range: csi.CapacityRange, least_bytes: int = 0) -> 
     return size_bytes
 
 
-def is_within_range(size_bytes: int, capacity_range: csi.CapacityRange) -> bool:
+def is_within_capacity_range(size_bytes: int, capacity_range: csi.CapacityRange) -> bool:
     """Returns whether a size is within the requested range."""
     return capacity_range.required_bytes <= size_bytes <= (capacity_range.limit_bytes or size_bytes)
 
@@ -203,7 +203,7 @@ def paginate_volumes(volumes: Sequence[StoredVolume], token: str, count: int) ->
     return chosen, f"{_AFTER}{chosen[-1].id}" if len(chosen) < len(rest) else ""
 
 
-def _snapshot_message(about: StoredVolume) -> csi.Snapshot:
+def _to_csi_snapshot(about: StoredVolume) -> csi.Snapshot:
     return csi.Snapshot(
         snapshot_id=about.id,
         source_volume_id=about.source.partition("/")[2],

@@ -22,7 +22,7 @@ from minik8s.node.disks.driver_socket import driver_socket_path
 from minik8s.node.disks.identity import NAME, IdentityService
 from minik8s.node.disks.node import NodeService
 from minik8s.node.disks.server import serving
-from minik8s.node.disks.volume_store import clear_scratch
+from minik8s.node.disks.volume_store import delete_leftover_temp_files
 from minik8s.wire.csi import registration_pb2 as registration
 
 log = get_logger(__name__)
@@ -72,7 +72,7 @@ class DisksDriver:
 
     async def run(self) -> None:
         """Serves until cancelled. Volumes stay mounted."""
-        await asyncio.to_thread(clear_scratch, self.root)
+        await asyncio.to_thread(delete_leftover_temp_files, self.root)
         topology = {MACHINE: self.machine}
         shared = {
             "csi.v1.Identity": IdentityService(),

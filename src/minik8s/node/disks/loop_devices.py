@@ -29,7 +29,7 @@ _TIMEOUT_S = 3600.0
 _FROZEN = 'at=$1; shift; fsfreeze --freeze "$at" || exit; "$@"; code=$?; fsfreeze --unfreeze "$at"; exit $code'
 
 
-def support_error(root: Path) -> str:
+def why_loop_mounts_unsupported(root: Path) -> str:
     """Returns why this machine cannot use disks below `root`; "" if it can. It mounts one as a test, which takes a
     moment.
     """

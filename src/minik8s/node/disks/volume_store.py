@@ -114,7 +114,7 @@ def _write_metadata(file: Path, about: StoredVolume) -> None:
         os.fsync(target.fileno())
 
 
-def clear_scratch(root: Path) -> None:
+def delete_leftover_temp_files(root: Path) -> None:
     """Deletes the temporary directories of a driver that was killed."""
     for place in root.glob("*/.*"):
         if place.is_dir():
@@ -124,7 +124,7 @@ def clear_scratch(root: Path) -> None:
 
 
 @contextlib.contextmanager
-def consistent_copy(file: Path) -> Iterator[Path]:
+def consistent_disk_copy(file: Path) -> Iterator[Path]:
     """Yields a consistent copy of a disk for backups, while pods may write to it. Other files are used as they are.
 
     Raises OSError.

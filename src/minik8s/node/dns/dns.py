@@ -20,7 +20,7 @@ from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.health import Check
 from minik8s.kit.time.clock import Clock
 from minik8s.node.dns.handlers import HANDLERS, HandlerContext
-from minik8s.node.dns.name_lookup import NameDirectory, PodsMode
+from minik8s.node.dns.name_lookup import ClusterNameIndex, PodsMode
 from minik8s.node.dns.records import ClusterRecords
 from minik8s.node.dns.resolver import Resolver
 from minik8s.node.dns.server import DnsServer
@@ -51,7 +51,7 @@ class DnsComponent:
         self._informers: list[Informer[Any]] = [services, slices, namespaces]
         if config.pods == "verified":
             self._informers.append(pods)
-        directory = NameDirectory(services.store, slices.store, namespaces.store, pods.store, config.pods)
+        directory = ClusterNameIndex(services.store, slices.store, namespaces.store, pods.store, config.pods)
         records = ClusterRecords(directory, config.domain, config.ttl_s)
         context = HandlerContext(records, config.servers, clock, rng, self.registry)
         handlers = [make(context) for make in HANDLERS]

@@ -13,7 +13,7 @@ from minik8s.api.core_v1 import Namespace, Pod, Service
 from minik8s.api.discovery_v1 import Endpoint, EndpointSlice
 from minik8s.client.informer import Store
 from minik8s.kit.net.canonical_address import canonical_address
-from minik8s.node.dns.name_parsing import ParsedClusterName, pod_address
+from minik8s.node.dns.name_parsing import ParsedClusterName, address_from_dashed_name
 
 PodsMode = Literal["disabled", "insecure", "verified"]
 """Which names of pod addresses are resolved: none; all of them; only those of existing pods in the namespace."""
@@ -30,7 +30,7 @@ class DnsTarget(NamedTuple):
     port: int = 0  # 0: no port
 
 
-class NameDirectory(msgspec.Struct, frozen=True):
+class ClusterNameIndex(msgspec.Struct, frozen=True):
     """The API objects from which DNS names are resolved. `pods` may be empty unless the mode is `verified`."""
 
     services: Store[Service]
@@ -74,7 +74,7 @@ class NameDirectory(msgspec.Struct, frozen=True):
         )
 
     def _pod_targets(self, query: ParsedClusterName) -> list[DnsTarget] | None:
-        address = pod_address(query.name)
+        address = address_from_dashed_name(query.name)
         if address is None or query.endpoint or query.port or self.pods_mode == "disabled":
             return None
         targets = [DnsTarget(address, f"{query.name}.{query.namespace}.pod")]

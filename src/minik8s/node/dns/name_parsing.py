@@ -42,7 +42,7 @@ def parse(labels: Sequence[str]) -> ParsedClusterName | None:
     return None
 
 
-def pod_address(name: str) -> str | None:
+def address_from_dashed_name(name: str) -> str | None:
     """Returns the address in a pod's name: `10-1-2-3` → `10.1.2.3`, `2001-db8--1` → `2001:db8::1`."""
     try:
         return str(ipaddress.ip_address(name.replace("-", "." if name.count("-") == 3 and "--" not in name else ":")))
@@ -50,7 +50,7 @@ def pod_address(name: str) -> str | None:
         return None
 
 
-def reverse_address(labels: Sequence[str]) -> str | None:
+def address_from_ptr_name(labels: Sequence[str]) -> str | None:
     """Returns the address of a reverse lookup; None for any other name."""
     try:
         match labels:

@@ -9,8 +9,8 @@ from collections.abc import Sequence
 import msgspec
 from dnslib import AAAA, CNAME, NS, PTR, QTYPE, RCODE, RR, SOA, SRV, TXT, A, DNSLabel
 
-from minik8s.node.dns.name_lookup import DnsTarget, NameDirectory
-from minik8s.node.dns.name_parsing import parse, reverse_address
+from minik8s.node.dns.name_lookup import ClusterNameIndex, DnsTarget
+from minik8s.node.dns.name_parsing import address_from_ptr_name, parse
 
 SCHEMA_VERSION = "1.1.0"
 _SCHEMA_TTL_S = 28800
@@ -34,7 +34,7 @@ class RecordSet(msgspec.Struct, frozen=True):
 class ClusterRecords(msgspec.Struct, frozen=True):
     """The DNS zone of the cluster. `service` is the DNS server's own Service, as namespace/name."""
 
-    directory: NameDirectory
+    directory: ClusterNameIndex
     domain: str
     ttl_s: int
     service: str = "kube-system/kube-dns"
@@ -43,7 +43,7 @@ class ClusterRecords(msgspec.Struct, frozen=True):
         """Returns the records for a name; None if the name is not in the cluster's zone."""
         labels = [label.decode().lower() for label in name.label]
         if not self._is_in_zone(labels):
-            address = reverse_address(labels) if type_ == QTYPE.PTR else None
+            address = address_from_ptr_name(labels) if type_ == QTYPE.PTR else None
             owners = self.directory.names_of_address(address) if address else []
             return (
                 RecordSet(records=[self._build_record(name, PTR(self._qualified_name(owner))) for owner in owners])

@@ -84,7 +84,7 @@ class Resolver:
                 self._responses.labels(*self._server, RCODE.get(refusal.reply[3] & 0xF), "").inc()
             return refusal.reply
         try:
-            reply = await self._run_handlers_from(query, 0)
+            reply = await self._run_handler_chain(query, 0)
         except Exception:  # As with CoreDNS, an internal error fails one query and not the server.
             log.error("cannot answer a query", name=str(query.name), type=query.type, exc_info=True)
             reply = DnsReply(messages.encode_response(query, RecordSet(RCODE.SERVFAIL)), "")
@@ -105,10 +105,10 @@ class Resolver:
             for handler in self._handlers:
                 group.create_task(handler.run())
 
-    async def _run_handlers_from(self, query: Query, place: int) -> DnsReply:
+    async def _run_handler_chain(self, query: Query, place: int) -> DnsReply:
         """Returns the response of the handlers from index `place` on."""
         if place == len(self._handlers):
             return DnsReply(messages.encode_response(query, RecordSet(RCODE.REFUSED)), "")
         return await self._handlers[place].handle(
-            query, lambda next_query: self._run_handlers_from(next_query, place + 1)
+            query, lambda next_query: self._run_handler_chain(next_query, place + 1)
         )

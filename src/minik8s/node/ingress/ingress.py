@@ -30,7 +30,7 @@ from minik8s.node.ingress.gateway.controller import GatewayController
 from minik8s.node.ingress.http.exchange import ClientRequest, ProxyResponse
 from minik8s.node.ingress.ingresses.classes import served_ingresses
 from minik8s.node.ingress.ingresses.proxy import ReverseProxy
-from minik8s.node.ingress.ingresses.routing_table import RoutingTable, render
+from minik8s.node.ingress.ingresses.routing_table import RoutingTable, build_routing_table
 from minik8s.node.ingress.ingresses.status_writer import IngressStatusWriter
 from minik8s.node.ingress.reverse_proxy.backends import IngressBackends
 from minik8s.node.ingress.reverse_proxy.certificates import HostCertificates
@@ -143,7 +143,7 @@ class IngressController:
         served = served_ingresses(self._ingresses.items.values(), self._classes.items.values())
         backends = IngressBackends(self._services.items.values(), self._slices.items.values())
         certificates = self._certificates.update(self._secrets.items)
-        self._table = render(served, backends, certificates=certificates)
+        self._table = build_routing_table(served, backends, certificates=certificates)
         self._reporter.set_served_ingresses(served, self._table.errors)
         if self._gateways:
             self._gateways.sync(backends, certificates)

@@ -103,7 +103,7 @@ class HostSubsystems:
         )
         self._prepared: set[str] = set()  # UIDs of pods that got devices from an earlier kubelet
 
-    def has_group_policies(self) -> bool:
+    def has_supplemental_groups_policy(self) -> bool:
         return bool(self._context.runtime().has_group_policies)
 
     def pressure_conditions(self) -> Collection[str]:
@@ -112,7 +112,7 @@ class HostSubsystems:
     def effective_pod(self, pod: Pod) -> Pod:
         return pod
 
-    def prepare(self) -> None:
+    def prepare_directories_and_state(self) -> None:
         config = self._context.config
         for name in _DATA_DIRECTORIES:
             (config.root / name).mkdir(exist_ok=True, mode=0o700)
@@ -121,9 +121,9 @@ class HostSubsystems:
         self._prepared = self._devices.load() | self._plugins.load_checkpoint()
 
     async def recovered_pod_uids(self) -> Collection[str]:
-        return self._prepared.union(await self._drivers.load_records())
+        return self._prepared.union(await self._drivers.load_volume_use_records())
 
-    async def wait_for_services(self) -> None:
+    async def wait_for_service_informer(self) -> None:
         await self._services.synced.wait()
 
     async def run(self) -> None:

@@ -74,7 +74,7 @@ class Kubelet:
     ) -> None:
         self.registry = CollectorRegistry()
         self._config = config
-        reserved = pressure.eviction_reservation(config.machine.capacity, config.eviction.thresholds)
+        reserved = pressure.hard_eviction_reservation(config.machine.capacity, config.eviction.thresholds)
         machine = self._machine = replace(config.machine, reserved=reserved)
         name = machine.name
         self._client = client
@@ -86,7 +86,7 @@ class Kubelet:
         self._handlers = HandlerRunner(self._cri)
         self._announcer = CsiNodeWriter(client, name, rng)
         self._about = Node(apiVersion="v1", kind="Node", metadata=ObjectMeta(name=name, uid=name))  # as in events
-        parts = self._parts = self._choose_parts()
+        parts = self._parts = self._create_subsystems()
         self._pods = Informer(client, parts.pod_kind, field_selector=f"spec.nodeName={name}", clock=clock, rng=rng)
         self._node = Informer(client, NODES, field_selector=f"metadata.name={name}", clock=clock, rng=rng)
         node = functools.partial(self._node.get, name)
@@ -109,7 +109,7 @@ class Kubelet:
             self._workers,
             node=node,
             pressures=parts.pressure_conditions,
-            has_group_policies=parts.has_group_policies,
+            has_group_policies=parts.has_supplemental_groups_policy,
             allowed_sysctls=config.allowed_sysctls,
             has_apparmor=parts.has_apparmor,
         )
@@ -127,7 +127,7 @@ class Kubelet:
             containers=lambda: sum(worker.running_containers for worker in self._workers.values()),
         )
 
-    def _choose_parts(self) -> KubeletSubsystems:
+    def _create_subsystems(self) -> KubeletSubsystems:
         context = SubsystemContext(
             config=self._config,
             machine=self._machine,
@@ -191,7 +191,7 @@ class Kubelet:
                 for rotation in self._rotations:
                     group.create_task(rotation.run())
         finally:
-            subprocess_limits.end_all_commands()
+            subprocess_limits.terminate_time_limited_commands()
             await runner.cleanup()
             await self._handlers.close()
             await self._cri.close()
@@ -199,14 +199,14 @@ class Kubelet:
     async def keep_node_alive(self) -> None:
         """Keeps a node that has run before from being marked as lost, until cancelled. Call it before `run`."""
         if self._config.root.exists():
-            await self._heartbeat.keep_former_lease()
+            await self._heartbeat.renew_lease_of_previous_run()
 
     def _prepare_to_run(self) -> ssl.SSLContext:
         config = self._config
         try:
             for directory in filter(None, (config.root, config.manifests)):
                 directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-            self._parts.prepare()
+            self._parts.prepare_directories_and_state()
         except (OSError, ValueError) as error:
             raise StartError(f"cannot use --root-dir or --pod-manifest-path: {error}") from error
         try:
@@ -305,7 +305,7 @@ class Kubelet:
     async def _run_worker(self, worker: PodWorker) -> None:
         await self._heartbeat.met.wait()  # How pods are created depends on the runtime's features.
         if worker.uid not in self._statics.pods:
-            await self._parts.wait_for_services()
+            await self._parts.wait_for_service_informer()
         try:
             await worker.run()
         finally:
@@ -313,5 +313,5 @@ class Kubelet:
             if worker.uid in self._statics.pods:
                 self._statics.forget_pod(worker.uid)
                 self._mirrors.forget_pod(worker.uid)
-        if pod := worker.reappeared_pod:
+        if pod := worker.pod_restored_in_api:
             self._ensure_worker(worker.uid).update(pod)

@@ -54,7 +54,7 @@ class SimulatedSubsystems:
             runtime=context.runtime,
         )
 
-    def has_group_policies(self) -> bool:
+    def has_supplemental_groups_policy(self) -> bool:
         return True
 
     def pressure_conditions(self) -> Collection[str]:
@@ -65,13 +65,13 @@ class SimulatedSubsystems:
         is_short = config.has_short_lifecycle
         return simulated_pod(pod, missing=config.missing, completion=config.completion, is_short=is_short)
 
-    def prepare(self) -> None:
+    def prepare_directories_and_state(self) -> None:
         pass
 
     async def recovered_pod_uids(self) -> Collection[str]:
         return ()
 
-    async def wait_for_services(self) -> None:
+    async def wait_for_service_informer(self) -> None:
         pass
 
     async def run(self) -> None:

@@ -21,7 +21,7 @@ from minik8s.node.kubelet.pods.launcher import PodLauncher
 from minik8s.node.kubelet.pods.pod_worker import PodWorker
 from minik8s.node.kubelet.pods.report_policy import StatusReportPolicy
 from minik8s.node.kubelet.runtime.cri import CriClient
-from minik8s.node.kubelet.runtime.runtime_view import RuntimeView
+from minik8s.node.kubelet.runtime.runtime_view import RuntimeStatusView
 from minik8s.node.kubelet.volumes.csi.csi_node import CsiNodeWriter
 
 
@@ -36,7 +36,7 @@ class SubsystemContext(msgspec.Struct, frozen=True, kw_only=True):
     announcer: CsiNodeWriter
     workers: Mapping[str, PodWorker]  # by the UID of their pod
     wake: Callable[[str], None]  # wakes the worker of the pod with this UID
-    runtime: Callable[[], RuntimeView]
+    runtime: Callable[[], RuntimeStatusView]
     cgroup_driver: Callable[[], Driver]
     admitted: Callable[[], Sequence[Pod]]  # the pods that use resources of the node
     clock: Clock
@@ -55,7 +55,7 @@ class KubeletSubsystems(Protocol):
     check_s: float
     """The interval between checks of the runtime, while the node is ready."""
 
-    def has_group_policies(self) -> bool:
+    def has_supplemental_groups_policy(self) -> bool:
         """Returns whether pods can set supplementalGroupsPolicy."""
 
     def pressure_conditions(self) -> Collection[str]:
@@ -64,13 +64,13 @@ class KubeletSubsystems(Protocol):
     def effective_pod(self, pod: Pod) -> Pod:
         """Returns a pod of the API as this node runs it."""
 
-    def prepare(self) -> None:
+    def prepare_directories_and_state(self) -> None:
         """Creates directories, and reads the state of an earlier kubelet. Blocking. Raises OSError and ValueError."""
 
     async def recovered_pod_uids(self) -> Collection[str]:
         """Returns the UIDs of the pods that got volumes or devices from an earlier kubelet."""
 
-    async def wait_for_services(self) -> None:
+    async def wait_for_service_informer(self) -> None:
         """Waits until the Services are known, if containers get environment variables for them."""
 
     async def run(self) -> None:

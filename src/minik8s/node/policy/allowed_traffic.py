@@ -63,12 +63,14 @@ class PolicyPeerResolver:
             pods, networks = self._resolve_peer_addresses(policy.metadata.namespace or "", peer_rules or ())
             peers = networks if peer_rules else None
             if not (is_ingress or peer_rules) and any(isinstance(port.port, str) for port in rule.ports or ()):
-                self._record_peer(ParsedLabelSelector(), ParsedLabelSelector())  # Any pod can have a port of that name.
+                self._record_peer_selectors(
+                    ParsedLabelSelector(), ParsedLabelSelector()
+                )  # Any pod can have a port of that name.
             servers = self.selected_pods(policy) if is_ingress else pods if peer_rules else self._pods
             if peers != ():
                 yield from _allowed_traffic_by_port(peers, rule.ports or (), servers)
 
-    def is_peer(self, pod: Pod) -> bool:
+    def matches_any_resolved_peer(self, pod: Pod) -> bool:
         """Whether a pod, which may be a new one, belongs to the peers of the allowances that were yielded so far."""
         namespace, labels = _pod_namespace(pod), pod.metadata.labels or {}
         namespace_labels = self._namespaces.get(namespace) or {}
@@ -76,7 +78,7 @@ class PolicyPeerResolver:
         places += [each for each in self._namespace_selectors if each.matches(namespace_labels)]
         return any(selector.matches(labels) for place in places for selector in self._resolved.get(place, ()))
 
-    def _record_peer(self, place: str | ParsedLabelSelector, pods: ParsedLabelSelector) -> None:
+    def _record_peer_selectors(self, place: str | ParsedLabelSelector, pods: ParsedLabelSelector) -> None:
         self._resolved[place].add(pods)
         if not isinstance(place, str):
             self._namespace_selectors.add(place)
@@ -102,7 +104,7 @@ class PolicyPeerResolver:
     def _pods_of_peer(self, peer: Any, own_namespace: str) -> list[Pod]:
         """The pods that a peer of a rule selects."""
         namespaces, pods = from_label_selector(peer.namespaceSelector), from_label_selector(peer.podSelector)
-        self._record_peer(own_namespace if namespaces is None else namespaces, pods or ParsedLabelSelector())
+        self._record_peer_selectors(own_namespace if namespaces is None else namespaces, pods or ParsedLabelSelector())
         if peer.namespaceSelector is None:
             return self._matching_pods(peer.podSelector, [own_namespace])
         return self._matching_pods(peer.podSelector, self._matching_namespaces(peer.namespaceSelector))

@@ -82,15 +82,15 @@ class NetworkPolicyAgent:
         """Ignores changes that rules do not depend on: most changes of a status, and all of most pods."""
         if type_ == "MODIFIED" and _rule_relevant_fields(old) == _rule_relevant_fields(new):
             return
-        if self._can_be_in_rules(new) or (old is not None and self._can_be_in_rules(old)):
+        if self._can_pod_affect_rules(new) or (old is not None and self._can_pod_affect_rules(old)):
             self._dirty.set()
 
-    def _can_be_in_rules(self, pod: Pod) -> bool:
+    def _can_pod_affect_rules(self, pod: Pod) -> bool:
         if not pod_addresses(pod):
             return False
         if pod.spec.nodeName == self._config.node and self._policies.store.indexed("namespace", pod.metadata.namespace):
             return True
-        return self._peers.is_peer(pod)
+        return self._peers.matches_any_resolved_peer(pod)
 
     async def _sync_rules(self) -> None:
         labels = {

@@ -88,7 +88,7 @@ def update_script(old: IptablesRuleset | None, new: IptablesRuleset, shown: str 
     if any(_missing_jump_rules(shown, table) for table in new.tables):
         old = None
     for table, chains in new.tables.items():
-        there: Chains = old.tables.get(table, {}) if old else dict.fromkeys(_own_chains(shown, table), ("?",))
+        there: Chains = old.tables.get(table, {}) if old else dict.fromkeys(_proxy_owned_chains(shown, table), ("?",))
         changed = [name for name, chain in chains.items() if chain != there.get(name)]
         gone = [name for name in there if name not in chains]
         hooks = _missing_jump_rules(shown, table) if old is None else []
@@ -105,8 +105,8 @@ def cleanup_script(shown: str) -> str:
     Other programs have chains of the same names, but no KUBE-REFUSE.
     """
     lines: list[str] = []
-    for table, hooks in _HOOKS.items() if "KUBE-REFUSE" in _own_chains(shown, "filter") else ():
-        chains, there = _own_chains(shown, table), _table_lines(shown, table)
+    for table, hooks in _HOOKS.items() if "KUBE-REFUSE" in _proxy_owned_chains(shown, "filter") else ():
+        chains, there = _proxy_owned_chains(shown, table), _table_lines(shown, table)
         jumps = [f"{hook} -j {chain}" for chain, places in hooks.items() for hook in places]
         lines += [f"*{table}", *(f":{name} - [0:0]" for name in chains)]
         lines += [*(f"-D {jump}" for jump in jumps if f"-A {jump}" in there), *(f"-X {name}" for name in chains)]
@@ -180,7 +180,7 @@ def _table_lines(shown: str, table: str) -> list[str]:
     return rest.partition("COMMIT\n")[0].splitlines()
 
 
-def _own_chains(shown: str, table: str) -> list[str]:
+def _proxy_owned_chains(shown: str, table: str) -> list[str]:
     return [match[1] for line in _table_lines(shown, table) if (match := _OWN.match(line))]
 
 

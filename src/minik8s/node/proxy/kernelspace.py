@@ -56,7 +56,7 @@ class KernelProxy:
         since_s = self._waiting_since_s
         return 0.0 if since_s is None else asyncio.get_running_loop().time() - since_s
 
-    def reroute_unanswered(self) -> None:
+    def reroute_unanswered_connections(self) -> None:
         """Applies the rules also to unanswered connections, when their clients retry."""
         self._is_impatient = True
         self._changed.set()
@@ -82,7 +82,7 @@ class KernelProxy:
             assert self._desired is not None, "apply sets both"
             rules, begun_s = self._desired, asyncio.get_running_loop().time()
             is_impatient, self._is_impatient = is_impatient or self._is_impatient, False
-            if script := await self._update_script(rules):
+            if script := await self._render_update_script(rules):
                 code, output = await run(*words.LOAD, stdin=script)
                 if code != 0:
                     log.error("the kernel rejected the rules; loading all of them again", error=output[:2000])
@@ -111,10 +111,10 @@ class KernelProxy:
         self._nft_changes = IncrementalNftRenderer(self._cluster_cidr)
         self._iptables_rules: iptables.IptablesRuleset | None = None
 
-    async def _update_script(self, rules: Rules) -> str:
+    async def _render_update_script(self, rules: Rules) -> str:
         """Returns the script that changes the rules of the previous one to these; "" if they are the same."""
         if self._words is nft:
-            return self._nft_changes.update_script(rules)
+            return self._nft_changes.render_update_script(rules)
         old, self._iptables_rules = self._iptables_rules, iptables.render(rules, self._cluster_cidr)
         if old == self._iptables_rules:
             return ""

@@ -107,11 +107,14 @@ def update_script(old: NftRuleset | None, new: NftRuleset, shown: str = "") -> s
     replaced.
     """
     if old and (old.ipv6 is None) == (new.ipv6 is None):
-        lines = [*_update_commands(old, new), *(_update_commands(old.ipv6, new.ipv6) if old.ipv6 and new.ipv6 else ())]
+        lines = [
+            *_ruleset_diff_commands(old, new),
+            *(_ruleset_diff_commands(old.ipv6, new.ipv6) if old.ipv6 and new.ipv6 else ()),
+        ]
         return "".join(f"{line}\n" for line in lines)
     return "".join(
         _table_skeleton(each.table)
-        + "".join(f"{line}\n" for line in _update_commands(NftRuleset(table=each.table), each))
+        + "".join(f"{line}\n" for line in _ruleset_diff_commands(NftRuleset(table=each.table), each))
         for each in (new, new.ipv6)
         if each
     )
@@ -130,7 +133,7 @@ def cleanup_script(shown: str = "") -> str:
     return f"add table {TABLE}\ndelete table {TABLE}\n"
 
 
-def _update_commands(old: NftRuleset, new: NftRuleset) -> Iterator[str]:
+def _ruleset_diff_commands(old: NftRuleset, new: NftRuleset) -> Iterator[str]:
     """Yields commands in an order in which nothing is used before it exists, or deleted while it is used."""
     for name, elements in old.elements.items():
         if gone := elements.items() - new.elements.get(name, {}).items():
@@ -193,14 +196,16 @@ def _endpoint_choice_rules(
 
 def _affinity_set_name(frontend: ServiceFrontend, rule: FrontendRule, endpoint: ServiceEndpoint) -> str:
     """Returns the name of the set with an endpoint's clients. It contains the timeout, which cannot be changed."""
-    return f"affinity-{rule.affinity_s}s-{_frontend_name(frontend)}-{_address_in_name(endpoint.ip)}-{endpoint.port}"
+    return (
+        f"affinity-{rule.affinity_s}s-{_frontend_name(frontend)}-{_ip_as_nft_identifier(endpoint.ip)}-{endpoint.port}"
+    )
 
 
 def _frontend_name(frontend: ServiceFrontend) -> str:
-    return f"{_address_in_name(frontend.ip)}-{frontend.port}-{frontend.protocol.lower()}"
+    return f"{_ip_as_nft_identifier(frontend.ip)}-{frontend.port}-{frontend.protocol.lower()}"
 
 
-def _address_in_name(ip: str) -> str:
+def _ip_as_nft_identifier(ip: str) -> str:
     """Returns an address as a part of a name, in which nftables allows no colons."""
     return ip.replace(":", "_")
 

@@ -21,7 +21,7 @@ class IncrementalNftRenderer:
         self._rules: Rules | None = None
         self._users: Counter[_Element] = Counter()  # how many frontends need an element; never 0
 
-    def update_script(self, rules: Rules) -> str:
+    def render_update_script(self, rules: Rules) -> str:
         """Returns the input of `nft.LOAD`; "" if nothing has changed. The first script replaces the whole table."""
         is_first, before, self._rules = self._rules is None, self._rules or {}, rules
         added = {key: rule for key, rule in rules.items() if (old := before.get(key)) is not rule and old != rule}
@@ -33,8 +33,8 @@ class IncrementalNftRenderer:
         gone = {element for element in unwanted if not self._users[element]}
         for element in gone:
             del self._users[element]
-        old_rules = None if is_first else _with_only_elements(nft.render(removed, self._cluster_cidr), gone)
-        return nft.update_script(old_rules, _with_only_elements(nft.render(added, self._cluster_cidr), new))
+        old_rules = None if is_first else _restrict_shared_set_elements(nft.render(removed, self._cluster_cidr), gone)
+        return nft.update_script(old_rules, _restrict_shared_set_elements(nft.render(added, self._cluster_cidr), new))
 
     def _shared_set_elements(self, rules: Rules) -> list[_Element]:
         """Returns the elements of shared sets, once for each frontend that needs them."""
@@ -43,11 +43,11 @@ class IncrementalNftRenderer:
         return [(table.table, name, key) for table in tables for name in _SHARED_SETS for key in table.elements[name]]
 
 
-def _with_only_elements(ruleset: nft.NftRuleset, elements: set[_Element]) -> nft.NftRuleset:
+def _restrict_shared_set_elements(ruleset: nft.NftRuleset, elements: set[_Element]) -> nft.NftRuleset:
     """Returns the ruleset with no other elements in the shared sets."""
     shared = {
         name: {key: "" for key in ruleset.elements[name] if (ruleset.table, name, key) in elements}
         for name in _SHARED_SETS
     }
-    ipv6 = ruleset.ipv6 and _with_only_elements(ruleset.ipv6, elements)
+    ipv6 = ruleset.ipv6 and _restrict_shared_set_elements(ruleset.ipv6, elements)
     return replace(ruleset, elements={**ruleset.elements, **shared}, ipv6=ipv6)

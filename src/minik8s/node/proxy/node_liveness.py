@@ -125,7 +125,7 @@ class NodeLivenessMonitor:
         for tasks, ips, work in (
             (self._attended, self._kubelets.keys() - silent - returning, self._wait_for_kubelet_stop),
             (self._returning, returning, self._wait_for_kubelet_return),
-            (self._doubted, silent, self._clear_if_kubelet_listens),
+            (self._doubted, silent, self._mark_alive_once_kubelet_listens),
         ):
             kubelets = {ip: port for ip, port in self._kubelets.items() if ip in ips}
             for ip in tasks.keys() - kubelets.keys():
@@ -170,7 +170,7 @@ class NodeLivenessMonitor:
         finally:
             self._listening.discard(ip)
 
-    async def _clear_if_kubelet_listens(self, ip: str, port: int) -> None:
+    async def _mark_alive_once_kubelet_listens(self, ip: str, port: int) -> None:
         """Ends the silence of a node whose kubelet listens. Cancelled if the node responds to pings again."""
         while True:
             if await _is_kubelet_listening(ip, port):

@@ -31,9 +31,9 @@ from minik8s.node.proxy.rules import FrontendRule, RuleRenderer, Rules, ServiceF
 from minik8s.node.proxy.sockets import OWN_NETWORK
 from minik8s.node.proxy.traffic_policy import (
     ProxyNodeSets,
-    host_of_all_nodes,
-    host_of_loopback_nodes,
-    host_of_single_node,
+    node_sets_for_loopback_nodes,
+    node_sets_for_single_node,
+    node_sets_with_all_nodes_local,
     other_node_kubelets,
 )
 from minik8s.node.proxy.userspace import UserspaceProxy
@@ -160,14 +160,14 @@ class ServiceProxy:
             self._have_nodes_changed = True
             self._dirty.set()
 
-    def _update_host_nodes(self) -> None:
+    def _update_node_sets(self) -> None:
         """Updates the data about nodes."""
         self._have_nodes_changed = False
         nodes, config = self._nodes.items.values(), self._config
         if config.node:
-            host = host_of_single_node(nodes, config.node)
+            host = node_sets_for_single_node(nodes, config.node)
         else:
-            host = (host_of_all_nodes if config.gate else host_of_loopback_nodes)(
+            host = (node_sets_with_all_nodes_local if config.gate else node_sets_for_loopback_nodes)(
                 nodes, node_ports_ip=config.node_ports_ip
             )
         if self._node_liveness:
@@ -192,7 +192,7 @@ class ServiceProxy:
         self._dirty.clear()
         nodes = len(self._nodes.items) if self._have_nodes_changed else 0
         if self._have_nodes_changed:
-            self._update_host_nodes()
+            self._update_node_sets()
         with self._syncs.time():
             rules = self._render_rules()
             if not self._kernel:
@@ -202,7 +202,7 @@ class ServiceProxy:
                 rules = {frontend: rule for frontend, rule in rules.items() if ip_address(frontend.ip).is_loopback}
             self._backend.apply(rules | self._config.forwards)
         if self._kernel and (self._host.silent or self._host.returning):
-            self._kernel.reroute_unanswered()
+            self._kernel.reroute_unanswered_connections()
         return min(nodes * _PAUSE_PER_NODE_S + len(rules) * _PAUSE_PER_RULE_S, _PAUSE_MAX_S)
 
     def _render_rules(self) -> Rules:

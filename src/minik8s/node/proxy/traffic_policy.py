@@ -35,7 +35,7 @@ class ProxyNodeSets(msgspec.Struct, frozen=True):
     """Nodes that respond again, and may not have reported yet which of their pods have ended."""
 
 
-def host_of_loopback_nodes(nodes: Iterable[Node], *, node_ports_ip: str = "") -> ProxyNodeSets:
+def node_sets_for_loopback_nodes(nodes: Iterable[Node], *, node_ports_ip: str = "") -> ProxyNodeSets:
     """Returns the host of all nodes that have a loopback address.
 
     Node ports are served at `node_ports_ip` and at each node's own address; nowhere if it is empty.
@@ -45,25 +45,25 @@ def host_of_loopback_nodes(nodes: Iterable[Node], *, node_ports_ip: str = "") ->
         for address in (node.status and node.status.addresses) or ():
             if address.type == "InternalIP" and address.address.startswith("127."):
                 places[address.address].append(node)
-    everybody = _traffic_policy_view(node for there in places.values() for node in there)
+    everybody = _node_names_and_zones(node for there in places.values() for node in there)
     if not node_ports_ip:
         return ProxyNodeSets(everybody)
     return ProxyNodeSets(
-        everybody, {ip: _traffic_policy_view(there) for ip, there in places.items()} | {node_ports_ip: everybody}
+        everybody, {ip: _node_names_and_zones(there) for ip, there in places.items()} | {node_ports_ip: everybody}
     )
 
 
-def host_of_all_nodes(nodes: Iterable[Node], *, node_ports_ip: str) -> ProxyNodeSets:
+def node_sets_with_all_nodes_local(nodes: Iterable[Node], *, node_ports_ip: str) -> ProxyNodeSets:
     """Returns the host for a machine whose cluster has a network of its own: all nodes are local."""
-    everybody = _traffic_policy_view(nodes)
+    everybody = _node_names_and_zones(nodes)
     return ProxyNodeSets(everybody, {node_ports_ip: everybody} if node_ports_ip else {})
 
 
-def host_of_single_node(nodes: Iterable[Node], name: str) -> ProxyNodeSets:
+def node_sets_for_single_node(nodes: Iterable[Node], name: str) -> ProxyNodeSets:
     """Returns the host that is one node with a network of its own. Node ports are served at its address."""
     own = [node for node in nodes if node.metadata and node.metadata.name == name]
     addresses = [address for node in own for address in (node.status and node.status.addresses) or ()]
-    place = _traffic_policy_view(own)
+    place = _node_names_and_zones(own)
     return ProxyNodeSets(place, {address.address: place for address in addresses if address.type == "InternalIP"})
 
 
@@ -88,6 +88,6 @@ def other_node_kubelets(nodes: Iterable[Node], name: str) -> dict[str, KubeletEn
     return by_address
 
 
-def _traffic_policy_view(nodes: Iterable[Node]) -> LocalNodesAndZones:
+def _node_names_and_zones(nodes: Iterable[Node]) -> LocalNodesAndZones:
     zone_of = {node.metadata.name: (node.metadata.labels or {}).get(_ZONE) for node in nodes}
     return LocalNodesAndZones(frozenset(zone_of), frozenset(zone for zone in zone_of.values() if zone))

@@ -44,7 +44,7 @@ class UserspaceUplink:
     def _start_uplink_program(self) -> bool:
         for name in self._carriers:
             try:
-                self._gate.start_uplink(name, self._network)
+                self._gate.start_userspace_network(name, self._network)
                 _run_command("ip", "route", "delete", *_EVERYWHERE.split())
                 _run_command("nft", f"add element ip minik8s carried {_WORLD}")
             except OSError as error:

@@ -49,7 +49,7 @@ class KernelRoutes:
                 await self._configure_wireguard(
                     self._tunnel, self._tunnel.wireguard_settings(behind, far), is_whole=is_whole
                 )
-        await self._run_batch("ip", route_change_commands(desired, present, self._tunnel))
+        await self._run_iproute2_batch("ip", route_change_commands(desired, present, self._tunnel))
 
     async def _routes_to_machines(self, ips: set[str]) -> dict[str, DesiredRoute]:
         """Returns how each machine is reached. Local addresses and unreachable machines are left out."""
@@ -78,7 +78,7 @@ class KernelRoutes:
         links = {link["ifname"]: link for link in await _query_ip_json("link", "show")}
         if ips:
             mtu_bytes = min(links[route["dev"]]["mtu"] for route in await _query_routes(ips))
-            await self._run_batch(
+            await self._run_iproute2_batch(
                 "ip",
                 tunnel.setup_commands(mtu_bytes, links.get(tunnel.link_name), await _query_ip_json("rule", "show")),
             )
@@ -91,8 +91,8 @@ class KernelRoutes:
         route_commands, bridge_commands = tunnel.peer_change_commands(
             ips, present_ips if is_whole else present_ips & ips
         )
-        await self._run_batch("ip", route_commands)
-        await self._run_batch("bridge", bridge_commands)
+        await self._run_iproute2_batch("ip", route_commands)
+        await self._run_iproute2_batch("bridge", bridge_commands)
 
     async def _configure_wireguard(self, tunnel: Tunnel, settings: str, *, is_whole: bool) -> None:
         """Sets the keys of the other machines. The settings contain this machine's private key, so they are not
@@ -110,7 +110,7 @@ class KernelRoutes:
                 "cannot configure encryption; the link drops all traffic", link=tunnel.link_name, error=output.strip()
             )
 
-    async def _run_batch(self, program: str, lines: list[str]) -> None:
+    async def _run_iproute2_batch(self, program: str, lines: list[str]) -> None:
         """Runs commands with `ip` or `bridge`."""
         if lines:
             code, output = await run(program, "-force", "-batch", "-", stdin="\n".join(lines) + "\n")

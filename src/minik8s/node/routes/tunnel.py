@@ -60,15 +60,15 @@ class Tunnel(msgspec.Struct, frozen=True):
 
     @property
     def _possible_link_names(self) -> tuple[str, str]:
-        return f"m8s-tunnel-{self._cluster_number}", f"m8s-secret-{self._cluster_number}"
+        return f"m8s-tunnel-{self._network_second_octet}", f"m8s-secret-{self._network_second_octet}"
 
     @property
     def routing_table(self) -> str:
         """The routing table that applies only to packets from the cluster's addresses."""
-        return f"{PROTOCOL}{self._cluster_number:03}"
+        return f"{PROTOCOL}{self._network_second_octet:03}"
 
     @property
-    def _cluster_number(self) -> int:
+    def _network_second_octet(self) -> int:
         return IPv4Network(self.network).network_address.packed[1]
 
     def setup_commands(
@@ -79,7 +79,7 @@ class Tunnel(msgspec.Struct, frozen=True):
         `mtu_bytes` is the MTU of the network below.
         """
         address = "" if self.key else f"address {hardware_address(self.ip)} "
-        kind = f"vxlan id {self._cluster_number} local {self.ip} dstport {PORT} nolearning"
+        kind = f"vxlan id {self._network_second_octet} local {self.ip} dstport {PORT} nolearning"
         inner_bytes = mtu_bytes - (ENCRYPTED_OVERHEAD_BYTES if self.key else OVERHEAD_BYTES)
         lines = []
         if not link or (address and link.get("address") != hardware_address(self.ip)):
@@ -122,7 +122,7 @@ class Tunnel(msgspec.Struct, frozen=True):
         """Returns the settings for `wg`. Packets from a machine are accepted only from its own address and the networks
         behind it.
         """
-        port = ENCRYPTED_PORT + self._cluster_number
+        port = ENCRYPTED_PORT + self._network_second_octet
         lines = ["[Interface]", f"ListenPort = {port}", f"PrivateKey = {_encode_key(private_key(self.key, self.ip))}"]
         for ip in sorted(ips):
             allowed = [f"{ip}/32", *sorted(cidr for cidr, machine in behind.items() if machine == ip)]

@@ -1,6 +1,6 @@
 """Adds devices to containers as CDI specifications (Container Device Interface) describe them.
 
-Drivers write the specifications, as JSON or YAML files. `with_devices` (pure) applies them to a container's
+Drivers write the specifications, as JSON or YAML files. `config_with_cdi_devices` (pure) applies them to a container's
 configuration: environment variables, device nodes, mounts and groups. CRI has no fields for hooks, for the types and
 most options of mounts, and for device nodes that are given by their numbers: `oci_edits` (pure) returns these for the
 engine.
@@ -104,7 +104,7 @@ def device_names(config: cri.ContainerConfig) -> list[str]:
     ]
 
 
-def with_devices(config: cri.ContainerConfig, specs: Specs) -> cri.ContainerConfig:
+def config_with_cdi_devices(config: cri.ContainerConfig, specs: Specs) -> cri.ContainerConfig:
     """Returns the configuration with the container's CDI devices. Raises CriCallError."""
     changed = cri.ContainerConfig()
     changed.CopyFrom(config)
@@ -117,7 +117,10 @@ def with_devices(config: cri.ContainerConfig, specs: Specs) -> cri.ContainerConf
 
 
 def oci_edits(config: cri.ContainerConfig, specs: Specs) -> OciContainerEdits:
-    """Returns what the container's CDI devices need beside the result of `with_devices`. Raises CriCallError."""
+    """Returns what the container's CDI devices need beside the result of `config_with_cdi_devices`.
+
+    Raises CriCallError.
+    """
     by_name: dict[str, list[dict[str, Any]]] = {}
     try:
         for hook in (hook for edits in _container_edits(config, specs) for hook in edits.get("hooks") or ()):

@@ -21,11 +21,11 @@ from minik8s.node.runtime.cdi import OciContainerEdits
 from minik8s.node.runtime.container_output import ContainerOutputCopier
 from minik8s.node.runtime.engines import exec_command, shim
 from minik8s.node.runtime.engines.engine import (
-    ContainerBundle,
     ContainerExit,
     Engine,
+    EngineContainerSpec,
     ProgramStartError,
-    RunningProgram,
+    RunningContainerProcess,
 )
 from minik8s.node.runtime.engines.exec_command import CommandResult, ExecSpec, RunningCommand
 from minik8s.node.runtime.engines.pipes import PipeWriter
@@ -70,14 +70,14 @@ class Container:
         self.written: tuple[int, DiskUsage] | None = None
         """The last measurement of the writable layer (stats.py): time in nanoseconds since the epoch, and size."""
         self._engine = engine
-        self.bundle = ContainerBundle(
+        self.bundle = EngineContainerSpec(
             record.id, self.home, self.config, record.sandbox_id, sandbox_config, runtime_handler
         )
         self._state = state
         self._clock = clock
         self._on_change = on_change
         self._log = LogFile(record.log_path)
-        self._program: RunningProgram | None = None
+        self._program: RunningContainerProcess | None = None
         self._starting = asyncio.Lock()
         """Held by `start`, so that `stop` waits for it and finds the program."""
         self.exits_at_start = False
@@ -119,7 +119,7 @@ class Container:
             raise failed_precondition(f'container "{self.record.id}" is {self.record.state}, not created')
         try:
             self._log.reopen()
-            self._attach_program(await self._engine.start(self.bundle))
+            self._set_up_output_copiers(await self._engine.start(self.bundle))
         except (OSError, ProgramStartError, asyncio.CancelledError) as error:
             self._log.close()
             problem = (
@@ -153,7 +153,7 @@ class Container:
         if program is None:
             self._record_exit(self._engine.collect_exit(self.bundle) or ContainerExit(LOST, self._clock.now_s(), why))
             return False
-        self._attach_program(program)
+        self._set_up_output_copiers(program)
         return True
 
     async def run(self) -> None:
@@ -268,7 +268,7 @@ class Container:
             user=_container_user(record),
         )
 
-    def summary(self) -> cri.Container:
+    def to_cri_container(self) -> cri.Container:
         """Returns the container as in the response to ListContainers."""
         return cri.Container(
             id=self.record.id,
@@ -315,7 +315,7 @@ class Container:
         except OSError as error:
             log.warning("container record not saved", container=self.record.id, error=error.strerror)
 
-    def _attach_program(self, program: RunningProgram) -> None:
+    def _set_up_output_copiers(self, program: RunningContainerProcess) -> None:
         self._program = program
         for name, stream in program.outputs.items():
             self.outputs[name] = ContainerOutputCopier(stream, LineSplitter(name), self._log, self._clock)

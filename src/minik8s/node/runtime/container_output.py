@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Iterator
 
 from minik8s.kit.time.clock import Clock
-from minik8s.node.runtime.engines.engine import ProgramOutput
+from minik8s.node.runtime.engines.engine import ContainerOutputStream
 from minik8s.node.runtime.logs import LineSplitter, LogFile
 
 AHEAD_BYTES_MAX = 256 * 1024  # the unread output of one client
@@ -67,7 +67,7 @@ class AttachedClientBuffer:
 class ContainerOutputCopier:
     """Copies the stdout or stderr of a running container to its log file and to attached clients."""
 
-    def __init__(self, source: ProgramOutput, splitter: LineSplitter, log: LogFile, clock: Clock) -> None:
+    def __init__(self, source: ContainerOutputStream, splitter: LineSplitter, log: LogFile, clock: Clock) -> None:
         self._source = source
         self._splitter = splitter
         self._log = log

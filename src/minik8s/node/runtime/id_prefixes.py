@@ -34,7 +34,7 @@ def find_by_prefix(what: str, prefix: str, objects: Mapping[str, T]) -> T | None
         raise operation_failed(f'an error occurred when try to find {what} "{prefix}": {error.message}') from error
 
 
-def id_for_filter(prefix: str, ids: Iterable[str]) -> str:
+def expand_list_filter_id(prefix: str, ids: Iterable[str]) -> str:
     """Returns the complete ID for a list filter.
 
     If no ID or several match, returns the prefix, which then matches nothing.

@@ -81,20 +81,23 @@ class SandboxAndContainerIndex:
 
     def select_sandboxes(self, filter_: cri.PodSandboxFilter | cri.PodSandboxStatsFilter) -> list[Sandbox]:
         """Returns the sandboxes that match the ID and labels of a filter, in any state."""
-        name, selector = id_prefixes.id_for_filter(filter_.id, self.sandboxes), dict(filter_.label_selector)
+        name, selector = id_prefixes.expand_list_filter_id(filter_.id, self.sandboxes), dict(filter_.label_selector)
         sandboxes = self._sandboxes_by_uid.get(uid, ()) if (uid := selector.get(_POD_UID)) else self.sandboxes.values()
         return [each for each in sandboxes if name in ("", each.record.id) and _matches_labels(selector, each.labels)]
 
     def select_containers(self, filter_: cri.ContainerFilter) -> list[Container]:
         """Returns the containers that match a filter."""
-        name = id_prefixes.id_for_filter(filter_.id, self.containers)
-        home, selector = id_prefixes.id_for_filter(filter_.pod_sandbox_id, self.sandboxes), dict(filter_.label_selector)
+        name = id_prefixes.expand_list_filter_id(filter_.id, self.containers)
+        home, selector = (
+            id_prefixes.expand_list_filter_id(filter_.pod_sandbox_id, self.sandboxes),
+            dict(filter_.label_selector),
+        )
         return [
             container
             for container in self.containers.values()
             if name in ("", container.record.id)
             and home in ("", container.record.sandbox_id)
-            and (not filter_.HasField("state") or container.summary().state == filter_.state.state)
+            and (not filter_.HasField("state") or container.to_cri_container().state == filter_.state.state)
             and _matches_labels(selector, container.config.labels)
         ]
 

@@ -56,7 +56,7 @@ class Sandbox:
             runtime_handler=self.record.runtime_handler,
         )
 
-    def list_entry(self) -> cri.PodSandbox:
+    def to_cri_pod_sandbox(self) -> cri.PodSandbox:
         """Returns the sandbox as in the response to ListPodSandbox."""
         return cri.PodSandbox(
             id=self.record.id,

@@ -204,7 +204,7 @@ class RuntimeService:
     def list_pod_sandbox(self, request: cri.ListPodSandboxRequest) -> cri.ListPodSandboxResponse:
         filter_ = request.filter
         sandboxes = [
-            sandbox.list_entry()
+            sandbox.to_cri_pod_sandbox()
             for sandbox in self._all.select_sandboxes(filter_)
             if not filter_.HasField("state") or sandbox.state == filter_.state.state
         ]
@@ -214,7 +214,7 @@ class RuntimeService:
         config, edits = request.config, cdi.OciContainerEdits()
         if cdi.device_names(config):
             specs = await asyncio.to_thread(cdi.read_specs)
-            config, edits = cdi.with_devices(config, specs), cdi.oci_edits(config, specs)
+            config, edits = cdi.config_with_cdi_devices(config, specs), cdi.oci_edits(config, specs)
         sandbox = self._all.get_sandbox(request.pod_sandbox_id)
         _check_sandbox_ready(sandbox)
         if not config.metadata.name:
@@ -271,7 +271,7 @@ class RuntimeService:
         return cri.RemoveContainerResponse()
 
     def list_containers(self, request: cri.ListContainersRequest) -> cri.ListContainersResponse:
-        containers = [container.summary() for container in self._all.select_containers(request.filter)]
+        containers = [container.to_cri_container() for container in self._all.select_containers(request.filter)]
         return cri.ListContainersResponse(containers=containers)
 
     def container_status(self, request: cri.ContainerStatusRequest) -> cri.ContainerStatusResponse:
@@ -319,14 +319,14 @@ class RuntimeService:
         return cri.ExecSyncResponse(stdout=result.stdout, stderr=result.stderr, exit_code=result.exit_code)
 
     def exec(self, request: cri.ExecRequest) -> cri.ExecResponse:
-        _check_streams(request)
+        _validate_stdio_options(request)
         if not request.cmd:
             raise invalid_argument("no command to execute")
         container = self._all.get_running_container(request.container_id)
         return cri.ExecResponse(url=self._streams.register_session("exec", ExecSession(container, request)))
 
     def attach(self, request: cri.AttachRequest) -> cri.AttachResponse:
-        _check_streams(request)
+        _validate_stdio_options(request)
         container = self._all.get_running_container(request.container_id)
         return cri.AttachResponse(url=self._streams.register_session("attach", AttachSession(container, request)))
 
@@ -416,7 +416,7 @@ def _check_sandbox_ready(sandbox: Sandbox) -> None:
         raise failed_precondition(f'sandbox "{sandbox.record.id}" is not ready')
 
 
-def _check_streams(request: cri.ExecRequest | cri.AttachRequest) -> None:
+def _validate_stdio_options(request: cri.ExecRequest | cri.AttachRequest) -> None:
     """Validates the requested streams, as upstream's streaming server does. Raises CriCallError."""
     if request.tty and request.stderr:
         raise invalid_argument("tty and stderr cannot both be true")

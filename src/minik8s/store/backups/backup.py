@@ -47,7 +47,7 @@ class SnapshotSummary(NamedTuple):
 def encode_backup(machine: StoreStateMachine) -> Iterator[bytes]:
     """Yield the backup of the state at the first `next`, in pieces of at most 32 KiB. The last piece is the digest."""
     digest = hashlib.sha256()
-    for data in _frame_chunks(machine.snapshot()):
+    for data in _encode_chunks_as_frames(machine.snapshot()):
         digest.update(data)
         for start in range(0, len(data), _PIECE_BYTES):
             yield data[start : start + _PIECE_BYTES]
@@ -55,7 +55,7 @@ def encode_backup(machine: StoreStateMachine) -> Iterator[bytes]:
 
 
 def read(file: BinaryIO) -> StoreStateMachine:
-    """Read the state in a backup. Raises BackupUnreadable, NewerFormat, OSError."""
+    """Read the state in a backup. Raises BackupUnreadable, DataFormatTooNewError, OSError."""
     reader = _BackupReader(file)
     machine = StoreStateMachine()
     try:
@@ -65,7 +65,7 @@ def read(file: BinaryIO) -> StoreStateMachine:
     return machine
 
 
-def for_new_cluster(machine: StoreStateMachine, *, skipped_revisions: int = 0) -> None:
+def clear_old_cluster_identity(machine: StoreStateMachine, *, skipped_revisions: int = 0) -> None:
     """Remove the data of the old cluster from a restored state: its members, its id and its terms.
 
     `skipped_revisions` is added to the revision. Clients that watch from an earlier revision then get the error that it
@@ -84,7 +84,7 @@ def snapshot_summary(machine: StoreStateMachine, size_bytes: int) -> SnapshotSum
     return SnapshotSummary(crc, mvcc.revision, mvcc.key_count, mvcc.version_count, size_bytes)
 
 
-def _frame_chunks(chunks: Iterator[bytes]) -> Iterator[bytes]:
+def _encode_chunks_as_frames(chunks: Iterator[bytes]) -> Iterator[bytes]:
     yield _MAGIC
     size_bytes = len(_MAGIC)
     for chunk in chunks:

@@ -34,10 +34,10 @@ def check_backup(source: BinaryIO) -> tuple[int, int]:
 
 def create_from_backup(source: BinaryIO, directories: Sequence[Path], without: Selectors) -> None:
     """Create the data of all members from a backup. Raises BackupUnreadable, FileExistsError, OSError."""
-    _write_member_data(backup.read(source), directories, without)
+    _write_new_cluster_data(backup.read(source), directories, without)
 
 
-def create_from_members(
+def create_from_stopped_members(
     data: Mapping[str, Path], directories: Sequence[Path], without: Selectors
 ) -> tuple[str, dict[str, str]]:
     """Create the data of all members from the stopped member with the most complete log.
@@ -55,17 +55,17 @@ def create_from_members(
     if not states:
         raise StartError("; ".join(errors))
     best = max(states, key=lambda name: states[name].position)
-    _write_member_data(states[best].machine, directories, without)
+    _write_new_cluster_data(states[best].machine, directories, without)
     return best, states[best].members
 
 
-def _write_member_data(machine: StoreStateMachine, directories: Sequence[Path], without: Selectors) -> None:
+def _write_new_cluster_data(machine: StoreStateMachine, directories: Sequence[Path], without: Selectors) -> None:
     # Alarms refer to members that are gone. The new members check their free space themselves.
     machine.alarms.raised.clear()
     for key, end in without:
         request = rpc_pb2.DeleteRangeRequest(key=key, range_end=end)
         machine.apply(commands.DELETE_RANGE + request.SerializeToString())
-    backup.for_new_cluster(machine, skipped_revisions=LEAP)
+    backup.clear_old_cluster_identity(machine, skipped_revisions=LEAP)
     for directory in directories:
         write_member_data(machine, directory)
 

@@ -77,10 +77,10 @@ class RaftCore(PeerTrackingMixin):
 
     def tick(self) -> None:
         """Do what is due: start an election, commit, apply, send heartbeats."""
-        self.advance()
+        self.tick_without_replicating()
         self.replicate()
 
-    def advance(self) -> None:
+    def tick_without_replicating(self) -> None:
         """Do what `tick` does, except for `replicate`, which the caller does after it has appended entries."""
         now_s = self._clock.monotonic_s()
         if self.is_leader():
@@ -137,7 +137,7 @@ class RaftCore(PeerTrackingMixin):
             self._SyncObj__newAppendEntriesTime = float("-inf")
             self._reset_progress(peer)
         elif not self.elections.is_leader_fresh and self._can_win_election() and not could_win:
-            self._wait_before_standing()
+            self._reset_election_deadline()
 
     def on_disconnected(self, peer: str) -> None:
         self._SyncObj__onNodeDisconnected(self._pysyncobj_node(peer))
@@ -147,7 +147,7 @@ class RaftCore(PeerTrackingMixin):
             # timeout. If only the connection is broken, PreVote prevents an election.
             self.elections.on_leader_lost()
             self._SyncObj__raftLeader = None
-            self._wait_before_standing()
+            self._reset_election_deadline()
 
     def step(self, peer: str, message: Message) -> None:
         """Process a Raft message of a peer."""
@@ -181,12 +181,12 @@ class RaftCore(PeerTrackingMixin):
 
     # Elections.
 
-    def _wait_before_standing(self) -> None:
+    def _reset_election_deadline(self) -> None:
         self._SyncObj__raftElectionDeadline = self._clock.monotonic_s() + self.elections.timeout_s()
 
     def _start_pre_vote(self) -> None:
         """Start a round of PreVote. An election starts only if a majority would vote for this member."""
-        self._wait_before_standing()
+        self._reset_election_deadline()
         if not self._can_win_election():
             return
         self._SyncObj__raftLeader = None
@@ -242,7 +242,7 @@ class RaftCore(PeerTrackingMixin):
             self._SyncObj__setCurrentTerm(term, None)
             self._SyncObj__setState(_FOLLOWER)
             self._SyncObj__raftLeader = None
-            self._wait_before_standing()
+            self._reset_election_deadline()
 
     def _SyncObj__generateRaftTimeout(self) -> float:
         return self.elections.timeout_s()
@@ -351,7 +351,7 @@ class RaftCore(PeerTrackingMixin):
         self._has_deferred = False
         if not self.is_leader() or not self._followers:
             return
-        is_round = self._begin_round_if_due() or is_heartbeat
+        is_round = self._begin_replication_round_if_due() or is_heartbeat
         last_index, commit_index = self.journal.last_index, self._SyncObj__raftCommitIndex
         for peer, node in self._followers:
             progress = self._progress[peer]
@@ -368,7 +368,7 @@ class RaftCore(PeerTrackingMixin):
             elif not (lacks_entries and peer in self._pacing.prompt and self._send_entries(peer, progress)):
                 self._has_deferred = True
 
-    def _begin_round_if_due(self) -> bool:
+    def _begin_replication_round_if_due(self) -> bool:
         """Start a round if one is due. Returns whether all followers are served now."""
         pacing, now_s = self._pacing, self._clock.monotonic_s()
         if not pacing.is_busy(now_s):

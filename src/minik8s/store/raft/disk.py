@@ -58,7 +58,7 @@ class RaftStorage(Protocol):
         a new segment starts. `last_index` is the index of the group's last entry.
         """
 
-    async def drop_before(self, index: int) -> None:
+    async def drop_entries_before(self, index: int) -> None:
         """Delete entries before `index`, as far as whole segments can be deleted."""
 
     def snapshot_chunks(self) -> Iterator[bytes]:
@@ -112,10 +112,10 @@ class FileRaftStorage:
         else:
             self._segments.append(group, preamble, last_index)
 
-    async def drop_before(self, index: int) -> None:
+    async def drop_entries_before(self, index: int) -> None:
         assert self._log_thread
         self._is_dropping = True  # Only one thread at a time may use the segments.
-        await self._log_thread.call(self._segments.drop_before, index)
+        await self._log_thread.call(self._segments.drop_entries_before, index)
         self._is_dropping = False
 
     def snapshot_chunks(self) -> Iterator[bytes]:
@@ -143,12 +143,12 @@ class FileRaftStorage:
             self._snapshots.read_newest_header()  # Fail on an unreadable snapshot before a torn log is cut.
             state = self._segments.open()
             state.snapshot = self._snapshots.open()
-            state.joins = self._was_added_later()
+            state.joins = self._joined_existing_cluster()
         except OSError as error:
             raise StartError(f"cannot use the data directory: {error}") from error
         return state
 
-    def _was_added_later(self) -> bool | None:
+    def _joined_existing_cluster(self) -> bool | None:
         """Return whether the member was added to a running cluster. Its first start records that. Raises OSError."""
         if not self._segments.is_empty:
             text = self._first_state.read_text() if self._first_state.exists() else ""

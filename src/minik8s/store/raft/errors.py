@@ -17,27 +17,27 @@ class ProposalTimeout(RaftError):
     """There was no result in time: the command may have been applied, or may still be."""
 
 
-class NotProposed(RaftError):
+class CommandNotProposed(RaftError):
     """The command is in no log: it was not applied, and never will be."""
 
 
-class NotStarted(NotProposed):
+class NotStarted(CommandNotProposed):
     """The command was not proposed, because the member is not running, or is stopping."""
 
 
-class NoLeader(NotProposed):
+class NoLeader(CommandNotProposed):
     """The command was not proposed, because no leader appeared within the timeout."""
 
 
-class TooManyProposals(NotProposed):
+class TooManyProposals(CommandNotProposed):
     """The command was not proposed, because too many are waiting on this member. The caller should slow down."""
 
 
-class CommandTooLarge(NotProposed):
+class CommandTooLarge(CommandNotProposed):
     """The command is larger than one log entry may be."""
 
 
-class MembershipRefused(NotProposed):
+class MembershipRefused(CommandNotProposed):
     """The requested change of the members is not possible. Nothing was changed."""
 
 
@@ -82,7 +82,7 @@ class MemberRemoved(StartError):
         )
 
 
-class DataLost(StartError):
+class MemberDataLost(StartError):
     """This member was part of the cluster, but its data is gone. It must not vote again under its old name."""
 
     def __init__(self, name: str, data_dir: Path, witness: str) -> None:

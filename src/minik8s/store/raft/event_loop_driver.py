@@ -46,12 +46,12 @@ class EventLoopDriver:
     def call_and_schedule(self, work: Callable[..., None], *args: Any) -> None:
         """Call `work`, and then schedule the member's work."""
         if self.is_running:
-            self._call_guarded(work, *args)
+            self._call_and_stop_on_error(work, *args)
             self.schedule_soon()
 
-    def call_and_schedule_if(self, work: Callable[..., bool], *args: Any) -> None:
+    def call_and_schedule_if_true(self, work: Callable[..., bool], *args: Any) -> None:
         """Call `work`, and then schedule the member's work if it has returned True."""
-        if self.is_running and self._call_guarded(work, *args):
+        if self.is_running and self._call_and_stop_on_error(work, *args):
             self.schedule_soon()
 
     def schedule_within(self, wait_s: float) -> None:
@@ -84,9 +84,9 @@ class EventLoopDriver:
     def _run_scheduled_work(self) -> None:
         self._is_due = False
         if self.is_running:
-            self._call_guarded(self._take)
+            self._call_and_stop_on_error(self._take)
 
-    def _call_guarded(self, work: Callable[..., bool | None], *args: Any) -> bool | None:
+    def _call_and_stop_on_error(self, work: Callable[..., bool | None], *args: Any) -> bool | None:
         try:
             return work(*args)
         except Exception as error:  # A bug must stop the whole member, not only a callback.

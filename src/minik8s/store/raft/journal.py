@@ -155,7 +155,7 @@ class Journal(PySyncObjJournal):
         if state.snapshot and state.snapshot.configuration:
             self._configurations.append((state.snapshot.index, state.snapshot.configuration))
         for command, index, _ in self._entries:
-            self._note_configuration(command, index)
+            self._track_configuration_entry(command, index)
         if gives_way:
             self._queue_record(SnapshotInstalled(self.first_index, self._entries[0][2]))
 
@@ -225,7 +225,7 @@ class Journal(PySyncObjJournal):
         )
         return configuration if at else None
 
-    def _note_configuration(self, command: bytes, index: int) -> None:
+    def _track_configuration_entry(self, command: bytes, index: int) -> None:
         if configuration := decode_entry(command):
             self._configurations.append((index, configuration))
 
@@ -277,7 +277,7 @@ class Journal(PySyncObjJournal):
         self.durable_index = self._taken_index
         self.durable_sequence = self._taken_sequence
 
-    def state_records(self) -> bytes:
+    def segment_start_records(self) -> bytes:
         """Return the records that a new segment starts with: term, vote and commit index before the group that was
         taken last. Thus each segment needs other segments only for their entries.
         """
@@ -309,7 +309,7 @@ class Journal(PySyncObjJournal):
         assert not self._entries or term >= self._entries[-1][2], "terms never decrease along the log"
         self._entries.append((command, idx, term))
         self.size_bytes += len(command)
-        self._note_configuration(command, idx)
+        self._track_configuration_entry(command, idx)
         self._queue_record(EntryAppended(idx, term, command))
 
     def _truncate(self, index: int) -> None:

@@ -18,7 +18,7 @@ class MessageReceiver(Protocol):
     def on_message(self, peer: str, message: Message) -> None:
         """Process a message from `peer`, whose identity is verified."""
 
-    def has_no_state(self) -> bool:
+    def has_empty_raft_state(self) -> bool:
         """Whether this member has no term, vote or entry."""
 
     def was_in_cluster(self, peer: str) -> bool:

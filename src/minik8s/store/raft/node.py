@@ -24,7 +24,7 @@ from minik8s.store.raft.core import RaftCore, make_core
 from minik8s.store.raft.disk import FileRaftStorage, RaftStorage
 from minik8s.store.raft.durability_gate import DurabilityGate
 from minik8s.store.raft.election import ElectionState
-from minik8s.store.raft.errors import DataLost, MemberRemoved, NotStarted
+from minik8s.store.raft.errors import MemberDataLost, MemberRemoved, NotStarted
 from minik8s.store.raft.event_loop_driver import EventLoopDriver
 from minik8s.store.raft.journal import Journal, RecoveredLogState
 from minik8s.store.raft.leadership import LeadershipNotifier
@@ -190,7 +190,8 @@ class RaftNode:
     async def propose(self, command: bytes) -> Any:
         """Apply `command` on every member. Returns its result on this member, after commit. Works on any member.
 
-        Raises subclasses of NotProposed if it was certainly not applied, and ProposalTimeout if the outcome is unknown.
+        Raises subclasses of CommandNotProposed if it was certainly not applied, and ProposalTimeout if the outcome is
+        unknown.
         """
         outcome = self._proposer.queue_command(command)
         if not self._proposer.is_batching:
@@ -282,20 +283,20 @@ class RaftNode:
 
     def on_message(self, peer: str, message: Message) -> None:
         if isinstance(message, AppendEntries):
-            self._turns.call_and_schedule_if(self._core.on_append, peer, message)
+            self._turns.call_and_schedule_if_true(self._core.on_append, peer, message)
         elif isinstance(message, AppendEntriesReply):
-            self._turns.call_and_schedule_if(self._core.on_ack, peer, message)
+            self._turns.call_and_schedule_if_true(self._core.on_ack, peer, message)
         else:
             self._turns.call_and_schedule(self._dispatch_message, peer, message)
 
-    def has_no_state(self) -> bool:
+    def has_empty_raft_state(self) -> bool:
         return self.term == 0 and self.last_index <= 1  # PySyncObj begins every log with an entry of its own
 
     def was_in_cluster(self, peer: str) -> bool:
         return self._has_run(peer)
 
     def on_data_lost(self, peer: str) -> None:
-        self._turns.fail(DataLost(self.name, self.config.data_dir, peer))
+        self._turns.fail(MemberDataLost(self.name, self.config.data_dir, peer))
 
     # Internal.
 
@@ -333,7 +334,7 @@ class RaftNode:
 
     def _process_pending_work(self) -> None:
         core = self._core
-        core.advance()
+        core.tick_without_replicating()
         self._leadership.notify_if_changed(core)
         self._update_network_peers()
         leader = core.leader()
@@ -376,7 +377,7 @@ class RaftNode:
 
     def _apply_entry(self, index: int, term: int, entry: bytes) -> None:
         batch = decode_batch(entry)
-        self._proposer.requeue_before_term(term)
+        self._proposer.requeue_older_term_batches(term)
         if batch:
             self._proposer.on_batch_applied(batch, [self._machine.apply(command) for command in batch.commands])
         elif configuration := decode_entry(entry):

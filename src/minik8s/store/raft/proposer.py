@@ -78,7 +78,7 @@ class Proposer:
     # Called by RaftNode for its callers.
 
     def queue_command(self, command: bytes) -> asyncio.Future[Any]:
-        """Queue a command. Raises a subclass of NotProposed if it cannot be proposed."""
+        """Queue a command. Raises a subclass of CommandNotProposed if it cannot be proposed."""
         if not self.is_open:
             raise NotStarted("the member is not running")
         if len(command) > self.config.max_command_bytes:
@@ -144,7 +144,7 @@ class Proposer:
         for proposal, result in zip(sent.proposals, results, strict=True):
             self._resolve_proposal(proposal, result=result)
 
-    def requeue_before_term(self, term: int) -> None:
+    def requeue_older_term_batches(self, term: int) -> None:
         """Queue batches of terms before `term` again: an entry of `term` was applied, so they cannot be committed any
         more."""
         if term == self._passed_term:

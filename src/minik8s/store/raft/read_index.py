@@ -157,7 +157,7 @@ class ReadIndex:
             self._number += 1
             self._question = ReadIndexRequest(self._number, view.leader, self.clock.monotonic_s(), reads)
             self.send(view.leader, ReadRequest(self._number))
-        return self._advance_round(view)
+        return self._advance_confirmation_round(view)
 
     def fail_timed_out(self) -> None:
         """Fail reads whose time is up."""
@@ -210,7 +210,7 @@ class ReadIndex:
         self._askers = PendingReads()
         self._round = None
 
-    def _advance_round(self, view: RaftStateForReads) -> float | None:
+    def _advance_confirmation_round(self, view: RaftStateForReads) -> float | None:
         if self._round and view.configuration.is_majority(self._round.confirmed):
             finished, self._round = self._round, None
             self._wait_until_applied(finished.askers.reads, finished.index)
@@ -231,7 +231,7 @@ class ReadIndex:
         self._number += 1
         self._round = LeadershipConfirmation(self._number, view.term, view.commit_index, askers, {self.config.name})
         self._request_confirmations(self._round, view)
-        return self._advance_round(view) if view.configuration.quorum == 1 else None
+        return self._advance_confirmation_round(view) if view.configuration.quorum == 1 else None
 
     def _request_confirmations(
         self, round_: LeadershipConfirmation, view: RaftStateForReads, *, everyone: bool = False

@@ -9,7 +9,7 @@ crash before that leaves the member as it was.
 import asyncio
 from collections.abc import Awaitable, Callable
 
-from minik8s.kit.process.format_versions import NewerFormat
+from minik8s.kit.process.format_versions import DataFormatTooNewError
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.store.raft.config import RaftConfig
@@ -162,7 +162,7 @@ class SnapshotReceiver:
     async def _finish_transfer(self, peer: str, draft: SnapshotWriter) -> bool:
         try:
             header = await draft.verify()
-        except (LogCorrupt, NewerFormat) as error:
+        except (LogCorrupt, DataFormatTooNewError) as error:
             log.warning(
                 "received an unreadable snapshot; waiting for another one", member=self._config.name, why=str(error)
             )

@@ -92,7 +92,7 @@ def read_payloads(path: Path, pieces: Iterator[bytes]) -> Iterator[bytes]:
 
 
 def read_header(path: Path, payload: bytes) -> SnapshotHeader:
-    """Decode a snapshot's header. Raises LogCorrupt, NewerFormat."""
+    """Decode a snapshot's header. Raises LogCorrupt, DataFormatTooNewError."""
     try:
         format_versions.check_format_version(path, _decode_mark(payload).format, FORMAT)
         header = _decode(payload)
@@ -111,7 +111,10 @@ class SnapshotDirectory:
         self.current: SnapshotHeader | None = None
 
     def read_newest_header(self) -> SnapshotHeader | None:
-        """Read the header of the newest snapshot; changes nothing. Raises LogCorrupt, NewerFormat, OSError."""
+        """Read the header of the newest snapshot; changes nothing.
+
+        Raises LogCorrupt, DataFormatTooNewError, OSError.
+        """
         path = max(self._directory.glob("*.snap"), default=None)
         if path is None:
             return None

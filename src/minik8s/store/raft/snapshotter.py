@@ -117,7 +117,7 @@ class RaftSnapshotter:
         keep_from = min(index - self._config.keep_entries, index if sending is None else sending)
         if keep_from > self._journal.first_index:
             self._journal.compact(keep_from)
-            await self._disk.drop_before(keep_from)
+            await self._disk.drop_entries_before(keep_from)
 
     async def _write_snapshot(self, header: SnapshotHeader, chunks: Iterator[bytes]) -> int:
         framer = SnapshotFrameEncoder()

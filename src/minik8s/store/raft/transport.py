@@ -158,7 +158,7 @@ class SocketNetwork:
             self.config.cluster_token,
             self.config.name,
             receiver,
-            is_blank=node.has_no_state(),
+            is_blank=node.has_empty_raft_state(),
             knows_you=node.was_in_cluster(receiver),
         )
 
@@ -166,7 +166,7 @@ class SocketNetwork:
         """Check that neither side has lost its data. A member without its vote could vote a second time in the same
         term."""
         node = self._require_receiver()
-        if hello.knows_you and node.has_no_state():
+        if hello.knows_you and node.has_empty_raft_state():
             node.on_data_lost(hello.sender)
             return False
         if hello.is_blank and node.was_in_cluster(hello.sender):
@@ -214,7 +214,7 @@ class PeerLink(asyncio.Protocol):
             return
         self._hello_timer = asyncio.get_running_loop().call_later(self._config.hello_timeout_s, self.abort)
         if self._expected:
-            self._send_hello(self._expected)
+            self._send_handshake(self._expected)
 
     def connection_lost(self, error: Exception | None) -> None:
         if self._hello_timer:
@@ -273,12 +273,12 @@ class PeerLink(asyncio.Protocol):
             return
         if not isinstance(message, PeerHandshake):
             raise PeerHandshakeRefused("the first frame is not Hello")
-        peer = self._check_hello(message)
+        peer = self._check_handshake(message)
         if self._hello_timer:
             self._hello_timer.cancel()
         self.peer = peer
         if not self._expected:
-            self._send_hello(peer)
+            self._send_handshake(peer)
         if not self._network.neither_lost_data(message):
             assert self._transport
             self._transport.close()  # Not abort(): the peer must still receive our Hello.
@@ -286,7 +286,7 @@ class PeerLink(asyncio.Protocol):
         self.is_established = True
         self._network.on_link_established(self, peer)
 
-    def _check_hello(self, hello: PeerHandshake) -> str:
+    def _check_handshake(self, hello: PeerHandshake) -> str:
         own = self._config.name
         supported = self._config.protocols
         if hello.version != self.protocol or hello.version not in supported:
@@ -314,7 +314,7 @@ class PeerLink(asyncio.Protocol):
         names = [value for part in certificate.get("subject", ()) for key, value in part if key == "commonName"]
         return names[0] if len(names) == 1 else None
 
-    def _send_hello(self, receiver: str) -> None:
+    def _send_handshake(self, receiver: str) -> None:
         self.write(self._network.build_hello(receiver, self.protocol))
 
     def _remote_address(self) -> str:

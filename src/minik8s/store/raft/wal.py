@@ -167,7 +167,7 @@ class LogSegments:
                 f"nothing it acknowledged is lost. Make room or repair the disk, then start it again"
             ) from error
 
-    def drop_before(self, index: int) -> None:
+    def drop_entries_before(self, index: int) -> None:
         """Delete the oldest segments that contain no entry from `index` on; never the newest segment."""
         for segment in list(self._highest)[:-1]:
             if self._highest[segment] >= index:
@@ -273,7 +273,7 @@ class LogSegments:
                 raise LogCorrupt(path, 0, f"segment {self._segment_path(first + place).name} is missing")
             data = path.read_bytes()
             is_last = path == paths[-1]
-            self._check_owner(path, data)
+            self._check_segment_header(path, data)
             frames, good = scan_segment(path, data, expected=expected, is_last=is_last)
             if is_last:
                 self._check_end_marker(path, good, frames[-1][0] if frames else (expected or _LOWEST_NUMBER) - 1)
@@ -310,7 +310,7 @@ class LogSegments:
         self._next_segment = first + len(paths)
         return state
 
-    def _check_owner(self, path: Path, data: bytes) -> None:
+    def _check_segment_header(self, path: Path, data: bytes) -> None:
         """Check that a segment belongs to this member and has a supported format. Raises StartError."""
         first = decode_frame_at(data, 0)
         if first is None:

@@ -30,7 +30,7 @@ class JournalWriter:
             await self._due.wait()
             self._due.clear()
             while group := journal.take_new_records():
-                await self._disk.append(group, journal.state_records(), journal.last_index)
+                await self._disk.append(group, journal.segment_start_records(), journal.last_index)
                 journal.mark_durable()
                 self._gate.release_messages()
                 self._written()

@@ -18,7 +18,7 @@ from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.run import StartError
 from minik8s.kit.rpc.headers import GrpcRequestHeaders
 from minik8s.kit.rpc.limits import RpcLimits
-from minik8s.kit.rpc.methods import Method, Resolve, StreamingMethod, UnaryMethod, failing_method
+from minik8s.kit.rpc.methods import Method, Resolve, StreamingMethod, UnaryMethod, always_failing_method
 from minik8s.kit.rpc.server import RpcServer
 from minik8s.kit.rpc.server_call import ServerCall
 from minik8s.kit.rpc.status import RpcError, StatusCode
@@ -150,14 +150,14 @@ class _MethodTable:
             if _HAS_LEADER in head.metadata:
                 self._service.require_leader()
         except EtcdError as error:
-            return failing_method(_to_rpc_error(error))
+            return always_failing_method(_to_rpc_error(error))
         if method := self._methods.get(head.path):
             return method
         service, _, call = head.path.removeprefix("/etcdserverpb.").partition("/")
         if service != "Auth":
-            return failing_method(_to_rpc_error(unimplemented(head.path)))
+            return always_failing_method(_to_rpc_error(unimplemented(head.path)))
         is_login = call in ("Authenticate", "AuthDisable")
-        return failing_method(_to_rpc_error(EtcdError(AUTH_NOT_ENABLED if is_login else NO_USERS)))
+        return always_failing_method(_to_rpc_error(EtcdError(AUTH_NOT_ENABLED if is_login else NO_USERS)))
 
 
 class _BidiStreamHandlers:

@@ -22,7 +22,7 @@ class Retention(msgspec.Struct, frozen=True):
 
 
 class AutoCompaction:
-    """Computes the revision at which to compact the store automatically. Call `due_revision` regularly."""
+    """Computes the revision at which to compact the store automatically. Call `revision_to_compact` regularly."""
 
     def __init__(self, retention: Retention, *, now_s: float) -> None:
         self._retention = retention
@@ -31,19 +31,19 @@ class AutoCompaction:
         self._compacted_at_s = now_s
         self._seen: deque[tuple[float, int]] = deque()  # oldest first
 
-    def due_revision(self, now_s: float, revision: int) -> int | None:
+    def revision_to_compact(self, now_s: float, revision: int) -> int | None:
         """Return the revision to compact at now, or None. It may already be compacted."""
         if not self._is_periodic:
-            return self._if_interval_is_over(now_s, revision - int(self._retention.amount))
+            return self._take_revision_if_due(now_s, revision - int(self._retention.amount))
         if not self._seen or now_s - self._seen[-1][0] >= self._interval_s / _SAMPLES_PER_PERIOD:
             self._seen.append((now_s, revision))
         horizon_s = now_s - self._retention.amount
         while len(self._seen) > 1 and self._seen[1][0] <= horizon_s:
             self._seen.popleft()
         at_s, oldest = self._seen[0]
-        return self._if_interval_is_over(now_s, oldest) if at_s <= horizon_s else None
+        return self._take_revision_if_due(now_s, oldest) if at_s <= horizon_s else None
 
-    def _if_interval_is_over(self, now_s: float, revision: int) -> int | None:
+    def _take_revision_if_due(self, now_s: float, revision: int) -> int | None:
         if now_s - self._compacted_at_s < self._interval_s:
             return None
         self._compacted_at_s = now_s

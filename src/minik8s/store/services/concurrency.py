@@ -64,7 +64,7 @@ class LockQueues:
         )
         return (await self._run_txn(request)).header.revision
 
-    async def set_value(self, place: QueuePosition, value: bytes) -> int | None:
+    async def put_value_at_position(self, place: QueuePosition, value: bytes) -> int | None:
         """Write a new value at a position. Returns the revision, or None if the position is not valid any more."""
         put = rpc_pb2.PutRequest(key=place.key, value=value, lease=place.lease)
         request = rpc_pb2.TxnRequest(
@@ -90,7 +90,7 @@ class LockQueues:
         record = response.responses[0].response_range.kvs[0]
         place = QueuePosition(key, record.create_revision, lease)
         if record.value != value:
-            await self.set_value(place, value)
+            await self.put_value_at_position(place, value)
         return place
 
     async def _wait_until_first(self, prefix: bytes, place: QueuePosition) -> None:
@@ -172,7 +172,7 @@ class ElectionService:
         return election_pb2.CampaignResponse(header=self._response_header(), leader=leader)
 
     async def proclaim(self, request: election_pb2.ProclaimRequest) -> election_pb2.ProclaimResponse:
-        revision = await self._lines.set_value(_leader_position(request.leader), request.value)
+        revision = await self._lines.put_value_at_position(_leader_position(request.leader), request.value)
         if revision is None:
             raise EtcdError(ELECTION_NOT_LEADER)
         return election_pb2.ProclaimResponse(header=self._service.response_header(revision))

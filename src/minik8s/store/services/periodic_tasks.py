@@ -95,7 +95,7 @@ class PeriodicTasks:
             return
         service = self._service
         # All members count, so that a new leader continues at the same point.
-        revision = self._compaction.due_revision(self._clock.monotonic_s(), service.mvcc.revision)
+        revision = self._compaction.revision_to_compact(self._clock.monotonic_s(), service.mvcc.revision)
         if revision and service.consensus.is_leader and revision > service.mvcc.compact_revision:
             log.info("compacting", revision=revision)
             await service.compact(rpc_pb2.CompactionRequest(revision=revision))
@@ -106,7 +106,7 @@ class PeriodicTasks:
         if not consensus.is_leader or not len(leases):
             return
         if leases.term < term:
-            await self._service.propose(commands.take_over_command(term))
+            await self._service.propose(commands.restart_lease_timers_command(term))
         run_out = self._service.expiry.expired_leases(self._config.revocations_per_beat)
         if not run_out:
             return

@@ -43,12 +43,12 @@ def check_delete_range(request: rpc_pb2.DeleteRangeRequest) -> None:
 def check_txn(request: rpc_pb2.TxnRequest, operations_max: int) -> None:
     """Validate a transaction. All nested transactions together may have `operations_max` operations in their longest
     lists."""
-    if _check_txn_parts(request, operations_max) > 1:  # A single change repeats no key.
-        _puts_and_deletes(request.success)
-        _puts_and_deletes(request.failure)
+    if _check_txn_and_count_writes(request, operations_max) > 1:  # A single change repeats no key.
+        _put_keys_and_deleted_ranges(request.success)
+        _put_keys_and_deleted_ranges(request.failure)
 
 
-def _check_txn_parts(request: rpc_pb2.TxnRequest, operations_max: int) -> int:
+def _check_txn_and_count_writes(request: rpc_pb2.TxnRequest, operations_max: int) -> int:
     """Returns the number of puts and deletions in all branches."""
     compares, success, failure = request.compare, request.success, request.failure
     longest = max(len(compares), len(success), len(failure))
@@ -76,12 +76,12 @@ def _check_operation(operation: rpc_pb2.RequestOp, operations_max: int) -> int:
             check_delete_range(operation.request_delete_range)
             return 1
         case "request_txn":
-            return _check_txn_parts(operation.request_txn, operations_max)
+            return _check_txn_and_count_writes(operation.request_txn, operations_max)
         case _:
             raise EtcdError(KEY_NOT_FOUND)
 
 
-def _puts_and_deletes(operations: Iterable[rpc_pb2.RequestOp]) -> tuple[set[bytes], list[Selector]]:
+def _put_keys_and_deleted_ranges(operations: Iterable[rpc_pb2.RequestOp]) -> tuple[set[bytes], list[Selector]]:
     """Return the keys that a branch puts and the ranges that it deletes, including nested transactions.
 
     Raises EtcdError if a key would change twice. As in etcd's checkIntervals, both branches of a nested transaction may
@@ -96,9 +96,9 @@ def _puts_and_deletes(operations: Iterable[rpc_pb2.RequestOp]) -> tuple[set[byte
     for operation in operations:
         if not operation.HasField("request_txn"):
             continue
-        then_puts, then_deletes = _puts_and_deletes(operation.request_txn.success)
-        else_puts, else_deletes = _puts_and_deletes(operation.request_txn.failure)
-        if (then_puts | else_puts) & puts or _deletes_any(deletes, then_puts | else_puts):
+        then_puts, then_deletes = _put_keys_and_deleted_ranges(operation.request_txn.success)
+        else_puts, else_deletes = _put_keys_and_deleted_ranges(operation.request_txn.failure)
+        if (then_puts | else_puts) & puts or _is_any_key_deleted(deletes, then_puts | else_puts):
             raise EtcdError(DUPLICATE_KEY)
         puts |= then_puts | else_puts
         deletes += then_deletes + else_deletes
@@ -106,11 +106,11 @@ def _puts_and_deletes(operations: Iterable[rpc_pb2.RequestOp]) -> tuple[set[byte
         if not operation.HasField("request_put"):
             continue
         key = operation.request_put.key
-        if key in puts or _deletes_any(deletes, {key}):
+        if key in puts or _is_any_key_deleted(deletes, {key}):
             raise EtcdError(DUPLICATE_KEY)
         puts.add(key)
     return puts, deletes
 
 
-def _deletes_any(deletes: list[Selector], keys: set[bytes]) -> bool:
+def _is_any_key_deleted(deletes: list[Selector], keys: set[bytes]) -> bool:
     return any(in_range(key, *selector) for selector in deletes for key in keys)

@@ -268,7 +268,7 @@ class KvWatchLeaseService:
     async def _check_space_quota(self, command: bytes) -> None:
         """Reject a command that adds data, as the quota is reached, and raise the alarm NOSPACE for the whole
         cluster."""
-        if not alarms.needs_space(command[:1], command[1:]):
+        if not alarms.command_adds_data(command[:1], command[1:]):
             return
         if not self.machine.alarms.list_alarms(rpc_pb2.NOSPACE):
             log.error(

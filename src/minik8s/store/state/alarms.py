@@ -55,14 +55,14 @@ class Alarms:
             return
         if kind in _KEYS_AND_LEASES:
             self.check_read()
-        if self._is_raised(rpc_pb2.NOSPACE) and needs_space(kind, payload):
+        if self._is_raised(rpc_pb2.NOSPACE) and command_adds_data(kind, payload):
             raise EtcdError(NO_SPACE)
 
     def _is_raised(self, kind: int) -> bool:
         return any(kind == raised for _, raised in self.raised)
 
 
-def needs_space(kind: bytes, payload: bytes) -> bool:
+def command_adds_data(kind: bytes, payload: bytes) -> bool:
     """Whether a command adds data. For a transaction: whether any of its branches contains a put, executed or not."""
     if kind == commands.TXN:
         return _contains_put(rpc_pb2.TxnRequest.FromString(payload))

@@ -42,16 +42,16 @@ def expire_lease_command(expiration: LeaseExpiration) -> bytes:
     return LEASE_EXPIRE + _EXPIRATION.pack(*expiration)
 
 
-def read_expiration(payload: bytes) -> LeaseExpiration:
+def decode_lease_expiration(payload: bytes) -> LeaseExpiration:
     return LeaseExpiration(*_EXPIRATION.unpack(payload))
 
 
-def take_over_command(term: int) -> bytes:
+def restart_lease_timers_command(term: int) -> bytes:
     """Create the command with which a new leader restarts the timers of all leases."""
     return LEASE_TAKE_OVER + _TERM.pack(term)
 
 
-def read_term(payload: bytes) -> int:
+def decode_term(payload: bytes) -> int:
     return int(_TERM.unpack(payload)[0])
 
 
@@ -61,5 +61,5 @@ def set_cluster_id_command(cluster_id: int) -> bytes:
     return CLUSTER + _CLUSTER.pack(cluster_id)
 
 
-def read_cluster_id(payload: bytes) -> int:
+def decode_cluster_id(payload: bytes) -> int:
     return int(_CLUSTER.unpack(payload)[0])

@@ -55,7 +55,7 @@ def _mod_revision(record: KeyVersion) -> int:
     return record.mod_revision
 
 
-def _compacted_count(versions: list[KeyVersion], revision: int) -> int:
+def _count_compactable_versions(versions: list[KeyVersion], revision: int) -> int:
     """Return how many of the oldest versions of a key a compaction at `revision` deletes."""
     newest = bisect_right(versions, revision, key=_mod_revision) - 1
     if newest < 0:
@@ -80,7 +80,7 @@ class MvccSnapshot(NamedTuple):
             if versions[0].mod_revision >= self.first_batch:
                 continue
             is_plain = len(versions) == 1 and versions[0].version
-            oldest = 0 if is_plain else _compacted_count(versions, self.compact_revision)
+            oldest = 0 if is_plain else _count_compactable_versions(versions, self.compact_revision)
             if oldest < len(versions) and versions[oldest].mod_revision < self.first_batch:
                 yield versions[oldest]
 
@@ -149,7 +149,7 @@ class Mvcc:
             stop = min(last, first + limit) if limit else last
             return [self._versions[k][-1] for k in self._live[first:stop]], max(last - first, 0)
         records = list(islice(self._records_at(key, end, at), limit or None))
-        return records, self._count_at(key, end, at) if limit and len(records) == limit else len(records)
+        return records, self._count_keys_at_revision(key, end, at) if limit and len(records) == limit else len(records)
 
     def count(self, key: bytes, end: bytes, *, revision: int = 0) -> int:
         """Return the number of keys in [key, end) at `revision`. Raises the same errors as `range`."""
@@ -308,7 +308,7 @@ class Mvcc:
         keys = self._keys.irange(key, None if end == FROM_KEY else end, inclusive=(True, False))
         return (record for candidate in keys if (record := self.get(candidate, revision)))
 
-    def _count_at(self, key: bytes, end: bytes, revision: int) -> int:
+    def _count_keys_at_revision(self, key: bytes, end: bytes, revision: int) -> int:
         """Count the keys of a range at a past revision, in the cheapest of three ways: from the count for an earlier
         page, from today's count and the changes since, or key by key."""
         first, last = self._range_bounds(self._keys, key, end)
@@ -346,7 +346,7 @@ class Mvcc:
         versions = self._versions.get(key)
         if versions is None:
             return
-        keep = _compacted_count(versions, revision)
+        keep = _count_compactable_versions(versions, revision)
         if not keep:
             return
         self.size_bytes -= sum(len(record.framed) for record in versions[:keep])

@@ -39,7 +39,7 @@ class _Lease(msgspec.Struct, frozen=True, array_like=True):
     renewals: int
 
 
-class _HeadChunk(msgspec.Struct, frozen=True, array_like=True):
+class _SnapshotMetadataChunk(msgspec.Struct, frozen=True, array_like=True):
     """The first chunk of a snapshot: the store's state without the versions of keys."""
 
     format: int
@@ -73,7 +73,7 @@ class _RevisionsChunk(msgspec.Struct, frozen=True, array_like=True, tag=2):
 
 _encode = msgspec.msgpack.Encoder().encode
 _decode_mark = msgspec.msgpack.Decoder(_FormatMarker).decode
-_decode_head = msgspec.msgpack.Decoder(_HeadChunk).decode
+_decode_head = msgspec.msgpack.Decoder(_SnapshotMetadataChunk).decode
 _decode_part = msgspec.msgpack.Decoder(_OldVersionsChunk | _RevisionsChunk).decode
 
 
@@ -103,7 +103,7 @@ def encode_state(state: SnapshotContents) -> Iterator[bytes]:
     """Return the state at the time of the call, in chunks that can be read later."""
     leases = state.space.leases
     pin = state.space.mvcc.snapshot()
-    head = _HeadChunk(
+    head = _SnapshotMetadataChunk(
         FORMAT,
         pin.revision,
         pin.compact_revision,
@@ -118,7 +118,7 @@ def encode_state(state: SnapshotContents) -> Iterator[bytes]:
 
 
 def decode_state(stream: Iterable[bytes]) -> LoadedSnapshot:
-    """Read a state from its chunks. Raises SnapshotUnreadable, NewerFormat."""
+    """Read a state from its chunks. Raises SnapshotUnreadable, DataFormatTooNewError."""
     # This creates millions of objects and deletes none. Garbage collection would more than double the time.
     collects = gc.isenabled()
     gc.disable()
@@ -131,7 +131,7 @@ def decode_state(stream: Iterable[bytes]) -> LoadedSnapshot:
             gc.enable()
 
 
-def _encode_chunks(head: _HeadChunk, pin: MvccSnapshot) -> Iterator[bytes]:
+def _encode_chunks(head: _SnapshotMetadataChunk, pin: MvccSnapshot) -> Iterator[bytes]:
     yield _encode(head)
     for records in _split_by_size(pin.older_versions(), _record_size):
         yield _encode(_OldVersionsChunk(records))

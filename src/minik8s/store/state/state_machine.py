@@ -61,7 +61,7 @@ class StoreStateMachine:
             commands.LEASE_REVOKE: self._apply_lease_revoke,
             commands.LEASE_RENEW: self._apply_lease_renew,
             commands.LEASE_EXPIRE: self._apply_lease_expire,
-            commands.LEASE_TAKE_OVER: self._lease_take_over,
+            commands.LEASE_TAKE_OVER: self._apply_lease_timer_restart,
             commands.PUBLISH: self._apply_publish_member,
             commands.CLUSTER: self._apply_cluster_id,
             commands.ALARM: self._apply_alarm,
@@ -138,15 +138,15 @@ class StoreStateMachine:
         return _serialize_message(rpc_pb2.LeaseKeepAliveResponse(ID=lease_id, TTL=lease.ttl_s if lease else 0))
 
     def _apply_lease_expire(self, payload: bytes) -> bytes:
-        term, lease_id, renewals = commands.read_expiration(payload)
+        term, lease_id, renewals = commands.decode_lease_expiration(payload)
         lease = self.space.leases.find(lease_id)
         if lease and term == self.space.leases.term and renewals == lease.renewals:
             self._end_lease(lease_id)
         return b""
 
-    def _lease_take_over(self, payload: bytes) -> bytes:
+    def _apply_lease_timer_restart(self, payload: bytes) -> bytes:
         leases = self.space.leases
-        leases.term = max(leases.term, commands.read_term(payload))
+        leases.term = max(leases.term, commands.decode_term(payload))
         for lease in leases:
             self._notify_lease_renewed(lease)
         return b""
@@ -167,7 +167,7 @@ class StoreStateMachine:
         return b""
 
     def _apply_cluster_id(self, payload: bytes) -> bytes:
-        self.cluster_id = self.cluster_id or commands.read_cluster_id(payload)
+        self.cluster_id = self.cluster_id or commands.decode_cluster_id(payload)
         return b""
 
     def _apply_alarm(self, payload: bytes) -> bytes:

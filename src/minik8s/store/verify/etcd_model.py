@@ -62,17 +62,17 @@ def execute_request(state: ModelState, request: Request) -> RequestEffect:
             return _execute_txn(state, request)
         case Compact(revision):
             if revision <= state.compact_revision:
-                return _error_step(state, COMPACTED)
+                return _failed_request_effect(state, COMPACTED)
             if revision > state.revision:
-                return _error_step(state, FUTURE)
+                return _failed_request_effect(state, FUTURE)
             return RequestEffect(state._replace(compact_revision=revision), CallResponse(state.revision))
         case LeaseGrant(lease):
             if lease in state.leases:
-                return _error_step(state, LEASE_EXISTS)
+                return _failed_request_effect(state, LEASE_EXISTS)
             return RequestEffect(state._replace(leases=state.leases | {lease}), CallResponse(state.revision))
         case LeaseRevoke(lease):
             if lease not in state.leases:
-                return _error_step(state, LEASE_NOT_FOUND)
+                return _failed_request_effect(state, LEASE_NOT_FOUND)
             writer = _PendingChanges(state)
             for kv in state.keys:
                 if kv.lease == lease:
@@ -136,11 +136,11 @@ def _execute_operations(
     # As in etcd, everything that can fail is checked before the first write.
     for operation in operations:
         if isinstance(operation, Put) and operation.lease and operation.lease not in state.leases:
-            return _error_step(state, LEASE_NOT_FOUND)
+            return _failed_request_effect(state, LEASE_NOT_FOUND)
         if isinstance(operation, Range) and operation.revision > state.revision:
-            return _error_step(state, FUTURE)
+            return _failed_request_effect(state, FUTURE)
         if isinstance(operation, Range) and 0 < operation.revision < state.compact_revision:
-            return _error_step(state, COMPACTED)
+            return _failed_request_effect(state, COMPACTED)
     writer = _PendingChanges(state)
     results: list[RangeResult | DeleteResult | PutResult] = []
     for operation in operations:
@@ -183,5 +183,5 @@ def _value_matches(actual: int | str, compare: Compare) -> bool:
     return is_greater if compare.result == "greater" else is_less
 
 
-def _error_step(state: ModelState, text: str) -> RequestEffect:
+def _failed_request_effect(state: ModelState, text: str) -> RequestEffect:
     return RequestEffect(state, CallResponse(error=text))

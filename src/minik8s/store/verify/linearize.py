@@ -152,9 +152,11 @@ class _OrderSearch:
                     self._place_call(index, taken)
                     placed.append(index)
                     is_more = True
-        return _SearchNode(state, placed, self._possible_writes(state, may_be_silent=silent < self.silent_max), silent)
+        return _SearchNode(
+            state, placed, self._candidate_write_calls(state, may_be_silent=silent < self.silent_max), silent
+        )
 
-    def _possible_writes(self, state: ModelState, *, may_be_silent: bool) -> Iterator[tuple[int, RequestEffect]]:
+    def _candidate_write_calls(self, state: ModelState, *, may_be_silent: bool) -> Iterator[tuple[int, RequestEffect]]:
         """Yield the calls that can be next and change something, those with an unknown outcome last."""
         candidates = list(self._candidate_calls())
         for index in candidates:

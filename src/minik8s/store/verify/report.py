@@ -53,14 +53,14 @@ class VerificationReport:
 def verify(records: Iterable[Record]) -> VerificationReport:
     """Check a whole history."""
     report = VerificationReport()
-    episodes, watches, hashes = _split_records(records)
+    episodes, watches, hashes = _group_records_by_type(records)
     seen = _watched_changes(watches, report)
-    covered = _covered_revisions(watches)
+    covered = _fully_watched_revisions(watches)
     replay = ReconstructedHistory()
     calls = [call for episode in episodes for call in episode]
     last = max((call.answer.revision for call in calls if call.answer), default=1)
     shown = frozenset().union(*seen.values()) if covered.issuperset(range(2, last + 1)) else None
-    _linearize_episodes(episodes, seen, shown, replay, report)
+    _linearize_call_groups(episodes, seen, shown, replay, report)
     report.calls, report.episodes, report.watches = len(calls), len(episodes), len(watches)
     report.events = sum(len(reply.events) for watch in watches for reply in watch.replies)
     report.unknown = sum(call.has_unknown_outcome for call in calls)
@@ -75,7 +75,7 @@ def verify(records: Iterable[Record]) -> VerificationReport:
     return report
 
 
-def _split_records(
+def _group_records_by_type(
     records: Iterable[Record],
 ) -> tuple[list[list[RecordedCall]], list[RecordedWatch], list[HashKvResponse]]:
     episodes: list[list[RecordedCall]] = [[]]
@@ -110,7 +110,7 @@ def _watched_changes(watches: list[RecordedWatch], report: VerificationReport) -
     return {revision: event_changes(list(events.values())) for revision, events in events_by_revision.items()}
 
 
-def _covered_revisions(watches: list[RecordedWatch]) -> set[int]:
+def _fully_watched_revisions(watches: list[RecordedWatch]) -> set[int]:
     """Return the revisions that a watch of all keys has covered."""
     covered: set[int] = set()
     for watch in watches:
@@ -120,7 +120,7 @@ def _covered_revisions(watches: list[RecordedWatch]) -> set[int]:
     return covered
 
 
-def _linearize_episodes(
+def _linearize_call_groups(
     episodes: list[list[RecordedCall]],
     seen: dict[int, frozenset[Change]],
     shown: frozenset[Change] | None,
@@ -155,10 +155,10 @@ def _may_have_happened(call: RecordedCall, shown: frozenset[Change]) -> bool:
     branches: tuple[tuple[Request, ...], ...] = ((request,),)
     if isinstance(request, Txn):
         branches = (request.success, request.failure)
-    return any(shown.issuperset(_put_changes(branch)) for branch in branches)
+    return any(shown.issuperset(_changes_made_by_puts(branch)) for branch in branches)
 
 
-def _put_changes(operations: Iterable[Request]) -> frozenset[Change]:
+def _changes_made_by_puts(operations: Iterable[Request]) -> frozenset[Change]:
     return frozenset(("put", put.key, put.value) for put in operations if isinstance(put, Put))
 
 
@@ -199,8 +199,8 @@ def _count_lost_writes(
 def _acknowledged_puts(request: Request, answer: CallResponse) -> frozenset[Change]:
     """Return the puts that a response acknowledges."""
     if isinstance(request, Txn):
-        return _put_changes(request.success if answer.succeeded else request.failure)
-    return _put_changes((request,))
+        return _changes_made_by_puts(request.success if answer.succeeded else request.failure)
+    return _changes_made_by_puts((request,))
 
 
 def _check_read(call: RecordedCall, replay: ReconstructedHistory) -> Iterator[str]:

@@ -8,11 +8,11 @@ from minik8s.install.apply_objects import REQUEST_S
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.field_values import MARK
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
-from minik8s.sweep.disturbances.object_client import NotAllowed, ObjectClient
+from minik8s.sweep.disturbances.object_client import ObjectClient, RequestDeniedByCluster
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.differences import Difference
-from minik8s.sweep.observation.outcomes import StepEnd
+from minik8s.sweep.observation.outcomes import StateAfterStep
 
 _VERSION = "admissionregistration.k8s.io/v1"
 _PROBE = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": MARK, "namespace": "default"}}
@@ -20,7 +20,7 @@ _PROBE_EVERY_S = 0.05
 _WORKLOADS = ("deployments", "statefulsets", "daemonsets", "jobs")
 
 
-def add_key_patch(field: str, key: str, value: str) -> str:
+def label_or_annotation_patch_cel(field: str, key: str, value: str) -> str:
     """Return the CEL expression of a JSON patch that adds a label or an annotation."""
     return (
         f'has(object.metadata.{field}) ? [JSONPatch{{op: "add", path: "/metadata/{field}/{key.replace("/", "~1")}", '
@@ -28,7 +28,7 @@ def add_key_patch(field: str, key: str, value: str) -> str:
     )
 
 
-def _add_toleration_patch(spec: str) -> str:
+def _toleration_patch_cel(spec: str) -> str:
     item, path = f'{{"key": "{MARK}", "operator": "Exists"}}', f"/{spec.replace('.', '/')}/tolerations"
     return (
         f'!has(object.{spec}.tolerations) ? [JSONPatch{{op: "add", path: "{path}", value: [{item}]}}] : '
@@ -57,8 +57,8 @@ def mutating_policy(
 
 
 def enforce_policies(client: ObjectClient, policies: Sequence[Document]) -> None:
-    """Create policies, and wait until admission applies them. Raises NotAllowed, TimeoutError."""
-    probe = mutating_policy("probe", ["configmaps"], [add_key_patch("annotations", MARK, "probe")])
+    """Create policies, and wait until admission applies them. Raises RequestDeniedByCluster, TimeoutError."""
+    probe = mutating_policy("probe", ["configmaps"], [label_or_annotation_patch_cel("annotations", MARK, "probe")])
     probe[0]["spec"]["matchConstraints"]["resourceRules"][0]["resourceNames"] = [MARK]
     for each in (*policies, *probe):  # Admission learns of them in this order.
         client.create(each)
@@ -69,7 +69,7 @@ def enforce_policies(client: ObjectClient, policies: Sequence[Document]) -> None
         sleep(_PROBE_EVERY_S)
 
 
-class MutatedObjects(ExternalChangeInjection):
+class AdmissionMutationInjection(ExternalChangeInjection):
     """A sidecar, a label or a default that admission adds during the whole run."""
 
     kinds: ClassVar = {
@@ -97,21 +97,23 @@ class MutatedObjects(ExternalChangeInjection):
             )
         if self.disturbance.kind == "defaulted":
             templates = mutating_policy(
-                "templates", _WORKLOADS, [_add_toleration_patch("spec.template.spec")], has_updates=True
+                "templates", _WORKLOADS, [_toleration_patch_cel("spec.template.spec")], has_updates=True
             )
             templates[0]["spec"]["matchConstraints"]["resourceRules"][0]["apiGroups"] = ["apps", "batch"]
-            return [*mutating_policy("pods", ["pods"], [_add_toleration_patch("spec")]), *templates]
+            return [*mutating_policy("pods", ["pods"], [_toleration_patch_cel("spec")]), *templates]
         undisturbed = self.run.undisturbed
         resources = sorted({undisturbed.resource_of(each.kind) for each in undisturbed.created_objects})
-        return mutating_policy("label", resources, [add_key_patch("labels", MARK, "added")], has_updates=True)
+        return mutating_policy(
+            "label", resources, [label_or_annotation_patch_cel("labels", MARK, "added")], has_updates=True
+        )
 
     def before_steps(self) -> None:
         try:
             enforce_policies(self.run.client, self.policies())
-        except NotAllowed as error:
-            self.give_up(f"the cluster does not allow the policy: {error}")
+        except RequestDeniedByCluster as error:
+            self.end_run_as_not_injectable(f"the cluster does not allow the policy: {error}")
         self.mark_disturbed()
 
-    def relevant_differences(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         others = (each for each in differences if not each.object.kind.startswith("MutatingAdmissionPolicy"))
         return super().relevant_differences(end, [each for each in others if MARK not in each.path])

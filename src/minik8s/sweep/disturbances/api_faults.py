@@ -18,22 +18,22 @@ from minik8s.sweep.disturbances.disturbance import (
     is_write_repeated,
     plan_disturbances,
 )
-from minik8s.sweep.disturbances.injection import DisturbedRun, Injection
+from minik8s.sweep.disturbances.injection import DisturbanceInjection, DisturbedRun
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 
 _REFUSED_S = 60.0
 """How long requests are refused if the program does not repeat them as often as the disturbance says."""
 
 
-def kind_descriptions(*kinds: str) -> dict[str, str]:
+def fault_kind_descriptions(*kinds: str) -> dict[str, str]:
     """Return the descriptions of some kinds of disturbances that are faults of the API."""
     return {kind: KINDS[kind][2] for kind in kinds}
 
 
-class FaultyRequest(Injection):
+class FaultyRequest(DisturbanceInjection):
     """A request that is slow, fails, or loses its response, or a watch whose events are distorted."""
 
-    kinds = kind_descriptions(*(kind for kind in KINDS if kind not in (*KILLS, RESTARTED)))
+    kinds = fault_kind_descriptions(*(kind for kind in KINDS if kind not in (*KILLS, RESTARTED)))
     group = "requests"
     is_refusal: ClassVar[bool] = False
     """Whether all kinds of the class refuse a request repeatedly."""

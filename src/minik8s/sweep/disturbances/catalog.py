@@ -6,46 +6,58 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from minik8s.sweep.disturbances.admission_mutations import MutatedObjects
+from minik8s.sweep.disturbances.admission_mutations import AdmissionMutationInjection
 from minik8s.sweep.disturbances.api_faults import FaultyRequest
-from minik8s.sweep.disturbances.changed_fields import ChangedField
+from minik8s.sweep.disturbances.changed_fields import FieldChangeAndRevertInjection
 from minik8s.sweep.disturbances.denied_requests import DeniedCreation, RefusedRead
 from minik8s.sweep.disturbances.disturbance import KINDS, Disturbance, DisturbanceTarget
-from minik8s.sweep.disturbances.early_user_changes import EarlyChange, EarlyDeletion, RecreatedResource
-from minik8s.sweep.disturbances.external_changes import DeletedObject, EditedObject, EvictedPod
+from minik8s.sweep.disturbances.early_user_changes import (
+    DeletionDuringReconcile,
+    RecreationDuringReconcile,
+    SpecChangeDuringReconcile,
+)
+from minik8s.sweep.disturbances.external_changes import (
+    ObjectDeletionInjection,
+    ObjectEditInjection,
+    PodEvictionInjection,
+)
 from minik8s.sweep.disturbances.failing_pods import FailingPods, LostNode
 from minik8s.sweep.disturbances.faults_during_recovery import SECOND_FAULT, SECOND_KINDS
 from minik8s.sweep.disturbances.foreground_deletion import ForegroundDeletion
-from minik8s.sweep.disturbances.injection import Injection
-from minik8s.sweep.disturbances.kills import IdleRestart, KillAfterWrite
-from minik8s.sweep.disturbances.namespaces_and_long_names import DeletedNamespace, LongName, SameNameInOtherNamespace
-from minik8s.sweep.disturbances.restarts import QuietRestart, Upgrade
+from minik8s.sweep.disturbances.injection import DisturbanceInjection
+from minik8s.sweep.disturbances.kills import KillAfterWrite, RestartWithDelayedWatch
+from minik8s.sweep.disturbances.namespaces_and_long_names import (
+    DeletedNamespace,
+    LongResourceNameInjection,
+    SameNameInOtherNamespace,
+)
+from minik8s.sweep.disturbances.restarts import ControllerReleaseUpgrade, IdleControllerRestart
 from minik8s.sweep.disturbances.schema_changes import parse_change
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.disturbances.updated_specs import UpdatedSpec
 
-CLASSES: tuple[type[Injection], ...] = (
+CLASSES: tuple[type[DisturbanceInjection], ...] = (
     FaultyRequest,
     KillAfterWrite,
-    IdleRestart,
-    QuietRestart,
-    Upgrade,
-    DeletedObject,
-    EditedObject,
-    MutatedObjects,
+    RestartWithDelayedWatch,
+    IdleControllerRestart,
+    ControllerReleaseUpgrade,
+    ObjectDeletionInjection,
+    ObjectEditInjection,
+    AdmissionMutationInjection,
     DeniedCreation,
     DeletedNamespace,
     ForegroundDeletion,
-    EarlyDeletion,
-    RecreatedResource,
-    EarlyChange,
+    DeletionDuringReconcile,
+    RecreationDuringReconcile,
+    SpecChangeDuringReconcile,
     SameNameInOtherNamespace,
-    LongName,
-    EvictedPod,
+    LongResourceNameInjection,
+    PodEvictionInjection,
     FailingPods,
     LostNode,
     RefusedRead,
-    ChangedField,
+    FieldChangeAndRevertInjection,
     UpdatedSpec,
 )
 INJECTIONS = {kind: each for each in CLASSES for kind in each.kinds}
@@ -70,7 +82,7 @@ _PATTERNS = {
 _SECOND = re.compile(rf"\+(?=(?:{'|'.join(SECOND_KINDS)}):)")
 
 
-def selected_kinds(names: Iterable[str]) -> list[str]:
+def expand_disturbance_kinds(names: Iterable[str]) -> list[str]:
     """Return the kinds that these names of kinds and groups stand for. Raises ValueError."""
     kinds = [kind for name in names for kind in GROUPS.get(name, [name])]
     if unknown := {*kinds} - {*ALL_KINDS, SECOND_FAULT}:

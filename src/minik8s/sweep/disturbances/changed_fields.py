@@ -8,21 +8,21 @@ from minik8s.sweep.disturbances.disturbance import CHANGED, Disturbance, Disturb
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.schema_changes import (
     alternative_values,
-    broken_images,
     format_change,
     merge_patch,
     object_schema,
+    unpullable_image_changes,
     value_at,
     version_schema,
 )
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
-from minik8s.sweep.disturbances.updated_specs import left_from_update
+from minik8s.sweep.disturbances.updated_specs import classify_update_leftovers
 from minik8s.sweep.observation.differences import Difference
-from minik8s.sweep.observation.outcomes import StepEnd
+from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.testing.cluster_handle import KubectlError
 
 
-class ChangedField(ExternalChangeInjection):
+class FieldChangeAndRevertInjection(ExternalChangeInjection):
     """A change of one field to another value that its schema allows, and back."""
 
     kinds: ClassVar = {CHANGED: "`{change}` is set in {object}, and then changed back"}
@@ -39,12 +39,15 @@ class ChangedField(ExternalChangeInjection):
                     resource = f"{names['plural']}.{group}"
                     moment = DisturbanceTarget("", resource, metadata.get("namespace", ""), metadata["name"], 1)
                     schema = version_schema(definition, version)
-                    for path, other in (*alternative_values(document, schema), *broken_images(document, schema)):
+                    for path, other in (
+                        *alternative_values(document, schema),
+                        *unpullable_image_changes(document, schema),
+                    ):
                         yield Disturbance(CHANGED, moment, format_change(path, other))
         for each in undisturbed.primary_objects if undisturbed.has_changes else ():
             if not object_schema(each, undisturbed.definitions):  # A built-in kind has no schema here.
                 place = undisturbed.resource_of(each["kind"]), each["metadata"]["namespace"], each["metadata"]["name"]
-                for change in broken_images(each, {}):
+                for change in unpullable_image_changes(each, {}):
                     yield Disturbance(CHANGED, DisturbanceTarget("", *place, 1), format_change(*change))
 
     def after_first_step(self) -> bool:
@@ -59,15 +62,15 @@ class ChangedField(ExternalChangeInjection):
             try:
                 kubectl("patch", *place, "--type=merge", "-p", json.dumps(patch))
             except KubectlError:
-                self.give_up(f"the cluster does not allow {'to undo ' * is_undone}this change")
+                self.end_run_as_not_injectable(f"the cluster does not allow {'to undo ' * is_undone}this change")
                 return False
             if not is_undone:
                 self.run.wait_until_settled()
         return True
 
-    def relevant_differences(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         return (
-            left_from_update(self.without_derived(differences))
+            classify_update_leftovers(self.without_derived_objects(differences))
             if self.hit_count
             else super().relevant_differences(end, differences)
         )

@@ -7,12 +7,12 @@ from msgspec.structs import replace
 
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.sweep.disturbances.api_faults import FaultyRequest
-from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget, is_routine_resource
-from minik8s.sweep.disturbances.harm_classification import reported_refusal
+from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget, is_ignored_resource
+from minik8s.sweep.disturbances.harm_classification import new_failure_status_or_warning
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.comparable_objects import values_in_most_runs
 from minik8s.sweep.observation.differences import Difference, is_harmful
-from minik8s.sweep.observation.outcomes import StepEnd
+from minik8s.sweep.observation.outcomes import StateAfterStep
 
 _TIMES = 3
 
@@ -26,7 +26,7 @@ class DeniedCreation(FaultyRequest):
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
         created = {(undisturbed.resource_of(each.kind), each.name) for each in undisturbed.created_objects}
-        for each in undisturbed.first_writes if undisturbed.primary_objects else ():
+        for each in undisturbed.first_step_writes if undisturbed.primary_objects else ():
             if each.number == 1 and (each.verb == "create" or (each.resource, each.name) in created):
                 yield Disturbance("denied", each)
 
@@ -34,9 +34,11 @@ class DeniedCreation(FaultyRequest):
         moment = self.disturbance.moment
         return Fault("forbidden", moment.request_filter, times=_TIMES, skip=moment.number - 1)
 
-    def judge_step(self, end: StepEnd, differences: list[Difference]) -> list[Difference] | None:
+    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference] | None:
         is_harmed = end.steps_left and any(map(is_harmful, differences))
-        return (reported_refusal(end, self.run.undisturbed, self.run.events()) or None) if is_harmed else None
+        return (
+            (new_failure_status_or_warning(end, self.run.undisturbed, self.run.events()) or None) if is_harmed else None
+        )
 
 
 class RefusedRead(FaultyRequest):
@@ -64,7 +66,7 @@ class RefusedRead(FaultyRequest):
             ]
             # A later read of an object finds it. An error then differs most from «not found».
             found += [*made, *(replace(each, number=2) for each in made if made.count(each) > 1)]
-            reads.append([each for each in found if not is_routine_resource(each.resource)])
+            reads.append([each for each in found if not is_ignored_resource(each.resource)])
         yield from (Disturbance("unreadable", each) for each in values_in_most_runs(reads))
 
     def planned_fault(self) -> Fault:

@@ -183,12 +183,12 @@ class Disturbance(msgspec.Struct, frozen=True):
         return msgspec.structs.replace(KINDS[self.kind][0], meant=meant, skip=self.moment.number - 1)
 
 
-def is_routine_resource(resource: str) -> bool:
+def is_ignored_resource(resource: str) -> bool:
     """Whether the requests for a resource make no difference to the objects of a run."""
     return resource.partition("/")[0] in _IGNORED
 
 
-def readiness_signals(requests: Iterable[LoggedRequest]) -> frozenset[str]:
+def watches_and_leases_of(requests: Iterable[LoggedRequest]) -> frozenset[str]:
     """Return by what programs show that they are ready: their watches, and the Leases that make them leaders."""
     watches = {each.resource for each in requests if each.verb == "watch"}
     leases = {f"{each.namespace}/{each.name}" for each in requests if each.resource == "leases" and each.has_changed}
@@ -201,7 +201,7 @@ def is_write_repeated(requests: Sequence[LoggedRequest], disturbed: RequestFilte
     return bool(failed) and any(map(disturbed.matches, requests[failed[-1] + 1 :]))
 
 
-def write_moments(
+def writes_as_disturbance_targets(
     requests: Iterable[LoggedRequest], names: NamePatterns, *, is_at_start: bool = False
 ) -> Iterator[DisturbanceTarget]:
     """Yield the effective writes of a run, each with its number among the requests that its filter selects.
@@ -210,9 +210,9 @@ def write_moments(
     """
     earlier: list[RequestSummary] = []
     for request in requests:
-        if is_at_start and request.verb == "watch" and not is_routine_resource(request.resource):
+        if is_at_start and request.verb == "watch" and not is_ignored_resource(request.resource):
             yield DisturbanceTarget(request.verb, request.resource, "", "", 1, is_at_start)
-        if not request.is_write or is_routine_resource(request.resource):
+        if not request.is_write or is_ignored_resource(request.resource):
             continue
         name = names.name_pattern(request.name)
         moment = DisturbanceTarget(request.verb, request.resource, request.namespace, name, 0, is_at_start)
@@ -234,7 +234,7 @@ def plan_disturbances(
     found = []
     for at_start in (False, True):
         found += values_in_most_runs(
-            [[*write_moments(run[0 if at_start else 1], names, is_at_start=at_start)] for run in runs]
+            [[*writes_as_disturbance_targets(run[0 if at_start else 1], names, is_at_start=at_start)] for run in runs]
         )
     found.sort(
         key=lambda moment: moment.verb != "create"

@@ -9,12 +9,17 @@ from minik8s.cluster.faults.api_faults import ApiFault
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.harm_classification import is_unnoticed_deletion
 from minik8s.sweep.disturbances.injection import DisturbedRun, ExternalChangeInjection
-from minik8s.sweep.disturbances.object_client import NotAllowed
-from minik8s.sweep.disturbances.schema_changes import apply_change, likely_change, object_schema, patch_between
+from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
+from minik8s.sweep.disturbances.schema_changes import (
+    apply_change,
+    most_promising_field_change,
+    object_schema,
+    patch_between,
+)
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.comparable_objects import ObjectId, State, comparable_state, object_id
 from minik8s.sweep.observation.differences import Difference, is_harmful
-from minik8s.sweep.observation.outcomes import StepEnd
+from minik8s.sweep.observation.outcomes import StateAfterStep
 
 _HELD_S = 3.0
 _COLLECTED_S = 1.0
@@ -35,7 +40,7 @@ class UserActionDuringWrite(ExternalChangeInjection):
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
         for kind in cls.kinds if undisturbed.primary_objects else ():
-            yield from (Disturbance(kind, each) for each in undisturbed.first_writes)
+            yield from (Disturbance(kind, each) for each in undisturbed.first_step_writes)
 
     def before_steps(self) -> None:
         moment = self.disturbance.moment
@@ -49,16 +54,16 @@ class UserActionDuringWrite(ExternalChangeInjection):
             self.mark_disturbed()
             try:
                 self.act_as_user()
-            except NotAllowed as error:
-                self.give_up(f"the cluster does not allow it: {error}")
+            except RequestDeniedByCluster as error:
+                self.end_run_as_not_injectable(f"the cluster does not allow it: {error}")
         return now_s < self._held_until_s
 
     def act_as_user(self) -> None:
-        """Do what the user does. Raises NotAllowed."""
+        """Do what the user does. Raises RequestDeniedByCluster."""
         raise NotImplementedError
 
 
-class EarlyDeletion(UserActionDuringWrite):
+class DeletionDuringReconcile(UserActionDuringWrite):
     """The deletion of the resources before the programs have completed their work. Nothing may be left."""
 
     kinds: ClassVar = {"early-deletion": "the resource is deleted right after {request}"}
@@ -71,13 +76,17 @@ class EarlyDeletion(UserActionDuringWrite):
         if not self.hit_count or phase == len(self.run.outcome.steps):
             step()
 
-    def relevant_differences(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         if not self.hit_count:
             return super().relevant_differences(end, differences)
-        return [] if end.steps_left else [each for each in self.without_derived(differences) if each.kind == "left"]
+        return (
+            []
+            if end.steps_left
+            else [each for each in self.without_derived_objects(differences) if each.kind == "left"]
+        )
 
 
-class RecreatedResource(UserActionDuringWrite):
+class RecreationDuringReconcile(UserActionDuringWrite):
     """The deletion of the resources, and their creation as soon as they are gone."""
 
     kinds: ClassVar = {"recreated": "the resource is deleted and created again right after {request}"}
@@ -99,12 +108,12 @@ class RecreatedResource(UserActionDuringWrite):
             try:
                 for each in self.run.undisturbed.primary_objects:
                     self.run.client.create(each)
-            except NotAllowed as error:
-                self.give_up(f"the cluster does not allow it: {error}")
+            except RequestDeniedByCluster as error:
+                self.end_run_as_not_injectable(f"the cluster does not allow it: {error}")
             return True
         return is_held
 
-    def relevant_differences(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         if not self._deleted or self.is_over:
             return super().relevant_differences(end, differences)
         names = self.run.undisturbed.names
@@ -116,7 +125,7 @@ class RecreatedResource(UserActionDuringWrite):
             for each in stuck
         ]
 
-    def judge_step(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         harmful, undisturbed = [*filter(is_harmful, differences)], self.run.undisturbed
         has_written = any(each.has_changed for each in self.run.requests[self._requests_before + 1 :])
         if harmful and has_written and all(is_unnoticed_deletion(each, undisturbed) for each in harmful):
@@ -132,7 +141,7 @@ class RecreatedResource(UserActionDuringWrite):
         return True
 
 
-class EarlyChange(UserActionDuringWrite):
+class SpecChangeDuringReconcile(UserActionDuringWrite):
     """A change of the spec. It must have the effects that it has when the programs are idle."""
 
     kinds: ClassVar = {"early-change": "`{change}` is set in the resource right after {request}"}
@@ -141,17 +150,17 @@ class EarlyChange(UserActionDuringWrite):
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
         for resource in undisturbed.primary_objects[:1]:
-            if change := likely_change(resource, object_schema(resource, undisturbed.definitions)):
-                writes = (each for each in undisturbed.first_writes if each.number == 1)
+            if change := most_promising_field_change(resource, object_schema(resource, undisturbed.definitions)):
+                writes = (each for each in undisturbed.first_step_writes if each.number == 1)
                 yield from (Disturbance("early-change", each, change) for each in writes)
 
     def act_as_user(self) -> None:
         self._set_field(is_changed=True)
 
-    def relevant_differences(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         return [] if self.hit_count or self.is_over else differences
 
-    def judge_step(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         if not self.hit_count:
             return differences
         self.is_over = True
@@ -161,29 +170,31 @@ class EarlyChange(UserActionDuringWrite):
             self._set_field(is_changed=False)
             self.run.wait_until_settled()
             # A program that has stopped working would have equal results, as it reacts to no change.
-            if self._missing() and not self.run.wait_for_recovery(lambda: not self._missing()):
-                return self.reported_refusal(end) or self._missing()
+            if self._missing_object_differences() and not self.run.wait_for_recovery(
+                lambda: not self._missing_object_differences()
+            ):
+                return self.new_failure_status_or_warning(end) or self._missing_object_differences()
             unchanged = self._current_state()
             self._set_field(is_changed=True)
             self.run.wait_until_settled()
-        except NotAllowed as error:
-            self.give_up(f"the cluster does not allow to undo the change: {error}")
+        except RequestDeniedByCluster as error:
+            self.end_run_as_not_injectable(f"the cluster does not allow to undo the change: {error}")
             return []
-        return self.without_derived(missed_effects(early, unchanged, self._current_state()))
+        return self.without_derived_objects(missed_spec_change_effects(early, unchanged, self._current_state()))
 
     def _set_field(self, *, is_changed: bool) -> None:
         original = self.run.undisturbed.primary_objects[0]
         versions = original, apply_change(original, self.disturbance.change)
         self.run.client.patch(original, patch_between(*(versions if is_changed else reversed(versions))))
 
-    def _missing(self) -> list[Difference]:
-        return [each for each in self.without_derived(self.run.differences()) if each.kind == "missing"]
+    def _missing_object_differences(self) -> list[Difference]:
+        return [each for each in self.without_derived_objects(self.run.differences()) if each.kind == "missing"]
 
     def _current_state(self) -> State:
         return comparable_state(self.run.changed_objects(), self.run.undisturbed.names)
 
 
-def missed_effects(early: State, unchanged: State, idle: State) -> Iterator[Difference]:
+def missed_spec_change_effects(early: State, unchanged: State, idle: State) -> Iterator[Difference]:
     """Yield the effects of a change while the programs are idle that the early change has not had. Pure."""
     for each in sorted({*early, *idle}):
         seen, old, new = (one.get(each, ()) for one in (early, unchanged, idle))
@@ -191,10 +202,10 @@ def missed_effects(early: State, unchanged: State, idle: State) -> Iterator[Diff
             kind = "missing" if len(seen) < len(new) else "extra"
             yield Difference(kind, 0, each, expected=str(len(new)), actual=str(len(seen)))
         elif len(seen) == len(old) == len(new) == 1:
-            yield from _missed_fields(each, seen[0], old[0], new[0])
+            yield from _missed_field_updates(each, seen[0], old[0], new[0])
 
 
-def _missed_fields(each: ObjectId, *versions: Mapping[str, str]) -> Iterator[Difference]:
+def _missed_field_updates(each: ObjectId, *versions: Mapping[str, str]) -> Iterator[Difference]:
     for path in sorted({path for version in versions for path in version}):
         seen, old, new = (version.get(path, "") for version in versions)
         if seen == old != new:

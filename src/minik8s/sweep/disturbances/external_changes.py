@@ -10,15 +10,15 @@ from typing import Any, ClassVar
 
 from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget
 from minik8s.sweep.disturbances.field_values import MARK
-from minik8s.sweep.disturbances.harm_classification import is_derived_kind
+from minik8s.sweep.disturbances.harm_classification import is_made_by_builtin_controller
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
-from minik8s.sweep.disturbances.object_client import NotAllowed
+from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
 from minik8s.sweep.disturbances.schema_changes import Path, merge_patch, value_at
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.comparable_objects import Document, ObjectId, object_id
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import custom_resources, is_ready, status_text
-from minik8s.sweep.observation.outcomes import StepEnd
+from minik8s.sweep.observation.outcomes import StateAfterStep
 
 _PER_KIND = 3
 """Further objects of the same kind are usually made by the same code."""
@@ -53,7 +53,7 @@ def first_of_each_kind(objects: list[ObjectId]) -> list[ObjectId]:
     return [one for one in ordered if one in [each for each in ordered if each.kind == one.kind][:_PER_KIND]]
 
 
-class DeletedObject(ExternalChangeInjection):
+class ObjectDeletionInjection(ExternalChangeInjection):
     """The deletion of an object that the programs have created."""
 
     kinds: ClassVar = {"deleted": "somebody deletes {object}"}
@@ -77,17 +77,17 @@ class DeletedObject(ExternalChangeInjection):
             each for each in self.run.changed_objects() if object_id(each, self.run.undisturbed.names) == self.target
         ]
         if not alike:
-            self.give_up("the object does not exist")
+            self.end_run_as_not_injectable("the object does not exist")
             return False
         self.mark_disturbed()
         try:
             self.damage_object(alike[0])
-        except NotAllowed as error:
-            self.give_up(f"the cluster does not allow it: {error}")
+        except RequestDeniedByCluster as error:
+            self.end_run_as_not_injectable(f"the cluster does not allow it: {error}")
         return not self.is_over
 
     def damage_object(self, document: Document) -> None:
-        """Disturb the object. Raises NotAllowed."""
+        """Disturb the object. Raises RequestDeniedByCluster."""
         self.run.client.delete(document)
         self.run.wait_for_change(self.run.undisturbed.resource_of(document["kind"]))
 
@@ -98,18 +98,18 @@ class DeletedObject(ExternalChangeInjection):
 
     def is_managed_by_program(self) -> bool:
         """Whether a program that repairs the object in a later reconciliation shows that it looks after it."""
-        return self.run.undisturbed.is_looked_up(self.target)
+        return self.run.undisturbed.is_object_read_by_program(self.target)
 
-    def relevant_differences(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
-        is_own = not (end.phase or is_derived_kind(self.target.kind, self.run.undisturbed))
+    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
+        is_own = not (end.phase or is_made_by_builtin_controller(self.target.kind, self.run.undisturbed))
         if self.hit_count and is_own and self.is_damaged():
             return [Difference("unrepaired", end.phase, self.target)]  # The other differences follow from it.
         return super().relevant_differences(end, differences)
 
-    def judge_step(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         if [each.kind for each in differences] != ["unrepaired"]:
             return super().judge_step(end, differences)
-        if refusal := self.reported_refusal(end):
+        if refusal := self.new_failure_status_or_warning(end):
             return refusal
         occasion = self._provoke_reconciliation()
         if not self.run.wait_for_recovery(lambda: not self.is_damaged()):
@@ -119,16 +119,18 @@ class DeletedObject(ExternalChangeInjection):
 
     def _provoke_reconciliation(self) -> str:
         """Make the programs reconcile all resources, and return a clause that says how."""
-        if self.run.undisturbed.is_cached(self.target.kind):  # Such programs often filter changes of annotations.
+        if self.run.undisturbed.is_kind_in_informer_cache(
+            self.target.kind
+        ):  # Such programs often filter changes of annotations.
             self.run.restart_programs()
             return "the program restarts"
         for each in self.run.undisturbed.primary_objects:
-            with suppress(NotAllowed):
+            with suppress(RequestDeniedByCluster):
                 self.run.client.patch(each, {"metadata": {"annotations": {MARK: "touched"}}})
         return "the resource changes"
 
 
-class EditedObject(DeletedObject):
+class ObjectEditInjection(ObjectDeletionInjection):
     """A change of a field that the programs have set."""
 
     kinds: ClassVar = {"edited": "somebody edits {object}"}
@@ -142,7 +144,7 @@ class EditedObject(DeletedObject):
 
     def damage_object(self, document: Document) -> None:
         if not (path := field_to_edit(document)):
-            raise NotAllowed("the object has no field that can be edited")
+            raise RequestDeniedByCluster("the object has no field that can be edited")
         value = _ENCODED_MARK if document["kind"] == "Secret" else MARK
         self.run.client.patch(document, merge_patch(document, path, value))
         self._edit = document, path, value
@@ -156,7 +158,7 @@ class EditedObject(DeletedObject):
         return True
 
 
-class EvictedPod(DeletedObject):
+class PodEvictionInjection(ObjectDeletionInjection):
     """The eviction of a running pod, as when its node is drained."""
 
     kinds: ClassVar = {"pod-evicted": "{object} is evicted"}
@@ -171,7 +173,7 @@ class EvictedPod(DeletedObject):
         self.run.client.evict(document)
         self.run.wait_for_change("pods")
 
-    def judge_step(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         """Every cluster evicts pods. A program need not replace them, but must not pretend that they run."""
         found, resources = super().judge_step(end, differences), custom_resources(self.run.changed_objects())
         is_abandoned = [each.kind for each in found] == ["abandoned"] and self.is_damaged()

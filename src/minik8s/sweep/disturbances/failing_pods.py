@@ -3,7 +3,11 @@
 from collections.abc import Iterator
 from typing import ClassVar
 
-from minik8s.sweep.disturbances.admission_mutations import MutatedObjects, add_key_patch, mutating_policy
+from minik8s.sweep.disturbances.admission_mutations import (
+    AdmissionMutationInjection,
+    label_or_annotation_patch_cel,
+    mutating_policy,
+)
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.harm_classification import is_unnoticed_deletion
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
@@ -11,7 +15,7 @@ from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns, is_long
 from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import is_ready
-from minik8s.sweep.observation.outcomes import StepEnd
+from minik8s.sweep.observation.outcomes import StateAfterStep
 
 _SLOW_S = 10
 _LOST_S = 3.0
@@ -32,7 +36,7 @@ def is_failing(pod: Document) -> bool:
     return f"{_DOMAIN}/ready-after-seconds" in annotations and not is_ready(pod)
 
 
-class FailingPods(MutatedObjects):
+class FailingPods(AdmissionMutationInjection):
     """A crash or a slow start of the pods that are created first. Later pods, such as their replacements, work."""
 
     kinds: ClassVar = {
@@ -50,7 +54,9 @@ class FailingPods(MutatedObjects):
     def policies(self) -> list[Document]:
         annotations = _ANNOTATIONS[self.disturbance.kind].items()
         found = mutating_policy(
-            "pods", ["pods"], [add_key_patch("annotations", f"{_DOMAIN}/{key}", value) for key, value in annotations]
+            "pods",
+            ["pods"],
+            [label_or_annotation_patch_cel("annotations", f"{_DOMAIN}/{key}", value) for key, value in annotations],
         )
         # A failure of other pods is a result, which the program need not undo.
         found[0]["spec"]["matchConditions"] = [
@@ -104,7 +110,7 @@ class LostNode(ExternalChangeInjection):
             client.delete(each, is_forced=True)
         return True
 
-    def judge_step(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         lost = [
             each
             for each in differences

@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 
-from minik8s.sweep.disturbances.disturbance import KINDS, Disturbance, write_moments
+from minik8s.sweep.disturbances.disturbance import KINDS, Disturbance, writes_as_disturbance_targets
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.outcomes import RunOutcome
 
@@ -17,7 +17,9 @@ class RecoveryFaultPlanner:
     def __init__(self, undisturbed: UndisturbedRuns) -> None:
         self._names = undisturbed.names
         requests = (part for run in undisturbed.runs for part in (run.start_requests, run.requests))
-        self._known = {replace(each, number=1) for part in requests for each in write_moments(part, self._names)}
+        self._known = {
+            replace(each, number=1) for part in requests for each in writes_as_disturbance_targets(part, self._names)
+        }
 
     def plan_after(self, first: Disturbance, outcome: RunOutcome) -> list[Disturbance]:
         """Return the second faults for the new writes of a run that has recovered."""
@@ -25,7 +27,7 @@ class RecoveryFaultPlanner:
         if first.then or first.change or not first.moment.resource:
             return []
         new = []
-        for each in write_moments(outcome.requests, self._names):
+        for each in writes_as_disturbance_targets(outcome.requests, self._names):
             if replace(each, number=1) not in self._known:
                 self._known.add(replace(each, number=1))
                 new.append(each)

@@ -26,7 +26,7 @@ _OTHER_CONSTANTS = {
 _ENUMERATIONS = ("pullpolicy", "type", "protocol", "scheme")
 
 
-def addable_entries(name: str, schema: Document) -> Any:
+def safe_map_or_list_additions(name: str, schema: Document) -> Any:
     """Return entries or items that can be added to a map or list without breaking pods; None if none are known."""
     name, others = name.lower(), schema.get("additionalProperties")
     own, of_items = (set(each.get("properties") or ()) for each in (schema, schema.get("items") or {}))

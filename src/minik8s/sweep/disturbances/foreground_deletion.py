@@ -5,7 +5,7 @@ from typing import ClassVar
 
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
-from minik8s.sweep.disturbances.object_client import NotAllowed
+from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 
 
@@ -29,5 +29,5 @@ class ForegroundDeletion(ExternalChangeInjection):
         try:
             for each in self.run.undisturbed.manifest_objects:
                 self.run.client.delete(each, propagation="Foreground")
-        except NotAllowed as error:
-            self.give_up(f"the cluster does not allow it: {error}")
+        except RequestDeniedByCluster as error:
+            self.end_run_as_not_injectable(f"the cluster does not allow it: {error}")

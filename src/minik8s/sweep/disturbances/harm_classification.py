@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.comparable_objects import Document, object_id
 from minik8s.sweep.observation.differences import Difference, is_health_field
-from minik8s.sweep.observation.outcomes import StepEnd
+from minik8s.sweep.observation.outcomes import StateAfterStep
 
 _FAILURE = re.compile(
     r"fail|error|invalid|degraded|stalled|refus|reject|forbid|denied|not allowed|unsupported|not supported|immutable|"
@@ -17,14 +17,14 @@ _STATE_FIELDS = ("phase", "state", "status", "reason", "message")
 _ROUTINE = "the object has been modified"
 
 
-def is_structural(difference: Difference) -> bool:
+def affects_existence_or_health(difference: Difference) -> bool:
     """Whether a difference is about which objects exist and whether they work, and not about their contents."""
     return (
         difference.kind != "changed" or difference.path == "metadata.deletionTimestamp" or is_health_field(difference)
     )
 
 
-def is_derived_kind(kind: str, undisturbed: UndisturbedRuns) -> bool:
+def is_made_by_builtin_controller(kind: str, undisturbed: UndisturbedRuns) -> bool:
     """Whether built-in controllers create the objects of a kind.
 
     Their names depend on the history of their owner, whose status tells whether they work.
@@ -37,7 +37,9 @@ def is_unnoticed_deletion(difference: Difference, undisturbed: UndisturbedRuns) 
     return difference.kind == "missing" and not undisturbed.is_watched(difference.object.kind)
 
 
-def reported_refusal(end: StepEnd, undisturbed: UndisturbedRuns, events: Sequence[Document]) -> list[Difference]:
+def new_failure_status_or_warning(
+    end: StateAfterStep, undisturbed: UndisturbedRuns, events: Sequence[Document]
+) -> list[Difference]:
     """Return a remark if a resource has a failure in its status, or a warning, that it does not have otherwise."""
     kinds = {each["kind"] for each in undisturbed.primary_objects}
     usual = {

@@ -1,6 +1,6 @@
 """What a class of disturbances consists of: its kinds, where they apply, what each does to a run, and what counts.
 
-A class is a subclass of `Injection` in a file of its own, and a line in `classes.CLASSES`.
+A class is a subclass of `DisturbanceInjection` in a file of its own, and a line in `catalog.CLASSES`.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -12,13 +12,17 @@ from minik8s.api.fault_injection.faults import Fault
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.cluster.faults.api_faults import ApiFault
 from minik8s.sweep.disturbances.disturbance import Disturbance
-from minik8s.sweep.disturbances.harm_classification import is_derived_kind, is_structural, reported_refusal
+from minik8s.sweep.disturbances.harm_classification import (
+    affects_existence_or_health,
+    is_made_by_builtin_controller,
+    new_failure_status_or_warning,
+)
 from minik8s.sweep.disturbances.object_client import ObjectClient
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.changes import StoreChange
 from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.differences import Difference, is_harmful
-from minik8s.sweep.observation.outcomes import RunOutcome, StepEnd
+from minik8s.sweep.observation.outcomes import RunOutcome, StateAfterStep
 from minik8s.testing.fault_injection import FaultInjection
 
 
@@ -66,7 +70,7 @@ class DisturbedRun(Protocol):
         """Return the exit codes of the programs that have failed in this run."""
 
 
-class Injection:
+class DisturbanceInjection:
     """One disturbance in one run. The run calls each method at its time, and closes `stack` at its end."""
 
     kinds: ClassVar[Mapping[str, str]]
@@ -111,11 +115,11 @@ class Injection:
         """Act while the run waits. Returns whether the disturbance still holds a program up."""
         return False
 
-    def relevant_differences(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         """Return which differences from the undisturbed runs count. The run waits for them to pass."""
         return differences
 
-    def judge_step(self, end: StepEnd, differences: list[Difference]) -> list[Difference] | None:
+    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference] | None:
         """Return the result of a step that has settled with these relevant differences.
 
         None: the step is judged as any other, and objects that were deleted and created again count, too.
@@ -123,7 +127,7 @@ class Injection:
         return None
 
 
-class ExternalChangeInjection(Injection):
+class ExternalChangeInjection(DisturbanceInjection):
     """A disturbance in which somebody changes objects, so that not every difference is the fault of the programs.
 
     By default, it counts which objects exist and whether they work, unless the programs report a refusal.
@@ -141,23 +145,31 @@ class ExternalChangeInjection(Injection):
         self.run.outcome.disturbed_at = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
         self._earlier_events = len(self.run.events())
 
-    def give_up(self, obstacle: str) -> None:
+    def end_run_as_not_injectable(self, obstacle: str) -> None:
         """Note why the disturbance cannot take effect, and end the run."""
         self.run.outcome.obstacle, self.is_over = obstacle, True
 
-    def relevant_differences(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         if self.run.outcome.obstacle:
             return []
-        return [*filter(is_structural, self.without_derived(differences))] if self.hit_count else differences
+        return (
+            [*filter(affects_existence_or_health, self.without_derived_objects(differences))]
+            if self.hit_count
+            else differences
+        )
 
-    def judge_step(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
-        return (any(map(is_harmful, differences)) and end.steps_left and self.reported_refusal(end)) or differences
+    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
+        return (
+            any(map(is_harmful, differences)) and end.steps_left and self.new_failure_status_or_warning(end)
+        ) or differences
 
-    def reported_refusal(self, end: StepEnd) -> list[Difference]:
+    def new_failure_status_or_warning(self, end: StateAfterStep) -> list[Difference]:
         """Return a remark if the programs have reported in a resource that they cannot or will not go on."""
         undisturbed, events = self.run.undisturbed, self.run.events()[self._earlier_events :]
-        return reported_refusal(end, undisturbed, events)
+        return new_failure_status_or_warning(end, undisturbed, events)
 
-    def without_derived(self, differences: Iterable[Difference]) -> list[Difference]:
+    def without_derived_objects(self, differences: Iterable[Difference]) -> list[Difference]:
         """Leave out the differences of objects that Kubernetes derives from others."""
-        return [each for each in differences if not is_derived_kind(each.object.kind, self.run.undisturbed)]
+        return [
+            each for each in differences if not is_made_by_builtin_controller(each.object.kind, self.run.undisturbed)
+        ]

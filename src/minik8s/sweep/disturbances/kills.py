@@ -2,14 +2,14 @@
 
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.api.fault_injection.request_filter import RequestFilter
-from minik8s.sweep.disturbances.api_faults import FaultyRequest, kind_descriptions
+from minik8s.sweep.disturbances.api_faults import FaultyRequest, fault_kind_descriptions
 from minik8s.sweep.disturbances.disturbance import KILLS, RESTARTED, SLOW_S
 
 
 class KillAfterWrite(FaultyRequest):
     """A kill of the program while the API server withholds the response to a write."""
 
-    kinds = kind_descriptions(*KILLS)
+    kinds = fault_kind_descriptions(*KILLS)
     _has_killed = False
 
     def poll(self, now_s: float) -> bool:
@@ -27,10 +27,10 @@ class KillAfterWrite(FaultyRequest):
         return True
 
 
-class IdleRestart(FaultyRequest):
+class RestartWithDelayedWatch(FaultyRequest):
     """A restart of the idle programs, after which one of their watches begins late."""
 
-    kinds = kind_descriptions(RESTARTED)
+    kinds = fault_kind_descriptions(RESTARTED)
 
     def before_steps(self) -> None:
         """The watches that are open stay as they are."""

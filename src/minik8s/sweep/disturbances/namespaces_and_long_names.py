@@ -5,15 +5,15 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from typing import ClassVar
 
-from minik8s.sweep.disturbances.disturbance import Disturbance, is_routine_resource
+from minik8s.sweep.disturbances.disturbance import Disturbance, is_ignored_resource
 from minik8s.sweep.disturbances.field_values import MARK
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
-from minik8s.sweep.disturbances.object_client import NotAllowed
+from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.comparable_objects import Document, ObjectId, object_id
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.failures import is_refused
-from minik8s.sweep.observation.outcomes import StepEnd
+from minik8s.sweep.observation.outcomes import StateAfterStep
 
 _NAMESPACE = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": MARK}}
 _OF_EACH_NAMESPACE = ("default", "kube-root-ca.crt")
@@ -44,7 +44,7 @@ def reacts_in_all_namespaces(undisturbed: UndisturbedRuns) -> bool:
     )
 
 
-class SecondNamespace(ExternalChangeInjection):
+class SecondNamespaceInjection(ExternalChangeInjection):
     """A disturbance that applies the manifest in a namespace of its own."""
 
     group = "user"
@@ -64,18 +64,18 @@ class SecondNamespace(ExternalChangeInjection):
         try:
             client.create(_NAMESPACE)
             for each in (each for each in given if each["metadata"]["name"] not in _OF_EACH_NAMESPACE):
-                with suppress(NotAllowed):
+                with suppress(RequestDeniedByCluster):
                     client.create(renamed_copy(each, namespace=MARK))
             for each in applied:
                 if each["metadata"]["namespace"] == home:
                     client.create(renamed_copy(each, namespace=MARK))
-        except NotAllowed as error:
-            self.give_up(f"the cluster does not allow it in another namespace: {error}")
+        except RequestDeniedByCluster as error:
+            self.end_run_as_not_injectable(f"the cluster does not allow it in another namespace: {error}")
         else:
             self.run.wait_until_settled()
 
 
-class DeletedNamespace(SecondNamespace):
+class DeletedNamespace(SecondNamespaceInjection):
     """The deletion of the namespace instead of the resources. It must end."""
 
     kinds: ClassVar = {"namespace-deleted": "the namespace of the resource is deleted"}
@@ -88,14 +88,14 @@ class DeletedNamespace(SecondNamespace):
             self.run.client.delete(_NAMESPACE)
             self.run.wait_for_change("namespaces")
 
-    def relevant_differences(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
-        return left_in_namespace(end.documents, self.run.undisturbed) if self.hit_count else []
+    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
+        return namespace_deletion_blockers(end.documents, self.run.undisturbed) if self.hit_count else []
 
-    def judge_step(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         return differences
 
 
-def left_in_namespace(documents: Sequence[Document], undisturbed: UndisturbedRuns) -> list[Difference]:
+def namespace_deletion_blockers(documents: Sequence[Document], undisturbed: UndisturbedRuns) -> list[Difference]:
     """Return what keeps the second namespace from being deleted."""
     own = [each for each in documents if MARK in (each["metadata"].get("namespace"), each["metadata"]["name"])]
     return [
@@ -106,7 +106,7 @@ def left_in_namespace(documents: Sequence[Document], undisturbed: UndisturbedRun
     ]
 
 
-class SameNameInOtherNamespace(SecondNamespace):
+class SameNameInOtherNamespace(SecondNamespaceInjection):
     """An earlier resource with the same name in another namespace, which is deleted later.
 
     The scenario's own resource must not notice either.
@@ -124,7 +124,7 @@ class SameNameInOtherNamespace(SecondNamespace):
     def after_first_step(self) -> bool:
         for each in self.run.undisturbed.primary_objects if self.hit_count else ():
             if each["metadata"]["namespace"]:
-                with suppress(NotAllowed):
+                with suppress(RequestDeniedByCluster):
                     self.run.client.delete(renamed_copy(each, namespace=MARK))
         self._is_deleted = True
         self.run.wait_until_settled()
@@ -134,17 +134,17 @@ class SameNameInOtherNamespace(SecondNamespace):
         outcome = self.run.outcome
         if any(_TAKEN in text for text in (outcome.failure, *(each.message for each in self.run.requests))):
             outcome.failure = ""
-            self.give_up("both resources need the same node port or cluster IP")
+            self.end_run_as_not_injectable("both resources need the same node port or cluster IP")
         return False
 
-    def relevant_differences(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         own = [each for each in differences if each.kind != "extra" and each.object[1] != MARK]
         # Both may share an object outside of namespaces. It must be as usual again after the deletion.
         shared = [each for each in own if not each.object[1]] if self._is_deleted and self.hit_count else []
         return [*dict.fromkeys([*super().relevant_differences(end, own), *shared])]
 
 
-class LongName(ExternalChangeInjection):
+class LongResourceNameInjection(ExternalChangeInjection):
     """A resource with a long name. The programs must work, or report that they cannot."""
 
     kinds: ClassVar = {
@@ -163,34 +163,36 @@ class LongName(ExternalChangeInjection):
         self.is_over, undisturbed = True, self.run.undisturbed
         for each in undisturbed.manifest_objects:
             if each not in undisturbed.primary_objects:
-                with suppress(NotAllowed):  # It may exist in the base state.
+                with suppress(RequestDeniedByCluster):  # It may exist in the base state.
                     self.run.client.create(each)
         self.mark_disturbed()
         for resource in undisturbed.primary_objects[:1]:
             name = resource["metadata"]["name"]
             for length in range(_NAME_MAX, len(name), -1):
-                with suppress(NotAllowed):
+                with suppress(RequestDeniedByCluster):
                     self.run.client.create(renamed_copy(resource, name=name.ljust(length, "x")))
                     return
-        self.give_up("the cluster accepts no longer name")
+        self.end_run_as_not_injectable("the cluster accepts no longer name")
 
-    def relevant_differences(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
-        return missing_kinds(self.run.undisturbed.runs[0].phases[0], end.documents) if self.hit_count else []
+    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
+        return (
+            kinds_with_too_few_objects(self.run.undisturbed.runs[0].phases[0], end.documents) if self.hit_count else []
+        )
 
-    def judge_step(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         errors = [each.message for each in self.run.requests if is_refused(each)]
         errors += [each.get("message", "") for each in self.run.events() if each.get("reason") == "FailedCreate"]
         if differences and not (
             self.run.exit_codes()
-            or any(each.is_write and not is_routine_resource(each.resource) for each in self.run.requests)
+            or any(each.is_write and not is_ignored_resource(each.resource) for each in self.run.requests)
         ):
-            self.give_up("the program ignores a resource with another name")
+            self.end_run_as_not_injectable("the program ignores a resource with another name")
         elif differences and errors:
             differences = [Difference("invalid", end.phase, actual=errors[-1], error=errors[-1])]
         return super().judge_step(end, differences)
 
 
-def missing_kinds(expected: Sequence[Document], actual: Sequence[Document]) -> list[Difference]:
+def kinds_with_too_few_objects(expected: Sequence[Document], actual: Sequence[Document]) -> list[Difference]:
     """Return the kinds of which there are too few objects, owners first."""
     wanted, seen = (Counter(each["kind"] for each in documents) for documents in (expected, actual))
     return [

@@ -8,12 +8,12 @@ from minik8s.install.apply_objects import REQUEST_S, TargetCluster, admin_client
 from minik8s.sweep.observation.comparable_objects import Document
 
 
-class NotAllowed(Exception):
+class RequestDeniedByCluster(Exception):
     """The cluster does not allow a request, for example because of a webhook. The message contains the reason."""
 
 
 class ObjectClient:
-    """Its methods take an object, of which they need the version, kind and name. They raise NotAllowed."""
+    """Its methods take an object, of which they need the version, kind and name. They raise RequestDeniedByCluster."""
 
     def __init__(self, cluster: TargetCluster) -> None:
         self._cluster = cluster
@@ -72,5 +72,5 @@ class ObjectClient:
             return None
         message = response.get("message", "")
         if status < 500 or "webhook" in message:
-            raise NotAllowed(message)
+            raise RequestDeniedByCluster(message)
         raise HTTPException(f"{method} {path}: {status} {message}")

@@ -8,7 +8,7 @@ from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns, is_long_running_pod
 from minik8s.sweep.observation.comparable_objects import Document, comparable_fields, object_id
 from minik8s.sweep.observation.differences import Difference
-from minik8s.sweep.observation.outcomes import StepEnd
+from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.observation.write_loops import changed_paths
 
 
@@ -69,7 +69,7 @@ def _object_key(document: Document) -> tuple[str, str, str]:
     return document["kind"], document["metadata"].get("namespace", ""), document["metadata"]["name"]
 
 
-class QuietRestart(ExternalChangeInjection):
+class IdleControllerRestart(ExternalChangeInjection):
     """A restart of the idle programs. It must not replace pods or rewrite objects."""
 
     kinds: ClassVar = {"idle-restart": "the idle program is restarted"}
@@ -89,13 +89,13 @@ class QuietRestart(ExternalChangeInjection):
         self.run.wait_until_settled()
         return True
 
-    def judge_step(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         before, undisturbed = () if end.phase else self._before, self.run.undisturbed
         replaced = replaced_pods("replaced", before, end.documents, undisturbed)
         return [*replaced, *rewritten_objects(before, end.documents, undisturbed), *differences]
 
 
-class Upgrade(ExternalChangeInjection):
+class ControllerReleaseUpgrade(ExternalChangeInjection):
     """The previous release handles the first step. The programs must then reach the objects of a new installation."""
 
     kinds: ClassVar = {"upgraded": "the program takes over from its previous release"}
@@ -121,7 +121,7 @@ class Upgrade(ExternalChangeInjection):
             log = "".join(f". It printed: {line}" for line in self.run.outcome.error_log[-1:])
             self.run.outcome.failure = self.run.outcome.failure or f"it ends, or changes no object{log}"
         if self.run.outcome.failure:
-            self.give_up(f"the previous release does not work: {self.run.outcome.failure}")
+            self.end_run_as_not_injectable(f"the previous release does not work: {self.run.outcome.failure}")
             return
         self._before = self.run.changed_objects()
         self.mark_disturbed()
@@ -130,9 +130,9 @@ class Upgrade(ExternalChangeInjection):
         self.run.restart_programs()
         self.run.wait_until_settled()
 
-    def relevant_differences(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
-        return self.without_derived(differences) if self.hit_count else []
+    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
+        return self.without_derived_objects(differences) if self.hit_count else []
 
-    def judge_step(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
+    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         before = () if end.phase else self._before
         return [*differences, *replaced_pods("rolled", before, end.documents, self.run.undisturbed)]

@@ -7,7 +7,12 @@ import json
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from minik8s.sweep.disturbances.field_values import BROKEN_IMAGE, addable_entries, alternative_string, is_image_field
+from minik8s.sweep.disturbances.field_values import (
+    BROKEN_IMAGE,
+    alternative_string,
+    is_image_field,
+    safe_map_or_list_additions,
+)
 
 Document = dict[str, Any]
 Path = tuple[str, ...]
@@ -21,12 +26,12 @@ _REFERENCES = ("name", "namespace", "kind", "apiVersion", "key")
 _NOT_DESIRED = ("apiVersion", "kind", "metadata", "status")
 
 
-def all_changes(document: Document, schema: Document) -> list[str]:
+def all_possible_field_changes(document: Document, schema: Document) -> list[str]:
     """Return a change for each field that can be given another value, be added to, or be left out."""
     spec = _desired_state(document, schema)
-    values = [*alternative_values(document, schema), *_string_changes(*spec)]
+    values = [*alternative_values(document, schema), *_alternative_string_values(*spec)]
     added = [
-        format_change(path, value).replace("=", "+=", 1) for path, value in _possible_additions(*spec, _UNSET_DEPTH)
+        format_change(path, value).replace("=", "+=", 1) for path, value in _map_and_list_additions(*spec, _UNSET_DEPTH)
     ]
     return [
         *(format_change(*each) for each in values),
@@ -35,16 +40,18 @@ def all_changes(document: Document, schema: Document) -> list[str]:
     ]
 
 
-def broken_images(document: Document, schema: Document) -> Iterator[tuple[Path, str]]:
+def unpullable_image_changes(document: Document, schema: Document) -> Iterator[tuple[Path, str]]:
     """Yield the path of each image in the spec of an object, with an image that cannot be pulled."""
     return ((path, BROKEN_IMAGE) for path in _image_paths(*_desired_state(document, schema)))
 
 
-def likely_change(document: Document, schema: Document) -> str:
+def most_promising_field_change(document: Document, schema: Document) -> str:
     """Return a change that a program probably reacts to: of a number of replicas, an image or another field; or ""."""
     spec = _desired_state(document, schema)
     values = [
-        each for each in (*alternative_values(document, schema), *_string_changes(*spec)) if value_at(document, each[0])
+        each
+        for each in (*alternative_values(document, schema), *_alternative_string_values(*spec))
+        if value_at(document, each[0])
     ]
     values.sort(key=lambda each: (each[0][-1] != "replicas", not is_image_field(each[0][-1]), len(each[0])))
     return format_change(*values[0]) if values else ""
@@ -174,7 +181,7 @@ def _child_fields(value: Any, schema: Document, path: Path) -> Iterator[tuple[An
         yield value[0], schema.get("items") or {}, (*path, "0")
 
 
-def _string_changes(value: Any, schema: Document, path: Path) -> Iterator[tuple[Path, str]]:
+def _alternative_string_values(value: Any, schema: Document, path: Path) -> Iterator[tuple[Path, str]]:
     # Another name makes another item, or refers to an object that does not exist.
     if (
         isinstance(value, str)
@@ -183,18 +190,18 @@ def _string_changes(value: Any, schema: Document, path: Path) -> Iterator[tuple[
     ):
         yield path, other
     for part in _child_fields(value, schema, path):
-        yield from _string_changes(*part)
+        yield from _alternative_string_values(*part)
 
 
-def _possible_additions(value: Any, schema: Document, path: Path, depth: int) -> Iterator[tuple[Path, Any]]:
-    if path and (added := addable_entries(path[-1], schema)) is not None:
+def _map_and_list_additions(value: Any, schema: Document, path: Path, depth: int) -> Iterator[tuple[Path, Any]]:
+    if path and (added := safe_map_or_list_additions(path[-1], schema)) is not None:
         yield path, added
     elif value is not None or (depth >= 0 and not schema.get("required")):
         for part in _child_fields(value, schema, path):
-            yield from _possible_additions(*part, depth)
+            yield from _map_and_list_additions(*part, depth)
         for name, unset in (schema.get("properties") or {}).items():
             if name not in (value or ()):
-                yield from _possible_additions(None, unset, (*path, name), depth - 1)
+                yield from _map_and_list_additions(None, unset, (*path, name), depth - 1)
 
 
 def _optional_paths(value: Any, schema: Document, path: Path) -> Iterator[Path]:

@@ -7,7 +7,7 @@ from functools import cached_property
 import msgspec
 
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.sweep.disturbances.disturbance import DisturbanceTarget, write_moments
+from minik8s.sweep.disturbances.disturbance import DisturbanceTarget, writes_as_disturbance_targets
 from minik8s.sweep.observation.changes import resource_of
 from minik8s.sweep.observation.comparable_objects import (
     Document,
@@ -62,10 +62,10 @@ class UndisturbedRuns:
         return [each for run in self.runs for each in (*run.start_requests, *run.requests)]
 
     @cached_property
-    def first_writes(self) -> list[DisturbanceTarget]:
+    def first_step_writes(self) -> list[DisturbanceTarget]:
         """The writes with which the programs usually react to the first step."""
         return values_in_most_runs(
-            [[*write_moments(run.requests[: run.first_step_requests], self.names)] for run in self.runs]
+            [[*writes_as_disturbance_targets(run.requests[: run.first_step_requests], self.names)] for run in self.runs]
         )
 
     @cached_property
@@ -113,16 +113,16 @@ class UndisturbedRuns:
         """Whether the programs watch the objects of a kind."""
         return any(each.verb == "watch" and each.resource == self.resource_of(kind) for each in self.requests)
 
-    def is_cached(self, kind: str) -> bool:
+    def is_kind_in_informer_cache(self, kind: str) -> bool:
         """Whether the programs watch the objects of a kind as informers do, which fill a cache."""
         resource = self.resource_of(kind)
         return self.is_watched(kind) and any(each.may_be_stale and each.resource == resource for each in self.requests)
 
-    def is_looked_up(self, one: ObjectId) -> bool:
+    def is_object_read_by_program(self, one: ObjectId) -> bool:
         """Whether the programs look an object up in the first step, by its name or in a cache."""
         wanted = "get", self.resource_of(one.kind), one.name
         requests = (each for run in self.runs for each in run.requests[: run.first_step_requests])
-        return self.is_cached(one.kind) or any(
+        return self.is_kind_in_informer_cache(one.kind) or any(
             (each.verb, each.resource, self.names.name_pattern(each.name)) == wanted for each in requests
         )
 

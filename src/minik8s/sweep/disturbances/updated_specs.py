@@ -13,12 +13,17 @@ from minik8s.install.apply_objects import kubectl_input
 from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget
 from minik8s.sweep.disturbances.field_values import MARK
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
-from minik8s.sweep.disturbances.schema_changes import all_changes, apply_change, object_schema, parse_change
+from minik8s.sweep.disturbances.schema_changes import (
+    all_possible_field_changes,
+    apply_change,
+    object_schema,
+    parse_change,
+)
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.comparable_objects import Document, ObjectId, object_id
 from minik8s.sweep.observation.differences import Difference, is_harmful
 from minik8s.sweep.observation.failures import error_lines
-from minik8s.sweep.observation.outcomes import StepEnd
+from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.testing.cluster_handle import KubectlError
 
 _PANIC = re.compile(r"\bpanic(ked|:)|Observed a panic|NullPointerException|\b(KeyError|TypeError|AttributeError): ")
@@ -33,7 +38,7 @@ def crash_differences(log: Sequence[str], usual: Sequence[str], exit_codes: Sequ
     return [Difference("panicked", actual=text, error=text) for text in (*panics, *ends)][:1]
 
 
-def left_from_update(differences: Sequence[Difference]) -> list[Difference]:
+def classify_update_leftovers(differences: Sequence[Difference]) -> list[Difference]:
     """Return the differences between an update and a creation, each of a kind that tells whether it does harm."""
     return [
         replace(each, kind="outdated") if _is_outdated(each) else each
@@ -60,7 +65,7 @@ class UpdatedSpec(ExternalChangeInjection):
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
         for each in undisturbed.primary_objects if undisturbed.has_changes else ():
             moment = DisturbanceTarget.for_object(object_id(each, undisturbed.names))
-            for change in all_changes(each, object_schema(each, undisturbed.definitions)):
+            for change in all_possible_field_changes(each, object_schema(each, undisturbed.definitions)):
                 yield Disturbance("updated", moment, change)
 
     def run_step(self, phase: int, step: Callable[[], None]) -> None:
@@ -68,7 +73,7 @@ class UpdatedSpec(ExternalChangeInjection):
             step()
             return
         if self._target_id not in self.run.undisturbed.usual_objects:
-            self.give_up("the object does not exist")
+            self.end_run_as_not_injectable("the object does not exist")
             return
         self.mark_disturbed()
         try:
@@ -82,29 +87,31 @@ class UpdatedSpec(ExternalChangeInjection):
             self.run.wait_until_settled()
             self._early = self._find_crash()  # A webhook that crashes refuses the request, too.
             if not self._early:
-                self.give_up("the cluster does not allow this spec")
+                self.end_run_as_not_injectable("the cluster does not allow this spec")
             return
         self.run.wait_until_settled()
-        self._early = self._find_crash() or self._lack_of_effect()
+        self._early = self._find_crash() or self._ineffective_change_differences()
         if any(map(is_harmful, self._early)):
             return
         self.mark_disturbed()  # What the programs have reported about the first spec does not excuse the update.
         step()
         if self.run.outcome.failure:
             self.run.outcome.failure = ""
-            self.give_up("the cluster does not allow this update")
+            self.end_run_as_not_injectable("the cluster does not allow this update")
         else:
             self._is_updated = True
             self.run.wait_for_change(self.run.undisturbed.resource_of(self._target_id.kind))
 
-    def relevant_differences(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
-        if not self._is_updated or self._has_other_spec(differences):
+    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
+        if not self._is_updated or self._target_spec_differs(differences):
             return []
-        return left_from_update(self.without_derived(differences))
+        return classify_update_leftovers(self.without_derived_objects(differences))
 
-    def judge_step(self, end: StepEnd, differences: list[Difference]) -> list[Difference]:
-        if not end.phase and self._is_updated and self._has_other_spec(self.run.differences()):
-            self.give_up("the resource keeps a default that admission has derived from the first spec")
+    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
+        if not end.phase and self._is_updated and self._target_spec_differs(self.run.differences()):
+            self.end_run_as_not_injectable(
+                "the resource keeps a default that admission has derived from the first spec"
+            )
         early = [] if end.phase else [*self._early, *(self._find_crash() if self._is_updated else ())]
         return [*early, *super().judge_step(end, differences)]
 
@@ -117,10 +124,10 @@ class UpdatedSpec(ExternalChangeInjection):
         is_target = object_id(document, self.run.undisturbed.names) == self._target_id
         return apply_change(document, self.disturbance.change) if is_target else document
 
-    def _has_other_spec(self, differences: Sequence[Difference]) -> bool:
-        return any(map(self._is_in_own_spec, differences))
+    def _target_spec_differs(self, differences: Sequence[Difference]) -> bool:
+        return any(map(self._is_in_target_spec, differences))
 
-    def _is_in_own_spec(self, difference: Difference) -> bool:
+    def _is_in_target_spec(self, difference: Difference) -> bool:
         is_in_spec = difference.path.partition(".")[0] not in ("", "metadata", "status")
         return is_in_spec and difference.object == self._target_id
 
@@ -128,9 +135,9 @@ class UpdatedSpec(ExternalChangeInjection):
         usual = [line for run in self.run.undisturbed.runs for line in run.error_log]
         return crash_differences(self.run.outcome.error_log, usual, self.run.exit_codes())
 
-    def _lack_of_effect(self) -> list[Difference]:
+    def _ineffective_change_differences(self) -> list[Difference]:
         differences = self.run.differences()
-        own = [*filter(self._is_in_own_spec, differences)]
+        own = [*filter(self._is_in_target_spec, differences)]
         if not own or own != differences or self.disturbance.change.endswith("=null"):
             return []
         return [Difference("ineffective", 0, self._target_id, ".".join(parse_change(self.disturbance.change)[0]))]

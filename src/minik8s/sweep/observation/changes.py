@@ -13,12 +13,12 @@ import msgspec
 
 from minik8s.cluster.clients import store_members
 from minik8s.cluster.clients.request_log import STARTED, LoggedRequest, parse_audit_event
-from minik8s.cluster.clients.store_members import CallError
+from minik8s.cluster.clients.store_members import StoreCallError
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.processes.component_locks import audit_log_path
 from minik8s.cluster.rewind import END, ROOT
-from minik8s.sweep.observation.comparable_objects import Document, is_compared
+from minik8s.sweep.observation.comparable_objects import Document, is_compared_store_key
 
 _DELETED = 1
 _RECENT_BYTES = 300_000
@@ -54,14 +54,14 @@ class ChangeLog:
 
     def __init__(self) -> None:
         self.changes: list[StoreChange] = []
-        self.error: CallError | None = None
+        self.error: StoreCallError | None = None
 
     def follow(self, responses: Iterator[Any]) -> None:
         """Append changes until the watch ends. Then `error` is set: nothing would show later changes."""
         try:
             self._append_changes(responses)
-            self.error = CallError("the store has ended the watch")
-        except CallError as error:
+            self.error = StoreCallError("the store has ended the watch")
+        except StoreCallError as error:
             self.error = error
 
     def _append_changes(self, responses: Iterator[Any]) -> None:
@@ -102,13 +102,13 @@ class ChangedObjects:
         self._current: dict[str, bytes] = {}
 
     def new_changes(self) -> list[StoreChange]:
-        """Return the changes since the last call that matter for a comparison. Raises CallError."""
+        """Return the changes since the last call that matter for a comparison. Raises StoreCallError."""
         if self._watch.error:
             raise self._watch.error
         found = self._watch.changes[self._seen :]
         self._seen += len(found)
         compared = []
-        for change in (each for each in found if is_compared(each.key)):
+        for change in (each for each in found if is_compared_store_key(each.key)):
             if not self._is_ignored(self._current.get(change.key, self._base.get(change.key, b"")), change.value):
                 compared.append(change)
             self._current[change.key] = change.value
@@ -116,7 +116,7 @@ class ChangedObjects:
 
     def all_changes(self) -> list[StoreChange]:
         """Return all changes since the base state that matter for a comparison."""
-        changes = [change for change in self._watch.changes[self._first :] if is_compared(change.key)]
+        changes = [change for change in self._watch.changes[self._first :] if is_compared_store_key(change.key)]
         # The watch may deliver the deletions late by which the run before has returned to the base state.
         return [*dropwhile(lambda change: not change.value and change.key not in self._base, changes)]
 

@@ -75,7 +75,7 @@ _USUAL = 2 / 3
 Value = TypeVar("Value", bound=Hashable)
 
 
-def is_compared(key: str) -> bool:
+def is_compared_store_key(key: str) -> bool:
     """Whether changes of the object with this key count."""
     return not key.startswith(_IGNORED)
 
@@ -115,7 +115,7 @@ def _flatten_fields(value: Any, path: str, comparable_key: Callable[[str, str], 
         for each in value:  # Programs often fill such a list from a set.
             yield from _flatten_fields(each, f"{path}[*]", comparable_key)
     elif isinstance(value, list) and value:
-        for name, part in named_items(value):
+        for name, part in list_items_by_merge_key(value):
             if path.lower().endswith("conditions") and isinstance(part, dict) and "status" in part:
                 # Programs often write a condition only when it is true for the first time.
                 part = {} if part["status"] == "False" else {key: part[key] for key in part if key != "type"}
@@ -124,7 +124,7 @@ def _flatten_fields(value: Any, path: str, comparable_key: Callable[[str, str], 
         yield path, json.dumps(value, ensure_ascii=False)
 
 
-def named_items(items: list[Any]) -> Iterator[tuple[str, Any]]:
+def list_items_by_merge_key(items: list[Any]) -> Iterator[tuple[str, Any]]:
     """Yield the items of a list with their names, so that their order does not matter; or with their numbers."""
     for key in _LIST_KEYS:
         if all(isinstance(item, dict) and key in item for item in items):
@@ -153,7 +153,7 @@ def most_common(values: Sequence[Value]) -> Value | None:
     return value if count >= _USUAL * len(values) else None
 
 
-def generated_keys(runs: Sequence[Iterable[Document]]) -> dict[tuple[str, str], frozenset[str]]:
+def maps_with_generated_keys(runs: Sequence[Iterable[Document]]) -> dict[tuple[str, str], frozenset[str]]:
     """Return the maps and named lists in which most runs have a key of their own, each with its usual keys.
 
     A map is identified by the kind of its object and its path.
@@ -185,7 +185,7 @@ class NamePatterns:
 
     def __init__(self, runs: Sequence[Iterable[str]], documents: Sequence[Iterable[Document]] = ()) -> None:
         """`runs`: the names in each run. `documents`: its objects, whose maps may have generated keys."""
-        self._keys = generated_keys(documents)
+        self._keys = maps_with_generated_keys(documents)
         names = [set(run) for run in runs]
         self._names = {*values_in_most_runs(names)}
         self._parts = {*values_in_most_runs([{part for name in run for part in _BY_NAME.split(name)} for run in names])}

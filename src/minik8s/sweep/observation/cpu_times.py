@@ -11,7 +11,7 @@ _PASSED_MIN = 0.1
 """The share of the time that always counts, so that a cluster that never stops working cannot stop the time."""
 
 
-def with_descendants(processes: Iterable[int]) -> list[int]:
+def pids_with_descendants(processes: Iterable[int]) -> list[int]:
     """Return some processes with all of their descendants."""
     found = [*processes]
     for process in found:  # The list grows meanwhile.
@@ -30,7 +30,7 @@ def cpu_times(processes: Iterable[int]) -> CpuTimes:
     return times
 
 
-def wait_for_disk(processes: Iterable[int]) -> bool:
+def is_any_waiting_for_disk(processes: Iterable[int]) -> bool:
     """Whether any thread of these processes waits for a disk."""
     return any(
         _read_proc_file(f"{thread}/stat").rpartition(b") ")[2][:1] == b"D"

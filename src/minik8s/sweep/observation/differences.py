@@ -127,10 +127,10 @@ def is_health_field(difference: Difference) -> bool:
 
 def main_difference(differences: Sequence[Difference]) -> Difference:
     """Return the difference that explains the others best."""
-    return min(differences, key=explanation_rank)
+    return min(differences, key=root_cause_sort_key)
 
 
-def explanation_rank(difference: Difference) -> tuple[bool, int, int, bool]:
+def root_cause_sort_key(difference: Difference) -> tuple[bool, int, int, bool]:
     """Return how well a difference explains others. The lowest rank explains them best."""
     kind = "number" if is_number_change(difference) else difference.kind
     return not is_harmful(difference), difference.phase, _ORDER.index(kind), difference.object.kind in _DERIVED

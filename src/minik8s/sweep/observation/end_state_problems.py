@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, ObjectId, object_id
 from minik8s.sweep.observation.differences import Difference, Exemptions
-from minik8s.sweep.observation.outcomes import RunOutcome, StepEnd
+from minik8s.sweep.observation.outcomes import RunOutcome, StateAfterStep
 
 UNFINISHED = ("waiting", "unready", "read-only")
 """The kinds of problems that may be due to the test itself. They limit a sweep, and are no findings."""
@@ -25,10 +25,10 @@ _NO_ANSWER = re.compile(
 )
 
 
-def run_problems(run: RunOutcome, names: NamePatterns, exemptions: Exemptions) -> list[Difference]:
+def find_problems_in_run(run: RunOutcome, names: NamePatterns, exemptions: Exemptions) -> list[Difference]:
     """Return the problems of a whole run."""
     ends = map(run.step_end, range(len(run.phases)))
-    found = [each for end in ends for each in step_problems(end, names, exemptions)]
+    found = [each for end in ends for each in find_problems_after_step(end, names, exemptions)]
     if any(_waits_for_pods(each) and not exemptions.is_exempt(each) for each in found):
         # Many programs handle the deletion only when the work before it has ended.
         found = [each for each in found if each.kind != "stuck"]
@@ -40,7 +40,7 @@ def run_problems(run: RunOutcome, names: NamePatterns, exemptions: Exemptions) -
     return [crash, *found] if is_once else [crash]
 
 
-def step_problems(end: StepEnd, names: NamePatterns, exemptions: Exemptions) -> list[Difference]:
+def find_problems_after_step(end: StateAfterStep, names: NamePatterns, exemptions: Exemptions) -> list[Difference]:
     """Return the problems at the end of a step, without those that only follow from others.
 
     A problem that the user has accepted or ignores explains no other one.
@@ -50,16 +50,16 @@ def step_problems(end: StepEnd, names: NamePatterns, exemptions: Exemptions) -> 
     found = [*{each.id: each for each in (*_stuck_deletions(end, names), *_refused_requests(end, names))}.values()]
     if not all(map(exemptions.is_exempt, found)):
         return found
-    return [*found, *_unfinished_work(end, names, exemptions)]
+    return [*found, *_unfinished_work_problems(end, names, exemptions)]
 
 
-def _unfinished_work(end: StepEnd, names: NamePatterns, exemptions: Exemptions) -> list[Difference]:
+def _unfinished_work_problems(end: StateAfterStep, names: NamePatterns, exemptions: Exemptions) -> list[Difference]:
     if not end.steps_left:  # No resource is left by which to tell whether an error matters.
         return []
     resources = custom_resources(end.documents)
     is_working = bool(resources) and all(is_ready(each) for each in resources)
     if end.errors and not is_working:
-        kinds = {line: "waiting" if _is_about_pods(line, end.documents) else "errors" for line in end.errors}
+        kinds = {line: "waiting" if _is_unreachable_pod_error(line, end.documents) else "errors" for line in end.errors}
         logged = (Difference(kind, end.phase, actual=line, error=line) for line, kind in kinds.items())
         errors = [*{each.id: each for each in logged}.values()]
         unanswered = [each for each in errors if each.kind == "waiting"]
@@ -75,20 +75,20 @@ def _waits_for_pods(problem: Difference) -> bool:
     return problem.kind == "waiting" or (problem.kind, problem.object.kind) == ("unready", "Pod")
 
 
-def _stuck_deletions(end: StepEnd, names: NamePatterns) -> Iterator[Difference]:
+def _stuck_deletions(end: StateAfterStep, names: NamePatterns) -> Iterator[Difference]:
     stuck = [each for each in end.documents if "deletionTimestamp" in each["metadata"]]
     for each in [each for each in stuck if each["kind"] != "Namespace"] or stuck:
         finalizers = ", ".join(each["metadata"].get("finalizers", ()))
         yield Difference("stuck", end.phase, object_id(each, names), actual=finalizers)
 
 
-def _refused_requests(end: StepEnd, names: NamePatterns) -> Iterator[Difference]:
+def _refused_requests(end: StateAfterStep, names: NamePatterns) -> Iterator[Difference]:
     for request in end.refused:
         target = ObjectId((request.resource, request.namespace, names.name_pattern(request.name)))
         yield Difference("refused", end.phase, target, request.verb, actual=f"{request.code} {request.message}".strip())
 
 
-def _is_about_pods(line: str, documents: Sequence[Document]) -> bool:
+def _is_unreachable_pod_error(line: str, documents: Sequence[Document]) -> bool:
     """Whether an error says that a pod or Service of the run does not answer."""
     if not (_NO_ANSWER.search(line) and has_pods(documents)):
         return False

@@ -45,7 +45,7 @@ def error_lines(log: Iterable[str], usual: Iterable[str] = ()) -> list[str]:
     return [line for pattern, line in errors.items() if pattern not in known]
 
 
-def essence_of_json_line(line: str) -> str:
+def message_of_json_log_line(line: str) -> str:
     """Return the message of a line of a JSON log, with its error or the end of its traceback; or the line itself."""
     try:
         record = json.loads(line)
@@ -121,14 +121,14 @@ class RepeatedFailures:
     @property
     def requests(self) -> list[LoggedRequest]:
         """The last attempt of each request that is still refused."""
-        return self._requests.ongoing_failures(self._recent_since_s, self._now_s)
+        return self._requests.ongoing_failures(self._recent_window_start_s, self._now_s)
 
     @property
     def logged_errors(self) -> list[str]:
         """The last line of each error that is still logged, or whose next attempt has yet to come."""
         announced = (line for due_s, line in self._announced.values() if self._now_s < due_s)
-        return [*dict.fromkeys([*announced, *self._errors.ongoing_failures(self._recent_since_s, self._now_s)])]
+        return [*dict.fromkeys([*announced, *self._errors.ongoing_failures(self._recent_window_start_s, self._now_s)])]
 
     @property
-    def _recent_since_s(self) -> float:
+    def _recent_window_start_s(self) -> float:
         return self._now_s - (self._now_s - self._changed_s) * _RECENT

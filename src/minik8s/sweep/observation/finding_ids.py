@@ -21,7 +21,7 @@ def error_signature(message: str) -> str:
     return blake2b(" ".join(sorted({*words})).encode(), digest_size=4).hexdigest()
 
 
-def with_wildcards(redacted_id: str) -> str:
+def redactions_to_wildcards(redacted_id: str) -> str:
     """Return an ID in which values of Secrets are hidden, in a form that the sweep accepts as input."""
     return _HIDDEN.sub(WILDCARD, redacted_id)
 

@@ -42,7 +42,7 @@ class ProgramEvent(NamedTuple):
     error: str = ""  # the last one that the program has printed before an exit
 
 
-class StepEnd(NamedTuple):
+class StateAfterStep(NamedTuple):
     """The state of a run after one of its steps."""
 
     phase: int  # the number of the step, from 0
@@ -112,10 +112,10 @@ class RunOutcome:
         errors = [each.error for each in self.program_events if each.type == "exit"]
         return Difference(kind, expected=how_often, actual=str(self.exit_codes[-1]), error="".join(errors[-1:]))
 
-    def step_end(self, phase: int) -> StepEnd:
+    def step_end(self, phase: int) -> StateAfterStep:
         """Return the state after a step."""
         left = (len(self.steps) or len(self.phases) - 1) - phase
-        return StepEnd(phase, left, self.phases[phase], self.refused.get(phase, ()), self.errors.get(phase, ()))
+        return StateAfterStep(phase, left, self.phases[phase], self.refused.get(phase, ()), self.errors.get(phase, ()))
 
 
 class Baseline:
@@ -133,12 +133,14 @@ class Baseline:
         """
         self.exemptions = exemptions or Exemptions()
         self._is_complete, self._phases = is_complete, max(len(run.phases) for run in runs)
-        self.names = NamePatterns([[*_all_names(run)] for run in runs], [[*chain(*run.phases)] for run in runs])
+        self.names = NamePatterns(
+            [[*_object_names_in_run(run)] for run in runs], [[*chain(*run.phases)] for run in runs]
+        )
         self.readiness = frozenset(values_in_most_runs([run.readiness for run in runs]))
         self.scripts = frozenset(values_in_most_runs([run.ended for run in runs]))
         """The numbers of the programs that end by themselves."""
         self.endless_changes = values_in_most_runs(
-            [[each.object for each in endless_changes(run, self.names)] for run in runs]
+            [[each.object for each in write_loop_differences(run, self.names)] for run in runs]
         )
         """The objects whose changes never end, even without a disturbance."""
         self._exits = _median([len(run.exit_codes) for run in runs])
@@ -180,7 +182,7 @@ class Baseline:
         self.phases[phase][each] = ends[best]
         self._masked |= {(phase, each, path) for path in unusual[best]}
 
-    def without_hidden_fields(self) -> "Baseline":
+    def without_secret_fields(self) -> "Baseline":
         """Return a baseline that leaves out the fields with values of Secrets: other processes hide them otherwise."""
         other = copy(self)
         other._masked = self._masked | {
@@ -205,14 +207,16 @@ class Baseline:
         lines = run.failure.splitlines()  # The lines in between have values and frames.
         found = [Difference("failed", actual=run.failure, error=f"{lines[0]} {lines[-1]}")] if lines else []
         for phase, documents in enumerate(run.phases):
-            found += run.judged[phase] if phase in run.judged else self.phase_differences(phase, documents)
+            found += run.judged[phase] if phase in run.judged else self.differences_after_step(phase, documents)
         extra = () if run.judged else count_recreations(run.changes, self.names) - self._recreated
         found += [Difference("recreated", object=each) for each in extra]
         found = [each for each in found if not self.exemptions.is_ignored(each)]
         # A forbidden request would count as the cause of all harm, so an accepted one must not hide that.
         is_hidden = self.exemptions.is_exempt if any(map(is_harmful, found)) else self.exemptions.is_ignored
         found += [each for each in run.forbidden if not is_hidden(each)]
-        if endless := [each for each in endless_changes(run, self.names) if each.object not in self.endless_changes]:
+        if endless := [
+            each for each in write_loop_differences(run, self.names) if each.object not in self.endless_changes
+        ]:
             return endless  # The other differences depend on the moment at which the run was ended.
         # A script can only react to a refused request by an exit code, once for each.
         if len(run.exit_codes) > self._exits + _EXITS + run.hits:
@@ -229,7 +233,7 @@ class Baseline:
             if not self.exemptions.is_ignored(Difference("created", object=each))
         ]
 
-    def phase_differences(self, phase: int, documents: Sequence[Document]) -> list[Difference]:
+    def differences_after_step(self, phase: int, documents: Sequence[Document]) -> list[Difference]:
         """Return how the objects at the end of a step differ from those of the undisturbed runs."""
         if phase >= len(self.phases):  # The undisturbed runs have ended before this step.
             return []
@@ -267,7 +271,7 @@ def _median(counts: Sequence[int]) -> int:
     return sorted(counts)[len(counts) // 2]
 
 
-def _all_names(run: RunOutcome) -> Iterator[str]:
+def _object_names_in_run(run: RunOutcome) -> Iterator[str]:
     yield from (document["metadata"]["name"] for phase in run.phases for document in phase)
     yield from (change.key.rpartition("/")[2] for change in run.changes)
     yield from (request.name for request in (*run.start_requests, *run.requests))
@@ -302,6 +306,6 @@ def count_recreations(changes: Sequence[StoreChange], names: NamePatterns) -> Co
     return found
 
 
-def endless_changes(run: RunOutcome, names: NamePatterns) -> list[Difference]:
+def write_loop_differences(run: RunOutcome, names: NamePatterns) -> list[Difference]:
     """Return the objects whose writes did not end."""
     return find_write_loops(run.unsettled_changes, run.writers, names, max(len(run.phases) - 1, 0))

@@ -9,7 +9,7 @@ from typing import Any
 import yaml
 
 from minik8s.sweep.observation.comparable_objects import Document
-from minik8s.sweep.observation.finding_ids import with_wildcards
+from minik8s.sweep.observation.finding_ids import redactions_to_wildcards
 from minik8s.timeline.secret_collection import new_redactor
 
 
@@ -36,7 +36,7 @@ class SharedSecretRedactor:
 
     def redact_id(self, full_id: str) -> str:
         """Return the ID of a finding or a disturbance without copies of the values. A sweep still understands it."""
-        return with_wildcards(self.redact_text(full_id))
+        return redactions_to_wildcards(self.redact_text(full_id))
 
     @contextmanager
     def redact_errors(self, *kinds: type[Exception]) -> Iterator[None]:

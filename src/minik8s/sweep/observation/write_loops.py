@@ -14,7 +14,7 @@ from minik8s.sweep.observation.comparable_objects import (
     NamePatterns,
     ObjectId,
     comparable_fields,
-    named_items,
+    list_items_by_merge_key,
     object_id,
 )
 from minik8s.sweep.observation.differences import Difference, Exemptions
@@ -83,7 +83,7 @@ def changed_paths(before: Any, after: Any, path: str) -> Iterator[str]:
         for key in before | after:
             yield from changed_paths(before.get(key), after.get(key), f"{path}.{key}" if path else key)
     elif isinstance(before, list) and isinstance(after, list) and len(before) == len(after):
-        for old, (name, new) in zip(before, named_items(after), strict=True):
+        for old, (name, new) in zip(before, list_items_by_merge_key(after), strict=True):
             yield from changed_paths(old, new, f"{path}[{name}]")
     elif before != after:
         yield path

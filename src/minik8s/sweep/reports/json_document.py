@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from minik8s.sweep.reports.text import repeat_command
+from minik8s.sweep.reports.text import reproduction_command_line
 from minik8s.sweep.verdict.findings import Finding
 from minik8s.sweep.verdict.results import SweepResult
 
@@ -34,7 +34,7 @@ def finding_as_json(found: Finding, command: Sequence[str]) -> dict[str, object]
     """Return one finding."""
     return {
         "id": found.hide(found.id),
-        "summary": found.sentence,
+        "summary": found.cause_and_effect_sentence,
         "disturbance": found.hide(found.disturbance.id) if found.disturbance else None,
         "alike": [each.id for each in found.alike],
         "seen": found.seen,
@@ -55,5 +55,5 @@ def finding_as_json(found: Finding, command: Sequence[str]) -> dict[str, object]
         ],
         "errors": found.errors,
         "log": found.outcome.log,
-        "command": repeat_command(command, found.disturbance, found.hide),
+        "command": reproduction_command_line(command, found.disturbance, found.hide),
     }

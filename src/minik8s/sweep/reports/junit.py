@@ -27,7 +27,7 @@ def render_junit(result: SweepResult, command: Sequence[str], hide: Callable[[st
     def clean(text: str) -> str:
         return _NOT_IN_XML.sub("", hide(text))
 
-    cases = [*_special_cases(result, command)]
+    cases = [*_failed_or_skipped_cases(result, command)]
     others = {each.id for each in result.judged} | ({_UNDISTURBED} if result.undisturbed else set())
     cases += map(_TestCase, sorted(others - {each.name.partition(" ")[0] for each in cases}))
     root, results = Element("testsuites"), [each.result for each in cases]
@@ -43,11 +43,11 @@ def render_junit(result: SweepResult, command: Sequence[str], hide: Callable[[st
     return f'<?xml version="1.0" encoding="utf-8"?>\n{tostring(root, encoding="unicode")}\n'
 
 
-def _special_cases(result: SweepResult, command: Sequence[str]) -> Iterator[_TestCase]:
+def _failed_or_skipped_cases(result: SweepResult, command: Sequence[str]) -> Iterator[_TestCase]:
     """Yield the cases that have not simply passed."""
     for number, found in enumerate(result.findings, 1):
         name = found.disturbance.id if found.disturbance else f"{_UNDISTURBED} {found.id}"
-        yield _TestCase(name, "failure", found.sentence, format_finding(found, number, command))
+        yield _TestCase(name, "failure", found.cause_and_effect_sentence, format_finding(found, number, command))
         yield from (_TestCase(each.id, "skipped", f"it has the same effect as {name}") for each in found.alike)
     for found, reason in result.accepted:
         names = [each.id for each in (found.disturbance, *found.alike) if each] or [f"{_UNDISTURBED} {found.id}"]

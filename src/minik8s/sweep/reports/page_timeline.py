@@ -16,7 +16,9 @@ PROGRAM = "program"
 _AFTER_MS = 1000.0
 
 
-def with_program_marks(timeline: Timeline, disturbance: Disturbance | None, events: Sequence[ProgramEvent]) -> Timeline:
+def with_program_start_end_markers(
+    timeline: Timeline, disturbance: Disturbance | None, events: Sequence[ProgramEvent]
+) -> Timeline:
     """Return the timeline of a run with marks for the ends and starts of the program, and the disturbance once.
 
     The times of `events` are those of the cluster's clock.
@@ -32,7 +34,7 @@ def with_program_marks(timeline: Timeline, disturbance: Disturbance | None, even
         is_shown = True
         if hit is not None:
             # The response was only delayed so that the program could be killed before it.
-            at_ms = max(marks[killed].at_ms, _visible_at_ms(timeline, hit))
+            at_ms = max(marks[killed].at_ms, _request_effect_visible_ms(timeline, hit))
             marks[killed] = replace(marks[killed], at_ms=at_ms, object=requests[hit].object)
             marks[killed + 1 :] = [replace(each, at_ms=max(each.at_ms, at_ms)) for each in marks[killed + 1 :]]
             requests[hit] = replace(requests[hit], fault="")
@@ -49,7 +51,9 @@ def focus_on_fault(timeline: Timeline, different: ObjectId) -> Timeline:
 
     The idle time at its end, in which the sweep has waited for the program to recover, is cut off.
     """
-    faults = [_visible_at_ms(timeline, number) for number, each in enumerate(timeline.requests) if each.fault]
+    faults = [
+        _request_effect_visible_ms(timeline, number) for number, each in enumerate(timeline.requests) if each.fault
+    ]
     faults += [each.at_ms for each in timeline.marks if each.type == "fault"]
     kind, namespace, name = different
     alike = [each for each in timeline.objects if (each.kind, each.namespace) == (kind, namespace)]
@@ -79,7 +83,7 @@ def _is_injection_mark(mark: TimelineMarker, disturbance: Disturbance) -> bool:
     return mark.text.partition(";")[0] == f"injected the API fault {disturbance.fault.kind}"
 
 
-def _visible_at_ms(timeline: Timeline, number: int) -> float:
+def _request_effect_visible_ms(timeline: Timeline, number: int) -> float:
     """Return when a request had ended and its change was visible."""
     request = timeline.requests[number]
     changed = [each.at_ms for each in timeline.changes if each.request == number]

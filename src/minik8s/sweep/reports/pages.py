@@ -13,9 +13,9 @@ from minik8s.cluster.faults import fault_log
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.observation.differences import main_difference
 from minik8s.sweep.observation.outcomes import RunOutcome
-from minik8s.sweep.reports.page_timeline import focus_on_fault, with_program_marks
+from minik8s.sweep.reports.page_timeline import focus_on_fault, with_program_start_end_markers
 from minik8s.sweep.reports.text import format_finding, request_line
-from minik8s.sweep.verdict.findings import Finding, requests_around, requests_of
+from minik8s.sweep.verdict.findings import Finding, requests_around_disturbance, requests_of
 from minik8s.sweep.verdict.results import SweepResult
 from minik8s.testing.fault_injection import FaultInjection
 from minik8s.testing.html_report import write_page
@@ -36,7 +36,7 @@ def record_timeline(
     except (ClusterError, OSError):
         return  # The finding does not depend on its page.
     events = [each._replace(at_s=cluster_time_ms(each.at_s * 1000, faults) / 1000) for each in outcome.program_events]
-    outcome.timeline = encode(with_program_marks(timeline, disturbance, events))
+    outcome.timeline = encode(with_program_start_end_markers(timeline, disturbance, events))
 
 
 def write_pages(file: Path, result: SweepResult, command: Sequence[str], hide: Callable[[str], str]) -> list[Path]:
@@ -72,7 +72,7 @@ def _side_by_side_requests(found: Finding, usual_run: RunOutcome, page: str) -> 
     if not (found.disturbance and found.disturbance.moment.verb):
         return []
     unchanged = msgspec.structs.replace(found.disturbance, kind="slow")  # whose request gets its response
-    usual = requests_around(requests_of(usual_run, found.disturbance), unchanged)
+    usual = requests_around_disturbance(requests_of(usual_run, found.disturbance), unchanged)
     left, right = (
         [request_line(msgspec.structs.replace(each, at="", message="")).strip() for each in requests]
         for requests in (found.requests, usual)

@@ -8,9 +8,9 @@ from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.sweep.disturbances.catalog import describe_cause
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.observation.comparable_objects import qualified_name
-from minik8s.sweep.observation.differences import REMARKS, Difference, explanation_rank, main_difference
+from minik8s.sweep.observation.differences import REMARKS, Difference, main_difference, root_cause_sort_key
 from minik8s.sweep.verdict.findings import Finding, describe_difference, shorten_line, step_text
-from minik8s.sweep.verdict.results import SkippedSweepPart, SweepResult
+from minik8s.sweep.verdict.results import SkippedCheck, SweepResult
 
 _LISTED_MAX = 12
 _ERRORS_MAX = 3
@@ -27,16 +27,16 @@ def format_report(result: SweepResult, command: Sequence[str] = ()) -> str:
     sections = [
         _list_with_heading("An undisturbed run ends in this way:", result.undisturbed),
         *([each] for each in findings),
-        _list_with_heading("Remarks on what may be intended:", [*map(_sentence_with_similar, remarks)]),
+        _list_with_heading("Remarks on what may be intended:", [*map(_finding_headline, remarks)]),
         _list_with_heading(
             "Differences that do no harm:",
-            [_sentence_with_similar(each) for each in result.harmless if each not in remarks],
+            [_finding_headline(each) for each in result.harmless if each not in remarks],
         ),
         _list_with_heading(
             "Permissions that no run has used:", result.unused_permissions, len(result.unused_permissions)
         ),
         _list_with_heading(
-            "Accepted:", [f"{_sentence_with_similar(each)} Reason: {reason}" for each, reason in result.accepted]
+            "Accepted:", [f"{_finding_headline(each)} Reason: {reason}" for each, reason in result.accepted]
         ),
         _list_with_heading("Accepted, but not found any more, so that you can remove them:", result.obsolete),
         summary_lines(result),
@@ -65,14 +65,16 @@ def format_finding(found: Finding, number: int, command: Sequence[str] = ()) -> 
         "Single runs ended in the same way if", [f"- {describe_cause(each)}" for each in found.alike]
     )
     if command:
-        lines.append(f"To repeat this run: {shlex.join(repeat_command(command, found.disturbance, found.hide))}")
+        lines.append(
+            f"To repeat this run: {shlex.join(reproduction_command_line(command, found.disturbance, found.hide))}"
+        )
     elif found.disturbance:
         lines.append(f'To repeat only this run: @sweep(…, only="{found.hide(found.disturbance.id)}")')
     if (main := main_difference(found.differences)).kind == "endless" and main.path:
         flags = [word for path in main.path.split(", ") for word in ("--ignore", f"{main.object.kind}:{path}")]
         lines.append(f"If these writes are intended, as those of a heartbeat are: {shlex.join(flags)}")
     lines.append(f"ID: {found.hide(found.id)}")
-    return "\n".join([f"{number}. {found.sentence}", *(f"   {line}" for line in lines)])
+    return "\n".join([f"{number}. {found.cause_and_effect_sentence}", *(f"   {line}" for line in lines)])
 
 
 def summary_lines(result: SweepResult) -> list[str]:
@@ -114,7 +116,7 @@ def format_count(count: int, noun: str) -> str:
     return f"{count} {noun}{'' if count == 1 else 's'}"
 
 
-def repeat_command(
+def reproduction_command_line(
     command: Sequence[str], disturbance: Disturbance | None, hide: Callable[[str], str] = str
 ) -> list[str]:
     """Return the command line that repeats one disturbance of a sweep. `hide`: see `Finding`."""
@@ -149,7 +151,7 @@ def _difference_lines(found: Finding) -> Iterator[str]:
         return one.phase if steps and one.kind not in _OF_THE_WHOLE_RUN else -1
 
     for phase, differences in groupby(
-        sorted(found.differences, key=lambda one: (step(one), explanation_rank(one))), step
+        sorted(found.differences, key=lambda one: (step(one), root_cause_sort_key(one))), step
     ):
         heading = f"Differences from {others}{f' {step_text(phase, steps)}' if phase >= 0 else ''}:"
         yield from _list_with_heading(heading, [*map(_difference_line, differences)])
@@ -166,13 +168,13 @@ def _difference_line(one: Difference) -> str:
     return describe_difference(one)
 
 
-def _sentence_with_similar(found: Finding) -> str:
-    return found.sentence + (
+def _finding_headline(found: Finding) -> str:
+    return found.cause_and_effect_sentence + (
         f" Also after {format_count(len(found.alike), 'other disturbance')}." if found.alike else ""
     )
 
 
-def _reason_lines(parts: Sequence[SkippedSweepPart]) -> list[str]:
+def _reason_lines(parts: Sequence[SkippedCheck]) -> list[str]:
     return [f"{each.name}: {each.reason}" for each in parts]
 
 

@@ -15,15 +15,15 @@ from minik8s.api.fault_injection.faults import Fault
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.cluster.faults.api_faults import ApiFault, inject_api_fault
 from minik8s.sweep.disturbances.catalog import INJECTIONS
-from minik8s.sweep.disturbances.disturbance import USER, Disturbance, readiness_signals
-from minik8s.sweep.disturbances.injection import Injection
+from minik8s.sweep.disturbances.disturbance import USER, Disturbance, watches_and_leases_of
+from minik8s.sweep.disturbances.injection import DisturbanceInjection
 from minik8s.sweep.disturbances.object_client import ObjectClient
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.changes import ChangedObjects, RequestLogReader, StoreChange, resource_of
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns
 from minik8s.sweep.observation.differences import Difference, is_harmful
 from minik8s.sweep.observation.failures import RepeatedFailures, error_lines
-from minik8s.sweep.observation.outcomes import Baseline, RunOutcome, StepEnd, endless_changes
+from minik8s.sweep.observation.outcomes import Baseline, RunOutcome, StateAfterStep, write_loop_differences
 from minik8s.sweep.observation.secret_redaction import SharedSecretRedactor
 from minik8s.sweep.runs.settling import (
     ActivitySample,
@@ -94,8 +94,8 @@ class ScenarioRun:
         self._changes: list[StoreChange] = []  # since the last sample
         self._missing: set[str] | None = None  # what the programs do before they are ready; None: they are ready
         self._scripts: frozenset[int] | None = frozenset()  # the programs that must end; None: not known yet
-        self._injection: Injection | None = None
-        self._injections: list[Injection] = []  # with that of a second fault
+        self._injection: DisturbanceInjection | None = None
+        self._injections: list[DisturbanceInjection] = []  # with that of a second fault
 
     def execute(self, scenario: Scenario, disturbance: Disturbance | None, goal: WaitGoal | None) -> RunOutcome:
         """Run the scenario, and return how it ended."""
@@ -154,7 +154,7 @@ class ScenarioRun:
 
     def wait_until_settled(self, *, is_patient: bool = False) -> None:
         """Wait until nothing changes any more. `is_patient`: in repetitions, give the programs time to recover."""
-        if not self._is_looping():
+        if not self._has_write_loop():
             self._poll_until_settled((lambda: GoalMatch.WRONG) if is_patient and not self._timeouts.is_brief else None)
 
     def wait_for_recovery(self, is_done: Callable[[], bool]) -> bool:
@@ -170,7 +170,9 @@ class ScenarioRun:
     def differences(self) -> list[Difference]:
         """Return how the objects differ from those at the end of this step in the undisturbed runs."""
         return (
-            self._baseline.phase_differences(len(self.outcome.phases), self.changed_objects()) if self._baseline else []
+            self._baseline.differences_after_step(len(self.outcome.phases), self.changed_objects())
+            if self._baseline
+            else []
         )
 
     def events(self) -> list[Document]:
@@ -189,7 +191,7 @@ class ScenarioRun:
             self._expect_program_start()
             self._poll_until_settled((lambda: GoalMatch.EXACT) if self._baseline else None, has_events=False)
             self.outcome.start_requests = self._take_requests()
-            self.outcome.readiness = readiness_signals(self.outcome.start_requests)
+            self.outcome.readiness = watches_and_leases_of(self.outcome.start_requests)
         for each in self._injections:
             each.before_steps()
 
@@ -204,21 +206,21 @@ class ScenarioRun:
             else:
                 self._run_step(step)
             compare = (lambda: goal.compare(self._state_after_step())) if goal else None
-            is_reached = not self._is_looping() and self._poll_until_settled(compare) is WaitDecision.REACHED
-            if not phase and is_reached and injection and injection.after_first_step() and not self._is_looping():
+            is_reached = not self._has_write_loop() and self._poll_until_settled(compare) is WaitDecision.REACHED
+            if not phase and is_reached and injection and injection.after_first_step() and not self._has_write_loop():
                 self._poll_until_settled(compare)
             end = self._state_after_step()
             outcome.first_step_requests = outcome.first_step_requests if phase else len(self.requests)
-            is_last = not self._is_looping() and self._judge_step(end, goal)
+            is_last = not self._has_write_loop() and self._judge_step(end, goal)
             outcome.phases.append([*end.documents])
             outcome.refused[phase], outcome.errors[phase] = [*end.refused], [*end.errors]
-            if self._is_looping():
+            if self._has_write_loop():
                 outcome.writers = self._writers_by_revision()
                 return
             if is_last:
                 return
 
-    def _judge_step(self, end: StepEnd, goal: WaitGoal | None) -> bool:
+    def _judge_step(self, end: StateAfterStep, goal: WaitGoal | None) -> bool:
         """Let the disturbance judge the end of a step. Returns whether the later steps are left out."""
         if not (self._injection and isinstance(goal, BaselineObjectsGoal)):
             return bool(goal and goal.ends_run(end))
@@ -227,8 +229,8 @@ class ScenarioRun:
             self.outcome.judged[end.phase] = judged
         return self._injection.is_over or any(map(is_harmful, [*differences, *(judged or ())]))
 
-    def _is_looping(self) -> bool:
-        return bool(endless_changes(self.outcome, self._baseline.names if self._baseline else NamePatterns([])))
+    def _has_write_loop(self) -> bool:
+        return bool(write_loop_differences(self.outcome, self._baseline.names if self._baseline else NamePatterns([])))
 
     def _hit_count(self) -> int:
         hits = [each.hit_count for each in self._injections]
@@ -252,10 +254,10 @@ class ScenarioRun:
             text = "".join([*traceback.format_exception_only(error), *traceback.format_exception(error)])
             self.outcome.failure = self.outcome.failure or text
 
-    def _state_after_step(self) -> StepEnd:
+    def _state_after_step(self) -> StateAfterStep:
         phase, documents = len(self.outcome.phases), self.changed_objects()
         left = len(self.outcome.steps) - phase
-        return StepEnd(phase, left, documents, self._failures.requests, self._failures.logged_errors)
+        return StateAfterStep(phase, left, documents, self._failures.requests, self._failures.logged_errors)
 
     def _poll_until_settled(self, compare: Callable[[], GoalMatch] | None, *, has_events: bool = True) -> WaitDecision:
         """Poll until the run has settled, or never will. Before the first step, there are no events to come late."""
@@ -268,11 +270,11 @@ class ScenarioRun:
                 self._environment.make_request()
             elif self._environment.cancelled.wait(_POLL_EVERY_S):
                 raise SweepCancelled
-            decision = settling.decide(self._take_sample(is_synced=decision is WaitDecision.SYNC))
+            decision = settling.decide(self._sample_cluster_activity(is_synced=decision is WaitDecision.SYNC))
         self.outcome.unsettled_changes += settling.last_changes
         return decision
 
-    def _take_sample(self, *, is_synced: bool) -> ActivitySample:
+    def _sample_cluster_activity(self, *, is_synced: bool) -> ActivitySample:
         self._changes += self._objects.new_changes()
         requests, log = self._read_requests(), self._read_log()
         is_disturbed = any([each.poll(monotonic()) for each in self._injections])  # noqa: C419 - each must act
@@ -308,7 +310,7 @@ class ScenarioRun:
         new = self._environment.requests.new_requests()
         self.requests += new
         if self._missing is not None and self.requests:
-            self._missing = self._missing - readiness_signals(new) or None
+            self._missing = self._missing - watches_and_leases_of(new) or None
         return new
 
     def _take_requests(self) -> list[LoggedRequest]:

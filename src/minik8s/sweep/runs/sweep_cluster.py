@@ -67,7 +67,7 @@ class SweepCluster:
             state = read_state(cluster.directory)
             components = {task.process.pid for task in state.tasks if task.process} if state else set()
             time = UncontendedTimeMeter(components)
-            prefix = self._scenario.user_prefix
+            prefix = self._scenario.program_username_prefix
             requests, user_requests = (
                 RequestLogReader(cluster.record, cluster.directory, user) for user in (prefix, ADMINISTRATOR)
             )

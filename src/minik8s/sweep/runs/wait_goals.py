@@ -4,18 +4,18 @@ from collections.abc import Callable
 from typing import NamedTuple, Protocol
 
 from minik8s.sweep.observation.differences import Difference, is_harmful
-from minik8s.sweep.observation.end_state_problems import step_problems
-from minik8s.sweep.observation.outcomes import Baseline, StepEnd
+from minik8s.sweep.observation.end_state_problems import find_problems_after_step
+from minik8s.sweep.observation.outcomes import Baseline, StateAfterStep
 from minik8s.sweep.runs.settling import GoalMatch
 
 
 class WaitGoal(Protocol):
     """The state in which the steps of a run should end."""
 
-    def compare(self, end: StepEnd) -> GoalMatch:
+    def compare(self, end: StateAfterStep) -> GoalMatch:
         """Return how a state compares with the goal."""
 
-    def ends_run(self, end: StepEnd) -> bool:
+    def ends_run(self, end: StateAfterStep) -> bool:
         """Whether the later steps are left out if a step has settled in this state."""
 
 
@@ -23,21 +23,21 @@ class BaselineObjectsGoal(NamedTuple):
     """The goal of a disturbed run: the objects of the undisturbed runs."""
 
     baseline: Baseline
-    relevant: Callable[[StepEnd, list[Difference]], list[Difference]] = lambda end, differences: differences
+    relevant: Callable[[StateAfterStep, list[Difference]], list[Difference]] = lambda end, differences: differences
     """Returns which differences count after the run's disturbance."""
 
-    def differences(self, end: StepEnd) -> list[Difference]:
+    def differences(self, end: StateAfterStep) -> list[Difference]:
         """Return how a state differs from the goal."""
-        found = self.relevant(end, self.baseline.phase_differences(end.phase, end.documents))
+        found = self.relevant(end, self.baseline.differences_after_step(end.phase, end.documents))
         return [each for each in found if not self.baseline.exemptions.is_ignored(each)]
 
-    def compare(self, end: StepEnd) -> GoalMatch:
+    def compare(self, end: StateAfterStep) -> GoalMatch:
         differences = self.differences(end)
         if not differences:
             return GoalMatch.EXACT
         return GoalMatch.WRONG if self.baseline.exemptions.is_failure(differences) else GoalMatch.TOLERABLE
 
-    def ends_run(self, end: StepEnd) -> bool:
+    def ends_run(self, end: StateAfterStep) -> bool:
         return any(map(is_harmful, self.differences(end)))
 
 
@@ -46,10 +46,10 @@ class NoProblemsGoal(NamedTuple):
 
     baseline: Baseline
 
-    def compare(self, end: StepEnd) -> GoalMatch:
+    def compare(self, end: StateAfterStep) -> GoalMatch:
         exemptions = self.baseline.exemptions
-        found = step_problems(end, self.baseline.names, exemptions)
+        found = find_problems_after_step(end, self.baseline.names, exemptions)
         return GoalMatch.TOLERABLE if all(map(exemptions.is_exempt, found)) else GoalMatch.WRONG
 
-    def ends_run(self, end: StepEnd) -> bool:
+    def ends_run(self, end: StateAfterStep) -> bool:
         return False

@@ -33,13 +33,17 @@ def prepare_programs(
                 pod = stack.enter_context(LocalPodEnvironment(cluster, scenario.installation, container, number))
                 line, user, environment = pod.command, container.user, pod.environment | scenario.environment
             else:
-                line, user, path = [*command], f"{scenario.user_prefix}:{number}", directory / f"kubeconfig-{number}"
+                line, user, path = (
+                    [*command],
+                    f"{scenario.program_username_prefix}:{number}",
+                    directory / f"kubeconfig-{number}",
+                )
                 kubeconfig.add_entries(
                     path, kubeconfig.admin_kubeconfig("sweep", cluster.url, certificates.named_admin_identity(user))
                 )
                 own = {"KUBECONFIG": str(path), "TMPDIR": str(directory / "tmp")}
                 environment = os.environ | scenario.environment | own
-            previous = replace_words(line, *scenario.previous_release) if scenario.previous_release else []
+            previous = replace_command_arguments(line, *scenario.previous_release) if scenario.previous_release else []
             line, previous = (
                 [fill_placeholders(word, environment["KUBECONFIG"]) for word in each] for each in (line, previous)
             )
@@ -52,7 +56,7 @@ def prepare_programs(
         yield together
 
 
-def replace_words(line: Sequence[str], old: Sequence[str], new: Sequence[str]) -> list[str]:
+def replace_command_arguments(line: Sequence[str], old: Sequence[str], new: Sequence[str]) -> list[str]:
     """Return a command line in which the first occurrence of some words is replaced. Pure."""
     for start in range(len(line)):
         if [*line[start : start + len(old)]] == [*old]:

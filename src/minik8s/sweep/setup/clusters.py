@@ -5,7 +5,7 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager
 from functools import partial
 from http.client import HTTPException
 
-from minik8s.cluster.clients.store_members import CallError
+from minik8s.cluster.clients.store_members import StoreCallError
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.install.errors import InstallError
 from minik8s.sweep.setup.preparation import prepare
@@ -13,11 +13,11 @@ from minik8s.sweep.setup.scenario import Scenario
 from minik8s.testing.cluster import Cluster
 from minik8s.testing.fault_injection import FaultInjection, Fork
 from minik8s.testing.snapshots import ClusterSnapshot
-from minik8s.timeline.secret_collection import redactor_of
+from minik8s.timeline.secret_collection import build_cluster_secret_redactor
 
 NewCluster = Callable[[], AbstractContextManager[FaultInjection]]
 _ATTEMPTS = 3
-_FAILED_CALLS = (CallError, ClusterError, HTTPException, OSError)
+_FAILED_CALLS = (StoreCallError, ClusterError, HTTPException, OSError)
 """What can happen on a busy machine. Errors of kubectl are not among them: a manifest is usually wrong."""
 
 
@@ -57,5 +57,7 @@ def _prepared_cluster(scenario: Scenario) -> Iterator[Cluster]:
         try:
             prepare(cluster, scenario)
         except InstallError as error:  # The program's log may have Secrets that are in no manifest.
-            raise InstallError(redactor_of(cluster.record, cluster.directory).redact_text(str(error))) from None
+            raise InstallError(
+                build_cluster_secret_redactor(cluster.record, cluster.directory).redact_text(str(error))
+            ) from None
         yield cluster

@@ -65,7 +65,7 @@ def _apply_given_manifests(cluster: ClusterHandle, scenario: Scenario) -> None:
 
 
 def _start_programs_once(cluster: ClusterHandle, scenario: Scenario, installation: InstallationPlan) -> None:
-    requests = RequestLogReader(cluster.record, cluster.directory, scenario.user_prefix)
+    requests = RequestLogReader(cluster.record, cluster.directory, scenario.program_username_prefix)
     with watch_store(cluster.record, cluster.directory) as watch:
         with (
             kill_at_exit() as mark,

@@ -12,7 +12,7 @@ from pathlib import Path
 from time import monotonic, time
 
 from minik8s.install.local_pod import LocalPodEnvironment
-from minik8s.sweep.observation.cpu_times import CpuTimes, cpu_times, wait_for_disk, with_descendants
+from minik8s.sweep.observation.cpu_times import CpuTimes, cpu_times, is_any_waiting_for_disk, pids_with_descendants
 from minik8s.sweep.observation.failures import last_error
 from minik8s.sweep.observation.outcomes import ProgramEvent
 from minik8s.sweep.setup.leases import ProgramLeases
@@ -107,7 +107,7 @@ class ProgramUnderTest:
 
     def processes(self) -> list[int]:
         """Return the process of the program and all its descendants."""
-        return with_descendants([self._process.pid] if self._process else [])
+        return pids_with_descendants([self._process.pid] if self._process else [])
 
     def new_log_lines(self) -> list[str]:
         """Return the whole lines that the program has printed since the last call; of very many, the last ones."""
@@ -230,7 +230,7 @@ class ProgramSupervisor:
         for thread_id, (used_s, waited_s) in now.items():
             had_used_s, had_waited_s = before.get(thread_id, (0.0, 0.0))
             used += cpu_utilization(used_s - had_used_s, waited_s - had_waited_s, until_s - since_s)
-        return used > _BUSY or wait_for_disk(processes)
+        return used > _BUSY or is_any_waiting_for_disk(processes)
 
 
 def cpu_utilization(used_s: float, waited_s: float, passed_s: float) -> float:

@@ -51,7 +51,7 @@ class Scenario:
     """Is called with a line for each part of the manifests that has no effect."""
 
     @property
-    def user_prefix(self) -> str:
+    def program_username_prefix(self) -> str:
         """The beginning of the programs' user names. Faults and the log select their requests by it."""
         users = [each.user for each in self.installation.containers] if self.installation else []
         return commonprefix(users) or "minik8s:sweep"  # noqa: RUF071 - these are not paths

@@ -8,15 +8,21 @@ from collections.abc import Iterator, Sequence
 
 from minik8s.sweep.observation.comparable_objects import Document, qualified_name, values_in_most_runs
 from minik8s.sweep.observation.differences import Difference
-from minik8s.sweep.observation.end_state_problems import custom_resources, has_pods, is_ready, run_problems, status_text
+from minik8s.sweep.observation.end_state_problems import (
+    custom_resources,
+    find_problems_in_run,
+    has_pods,
+    is_ready,
+    status_text,
+)
 from minik8s.sweep.observation.failures import is_refused
-from minik8s.sweep.observation.outcomes import Baseline, RunOutcome, endless_changes
+from minik8s.sweep.observation.outcomes import Baseline, RunOutcome, write_loop_differences
 from minik8s.sweep.verdict.findings import Finding, describe_difference, last_requests, shorten_line, step_text
 
 _LISTED_MAX = 3
 
 
-def usual_problems(baseline: Baseline, runs: Sequence[RunOutcome]) -> list[Finding]:
+def problems_in_most_runs(baseline: Baseline, runs: Sequence[RunOutcome]) -> list[Finding]:
     """Return what is wrong in most of the undisturbed runs, including accepted problems."""
     of_runs = [{each.id: each for each in _problems_of_run(baseline, run)} for run in runs]
     names = values_in_most_runs(of_runs)
@@ -34,10 +40,10 @@ def usual_problems(baseline: Baseline, runs: Sequence[RunOutcome]) -> list[Findi
 
 
 def _problems_of_run(baseline: Baseline, run: RunOutcome) -> list[Difference]:
-    if endless := endless_changes(run, baseline.names):
+    if endless := write_loop_differences(run, baseline.names):
         return endless
     exemptions = baseline.exemptions
-    return [each for each in run_problems(run, baseline.names, exemptions) if not exemptions.is_ignored(each)]
+    return [each for each in find_problems_in_run(run, baseline.names, exemptions) if not exemptions.is_ignored(each)]
 
 
 def no_writes_finding(run: RunOutcome, *, has_webhooks: bool, writes_at_start: bool) -> Finding:
@@ -54,7 +60,7 @@ def no_writes_finding(run: RunOutcome, *, has_webhooks: bool, writes_at_start: b
     return Finding(None, [Difference("read-only", actual=text)], [], 1, 1, outcome=run)
 
 
-def describe_limitation(found: Finding, engine: str) -> str:
+def describe_untried_disturbances(found: Finding, engine: str) -> str:
     """Return what a sweep could not try because of a problem that is in `problems.UNFINISHED`."""
     (problem,) = found.differences
     if problem.kind == "read-only":

@@ -9,7 +9,7 @@ from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.sweep.disturbances.catalog import describe_cause
 from minik8s.sweep.disturbances.disturbance import UNANSWERED, Disturbance
 from minik8s.sweep.observation.differences import Difference, main_difference
-from minik8s.sweep.observation.failures import essence_of_json_line, is_refused
+from minik8s.sweep.observation.failures import is_refused, message_of_json_log_line
 from minik8s.sweep.observation.outcomes import RunOutcome
 
 _BEFORE, _AFTER = 3, 6
@@ -63,7 +63,7 @@ class Finding(msgspec.Struct):
         return main_difference(self.differences).id
 
     @property
-    def sentence(self) -> str:
+    def cause_and_effect_sentence(self) -> str:
         """The cause and the effect in one sentence."""
         result = describe_effect(self.differences, self.outcome.steps).removesuffix(".")
         if self.disturbance:
@@ -77,7 +77,7 @@ def build_finding(
 ) -> Finding:
     """Return the finding that `seen` of `runs` runs with this disturbance have shown, the last one with `outcome`."""
     if (last := disturbance.then or disturbance).moment.verb:
-        requests = requests_around(requests_of(outcome, last), last)
+        requests = requests_around_disturbance(requests_of(outcome, last), last)
     else:
         requests = requests_since(outcome.requests, outcome.disturbed_at)
     return Finding(disturbance, differences, requests, seen, runs, outcome=outcome)
@@ -151,7 +151,7 @@ def _describe_change(one: Difference) -> str:
 
 def shorten_line(line: str) -> str:
     """Return a line of a log at a readable length. Values of Secrets must be hidden before."""
-    line = " ".join(essence_of_json_line(line).split())
+    line = " ".join(message_of_json_log_line(line).split())
     half = _LINE_CHARACTERS_MAX // 2  # Loggers put the error first or last.
     return line if len(line) <= _LINE_CHARACTERS_MAX else f"{line[:half]} … {line[-half:]}"
 
@@ -171,7 +171,7 @@ def is_relevant_request(request: LoggedRequest) -> bool:
 def last_requests(outcome: RunOutcome) -> list[LoggedRequest]:
     """Return the last requests of a run that matter. Of equal failed attempts, only the last is kept."""
     requests = enumerate(filter(is_relevant_request, (*outcome.start_requests, *outcome.requests)))
-    kept = {_attempt_key(each) if each.code >= 400 else number: each for number, each in requests}
+    kept = {_request_deduplication_key(each) if each.code >= 400 else number: each for number, each in requests}
     return sorted(kept.values(), key=lambda each: each.at)[-(_BEFORE + _AFTER + 1) :]
 
 
@@ -179,17 +179,17 @@ def requests_since(requests: Sequence[LoggedRequest], at: str) -> list[LoggedReq
     """Return the first requests that matter after a time, with the last ones before it."""
     first: dict[object, LoggedRequest] = {}  # Of equal failed attempts, only the first is kept.
     for number, each in enumerate(filter(is_relevant_request, requests)):
-        first.setdefault(_attempt_key(each) if each.code >= 400 else number, each)
+        first.setdefault(_request_deduplication_key(each) if each.code >= 400 else number, each)
     shown = [*first.values()]
     place = sum(each.at < at for each in shown)
     return shown[max(0, place - _BEFORE) : place + _AFTER]
 
 
-def _attempt_key(request: LoggedRequest) -> tuple[str, str, str, str, int]:
+def _request_deduplication_key(request: LoggedRequest) -> tuple[str, str, str, str, int]:
     return request.verb, request.resource, request.namespace, request.name, request.code
 
 
-def requests_around(requests: Sequence[LoggedRequest], disturbance: Disturbance) -> list[LoggedRequest]:
+def requests_around_disturbance(requests: Sequence[LoggedRequest], disturbance: Disturbance) -> list[LoggedRequest]:
     """Return the requests that matter around the disturbed one, which is marked by its message.
 
     If a watch was disturbed, they are the first ones of the scenario. Of equal attempts, only the first is kept.
@@ -202,7 +202,7 @@ def requests_around(requests: Sequence[LoggedRequest], disturbance: Disturbance)
     for request in (each for each in requests if is_relevant_request(each) or (is_read and chosen.matches(each))):
         is_chosen = disturbance.moment.verb != "watch" and chosen.matches(request)
         number += is_chosen
-        attempt = _attempt_key(request)
+        attempt = _request_deduplication_key(request)
         if is_chosen and number == disturbance.moment.number:
             place = len(shown)
             code = 0 if disturbance.kind in UNANSWERED else request.code

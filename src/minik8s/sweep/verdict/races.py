@@ -18,7 +18,7 @@ _PREVENTED_MIN = 5
 """From this many disturbances that create a missing object, the undisturbed runs are the ones with a problem."""
 
 
-def undisturbed_race(found: Finding, usual_run: RunOutcome, disturbances: int) -> Finding | None:
+def find_race_in_undisturbed_runs(found: Finding, usual_run: RunOutcome, disturbances: int) -> Finding | None:
     """Return the race that undisturbed runs usually lose, if at least half of the disturbances prevent it.
 
     `found` says that an object exists only if there is a disturbance. `usual_run` is an undisturbed run without it.
@@ -44,7 +44,7 @@ def invert_differences(differences: Sequence[Difference]) -> list[Difference]:
     ]
 
 
-def main_effect(baseline: Baseline, run: RunOutcome) -> tuple[Effect, list[Difference]] | None:
+def main_harmful_deviation(baseline: Baseline, run: RunOutcome) -> tuple[Effect, list[Difference]] | None:
     """Return how an undisturbed run differs from the complete result. Numbers such as those of retries do not count."""
     differences = [each for each in baseline.differences(run) if is_harmful(each) and not is_number_change(each)]
     return (effect_key(main_difference(differences)), differences) if differences else None
@@ -55,10 +55,10 @@ def find_races(baseline: Baseline, runs: Sequence[RunOutcome], repetitions: Sequ
 
     `baseline` is the complete result of the runs, see `Baseline`.
     """
-    suspicious = {found[0] for run in runs if (found := main_effect(baseline, run))}
+    suspicious = {found[0] for run in runs if (found := main_harmful_deviation(baseline, run))}
     seen: dict[Effect, list[tuple[list[Difference], RunOutcome]]] = defaultdict(list)
     for run in repetitions:
-        if (found := main_effect(baseline, run)) and found[0] in suspicious:
+        if (found := main_harmful_deviation(baseline, run)) and found[0] in suspicious:
             seen[found[0]].append((found[1], run))
     findings = []
     for alike in seen.values():

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from math import comb
 
 from minik8s.sweep.disturbances.disturbance import Disturbance
-from minik8s.sweep.observation.differences import Difference, explanation_rank, main_difference
+from minik8s.sweep.observation.differences import Difference, main_difference, root_cause_sort_key
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
 from minik8s.sweep.verdict.findings import Finding, build_finding
 
@@ -87,14 +87,14 @@ class ReproductionTracker:
         self._missing.discard(disturbance)
         differences = self._baseline.differences(outcome) if outcome.hits else []
         if self._baseline.exemptions.is_failure(differences):
-            self._add_suspect(disturbance, differences, outcome)
+            self._add_suspected_cause(disturbance, differences, outcome)
             return differences
         if differences:
             found = build_finding(disturbance, differences, outcome, seen=1, runs=1)
             self._tolerated.setdefault(found.id, []).append(found)
         return []
 
-    def add_planned(self, disturbances: Sequence[Disturbance]) -> None:
+    def add_planned_disturbances(self, disturbances: Sequence[Disturbance]) -> None:
         """Expect first runs with further disturbances."""
         self._order |= {each: number for number, each in enumerate(disturbances, len(self._order))}
         self._missing.update(disturbances)
@@ -117,16 +117,18 @@ class ReproductionTracker:
         if trial.effect in map(effect_key, differences):
             trial.seen += 1
             best = main_difference(differences)
-            if effect_key(best) == trial.effect and explanation_rank(best) <= explanation_rank(
+            if effect_key(best) == trial.effect and root_cause_sort_key(best) <= root_cause_sort_key(
                 main_difference(trial.differences)
             ):
                 trial.differences, trial.outcome = differences, outcome
         elif self._baseline.exemptions.is_failure(differences):
             # The first run has ended at a difference from which the programs recover. This one has come further.
-            self._add_suspect(trial.disturbance, differences, outcome)
+            self._add_suspected_cause(trial.disturbance, differences, outcome)
         return self._judge_trial(trial)
 
-    def _add_suspect(self, disturbance: Disturbance, differences: list[Difference], outcome: RunOutcome) -> None:
+    def _add_suspected_cause(
+        self, disturbance: Disturbance, differences: list[Difference], outcome: RunOutcome
+    ) -> None:
         effect = effect_key(main_difference(differences))
         if (disturbance, effect) not in self._known:
             self._known.add((disturbance, effect))
@@ -146,7 +148,7 @@ class ReproductionTracker:
         if trial.waiting or group.current is not trial:
             return False
         failed = trial.runs - trial.seen
-        if self._is_cause(group, trial.seen, trial.runs):
+        if self._is_statistically_significant(group, trial.seen, trial.runs):
             group.cause, group.current = trial, None
         elif trial.error:
             group.failed.append(trial)
@@ -178,7 +180,7 @@ class ReproductionTracker:
     def _repetitions_needed(self, group: _EffectGroup, trial: ReproductionTrial) -> int:
         """Return how many repetitions would confirm a cause. The first one is made alone, as it takes long."""
         count = 1
-        while 0 < trial.runs < _REPETITIONS_MAX - count and not self._is_cause(
+        while 0 < trial.runs < _REPETITIONS_MAX - count and not self._is_statistically_significant(
             group, trial.seen + count, trial.runs + count
         ):
             count += 1
@@ -224,11 +226,11 @@ class ReproductionTracker:
         """The trials that could not be repeated, so that it is not known whether the disturbance is a cause."""
         return [trial for group in self._groups.values() if not group.cause for trial in group.failed]
 
-    def _chance_without_cause(self, group: _EffectGroup) -> float:
+    def _effect_baseline_probability(self, group: _EffectGroup) -> float:
         """Estimate how often the result occurs without its cause."""
         seen = group.by_chance + sum(1 + trial.seen for trial in group.unconfirmed)
         runs = self._undisturbed + sum(1 + trial.runs for trial in group.unconfirmed)
         return (seen + 0.5) / (runs + 1)
 
-    def _is_cause(self, group: _EffectGroup, seen: int, runs: int) -> bool:
-        return probability_at_least(seen, runs, self._chance_without_cause(group)) < _CHANCE_MAX
+    def _is_statistically_significant(self, group: _EffectGroup, seen: int, runs: int) -> bool:
+        return probability_at_least(seen, runs, self._effect_baseline_probability(group)) < _CHANCE_MAX

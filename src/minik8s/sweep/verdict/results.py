@@ -8,7 +8,7 @@ from minik8s.sweep.observation.outcomes import RunOutcome
 from minik8s.sweep.verdict.findings import Finding
 
 
-class SkippedSweepPart(NamedTuple):
+class SkippedCheck(NamedTuple):
     """A part of a sweep that has no result, with the reason."""
 
     name: str  # the ID of the disturbance, or what else could not be tried
@@ -28,7 +28,7 @@ class SweepResult:
     planned: int = 0
     tried: int = 0
     """The number of disturbances that were planned and tried. Some of them may not have taken effect."""
-    not_tried: list[SkippedSweepPart] = field(default_factory=list)
+    not_tried: list[SkippedCheck] = field(default_factory=list)
     """What the sweep should have tried, and could not: it is incomplete."""
     judged: set[Disturbance] = field(default_factory=set)
     """The disturbances of which the sweep has found out whether they are a finding."""
@@ -46,7 +46,7 @@ class SweepResult:
     """The accepted findings that have occurred, each with the user's reason. They are not repeated."""
     obsolete: list[str] = field(default_factory=list)
     """The IDs of accepted findings that have not occurred, although everything was tried."""
-    without_effect: list[SkippedSweepPart] = field(default_factory=list)
+    without_effect: list[SkippedCheck] = field(default_factory=list)
     """Disturbances that found nothing to disturb, or that the cluster does not allow."""
     over_budget: list[Disturbance] = field(default_factory=list)
     """Disturbances for which the time did not suffice."""

@@ -117,7 +117,7 @@ class RunSchedule:
         return len(self._running) < min(self._working_max + waiting, self._clusters_max)
 
 
-def with_samples_first(planned: Sequence[Disturbance], start: int) -> list[Disturbance]:
+def with_one_of_each_kind_first(planned: Sequence[Disturbance], start: int) -> list[Disturbance]:
     """Move one disturbance of each kind to the position `start`. Their durations tell how long the others will take."""
     samples = {each.kind: each for each in reversed(planned)}.values()
     return [*dict.fromkeys([*planned[:start], *(each for each in planned if each in samples), *planned])]

@@ -14,7 +14,7 @@ from minik8s.control.apiserver.admission.configuration import (
     parse_toleration_rules,
     parse_webhook_credentials,
 )
-from minik8s.control.apiserver.admission.event_rate_limit import Limit
+from minik8s.control.apiserver.admission.event_rate_limit import EventLimitConfig
 from minik8s.control.apiserver.admission.limited_resources import LimitedResource
 from minik8s.control.apiserver.admission.pod_toleration_restriction import TolerationRules
 from minik8s.control.apiserver.webhooks.kubeconfig_webhook import WebhookConfig
@@ -74,8 +74,8 @@ def test_legacy_config_file_formats_are_accepted(field):
 def test_event_rate_limit_config_is_read():
     limit = {"type": "User", "qps": 5, "burst": 10}
     assert parse_event_rate_limits(LIMITS | {"limits": [limit, limit | {"cacheSize": 3}]}) == (
-        Limit("User", 5, 10, 4096),
-        Limit("User", 5, 10, 3),
+        EventLimitConfig("User", 5, 10, 4096),
+        EventLimitConfig("User", 5, 10, 3),
     )
 
 

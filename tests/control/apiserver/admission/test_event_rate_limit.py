@@ -6,7 +6,7 @@ import pytest
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.control.apiserver.admission.enabled_plugins import AdmissionConfig
-from minik8s.control.apiserver.admission.event_rate_limit import EventRateLimit, Limit
+from minik8s.control.apiserver.admission.event_rate_limit import EventLimitConfig, EventRateLimit
 from minik8s.control.apiserver.core import CoreConfig
 from tests.clocks import HandClock
 from tests.control.apiserver.admission.storageclasses import refusal
@@ -31,7 +31,7 @@ def event(name="p", component="c"):
 @scenario
 async def test_events_beyond_the_burst_get_429_for_each_limit_type(kind, others, key):
     clock = HandClock()
-    plugin = EventRateLimit([Limit(kind, qps=2, burst=3)], clock)
+    plugin = EventRateLimit([EventLimitConfig(kind, qps=2, burst=3)], clock)
 
     async def send(document=None, **fields):
         await plugin.validate(document or event(), attributes_of("Event", **fields))
@@ -53,14 +53,14 @@ async def test_events_beyond_the_burst_get_429_for_each_limit_type(kind, others,
 
 @scenario
 async def test_least_recently_used_buckets_are_dropped():
-    plugin = EventRateLimit([Limit("Namespace", qps=1, burst=1, buckets_max=2)], HandClock())
+    plugin = EventRateLimit([EventLimitConfig("Namespace", qps=1, burst=1, buckets_max=2)], HandClock())
     for name in "abca":
         await plugin.validate(event(), attributes_of("Event", namespace=name))
 
 
 @scenario
 async def test_events_of_the_events_k8s_io_group_are_not_rate_limited():
-    config = AdmissionConfig(["EventRateLimit"], event_limits=[Limit("Server", qps=1, burst=1)])
+    config = AdmissionConfig(["EventRateLimit"], event_limits=[EventLimitConfig("Server", qps=1, burst=1)])
     async with cluster(CoreConfig(admission=config)) as made:
         about = {"involvedObject": {"kind": "Pod", "name": "p", "namespace": "default"}}
         await made.create("events", {"metadata": {"name": "a"}, **about})

@@ -6,7 +6,7 @@ from minik8s.control.apiserver.aggregation.aggregated_discovery import (
     merge_legacy_discovery,
 )
 from minik8s.control.apiserver.resources import ALL
-from minik8s.control.apiserver.rest.discovery import legacy_documents
+from minik8s.control.apiserver.rest.discovery import unaggregated_discovery_documents
 from tests.control.apiserver.aggregation.scene import OPENAPI, Scene, condition_of
 from tests.control.apiserver.harness import scenario
 
@@ -29,9 +29,9 @@ async def test_openapi_of_an_extension_server_is_indexed_and_proxied(tmp_path):
 def test_discovery_lists_aggregated_api_versions_in_priority_order():
     remotes = AggregatedDiscovery()
     for version in ("v1beta1", "v1"):  # As they were found.
-        remotes.store_check_result(version, AggregatedGroupVersion("example.org", version, ()))
-    remotes.retain_only(["v1", "v1beta1"])
-    made = legacy_documents(ALL)
+        remotes.update_group_version(version, AggregatedGroupVersion("example.org", version, ()))
+    remotes.retain_group_versions(["v1", "v1beta1"])
+    made = unaggregated_discovery_documents(ALL)
     merge_legacy_discovery(made, remotes.group_versions)
     assert [each["version"] for each in made["/apis/example.org"]["versions"]] == ["v1", "v1beta1"]
     assert made["/apis/example.org"]["preferredVersion"]["version"] == "v1"

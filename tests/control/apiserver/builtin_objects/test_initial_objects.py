@@ -41,7 +41,10 @@ async def test_initial_objects_equal_those_that_controllers_would_create():
         expected = await objects_of(core)
     async with local_core(clock=HandClock()) as core:
         now = timestamp(core.clock)
-        first = [*initial_objects.default_flow_control_objects(now), *initial_objects.of_api_services(core.served, now)]
+        first = [
+            *initial_objects.default_flow_control_objects(now),
+            *initial_objects.local_api_service_objects(core.served, now),
+        ]
         assert await initial_objects.create_in_batches(core.registry, first, now, random.Random(1))
         created = await objects_of(core)
         assert without_identity(created) == without_identity(expected)

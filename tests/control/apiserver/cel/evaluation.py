@@ -24,7 +24,7 @@ OLD = SELF | {"replicas": 2}
 
 def evaluate(source, **more):
     bindings = {"self": SELF, "oldSelf": OLD} | more
-    return cel.compile_stored(source, bindings).evaluate(bindings)
+    return cel.compile_without_type_check(source, bindings).evaluate(bindings)
 
 
 def holds(source):

@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.control.apiserver import cel
 from minik8s.control.apiserver.cel import DYN, CelError, CostBudget, CostExceeded
-from minik8s.control.apiserver.cel.background_evaluation import evaluate_with_offload
+from minik8s.control.apiserver.cel.background_evaluation import evaluate_in_thread_if_slow
 from tests.control.apiserver.harness import scenario
 
 SUM = cel.compile("lists.range(n).all(x, lists.range(n).all(y, x + y >= 0))", {"n": DYN})
@@ -20,7 +20,7 @@ def evaluation(n, budget):
 async def test_event_loop_continues_during_a_long_evaluation():
     turns = 0
     budget = CostBudget()
-    evaluating = asyncio.ensure_future(evaluate_with_offload(budget, evaluation(300, budget)))
+    evaluating = asyncio.ensure_future(evaluate_in_thread_if_slow(budget, evaluation(300, budget)))
     while not evaluating.done():
         await asyncio.sleep(0)
         turns += 1
@@ -33,7 +33,7 @@ async def test_event_loop_continues_during_a_long_evaluation():
 async def test_background_evaluation_is_charged_its_actual_cost(n):
     alone, budget = CostBudget(), CostBudget()
     evaluation(n, alone)()
-    assert await evaluate_with_offload(budget, evaluation(n, budget)) is True
+    assert await evaluate_in_thread_if_slow(budget, evaluation(n, budget)) is True
     assert budget.left == alone.left
 
 
@@ -42,12 +42,12 @@ async def test_exhausted_budget_is_reported():
     for steps in (100, 50_000):
         budget = CostBudget(steps)
         with pytest.raises(CostExceeded):
-            await evaluate_with_offload(budget, evaluation(500, budget))
+            await evaluate_in_thread_if_slow(budget, evaluation(500, budget))
 
 
 @scenario
 async def test_division_by_zero_is_reported_without_a_background_evaluation():
     budget = CostBudget()
     with pytest.raises(CelError, match="division by zero"):
-        await evaluate_with_offload(budget, lambda: cel.compile("1 / 0").evaluate({}, budget.sub_budget()))
+        await evaluate_in_thread_if_slow(budget, lambda: cel.compile("1 / 0").evaluate({}, budget.sub_budget()))
     assert 0 < CostBudget().left - budget.left < 10

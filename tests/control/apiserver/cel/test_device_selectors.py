@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from minik8s.api.resource_v1 import Device
-from minik8s.control.apiserver.cel.device_selectors import compile_selector, selector_type
+from minik8s.control.apiserver.cel.device_selectors import compile_selector, selector_result_type
 
 DEVICE = {
     "name": "d",
@@ -43,7 +43,7 @@ def selects(expression, document=None):
     ],
 )
 def test_a_selector_sees_the_properties_of_a_device(expression, expected):
-    assert selector_type(expression).full_name in ("bool", "dyn")
+    assert selector_result_type(expression).full_name in ("bool", "dyn")
     assert selects(expression) is expected
 
 

@@ -26,7 +26,7 @@ def attempt(source):
     with contextlib.suppress(CelError):  # What is stored may say more.
         cel.compile(source, {"self": DYN, "a": DYN})
     try:
-        return cel.compile_stored(source, ["self", "a"]).evaluate(
+        return cel.compile_without_type_check(source, ["self", "a"]).evaluate(
             {"self": {"a": LIST}, "a": "text"}, CostBudget(20_000)
         )
     except CelError as error:
@@ -62,7 +62,7 @@ EXPENSIVE = [
 @pytest.mark.slow
 @pytest.mark.parametrize("source", EXPENSIVE, ids=range(len(EXPENSIVE)))
 def test_cost_limit_error_cannot_be_ignored_by_operators(source):
-    program = cel.compile_stored(source, ["self"])
+    program = cel.compile_without_type_check(source, ["self"])
     share = 1 if IS_THOROUGH or source == EXPENSIVE[0] else 0.1  # of the usual budget, and so of the time
     started = time.process_time()
     with pytest.raises(CostExceeded, match="actual cost limit exceeded"):

@@ -54,7 +54,7 @@ def test_unused_seats_are_lent_to_busy_levels():
     demands = {name: SeatDemandTracker() for name in bounds}
     demands["global-default"].add(400, 0)
     for demand in demands.values():
-        demand.close_period(10)
+        demand.update_period_statistics(10)
     limits = allocate_seats(bounds, demands, "exempt")
     assert limits["global-default"] > 300
     assert all(limits[name] >= bounds[name].least for name in bounds)
@@ -64,7 +64,7 @@ def test_exempt_requests_reduce_the_lendable_seats():
     bounds = seat_bounds_by_level(SPECS, 600)
     demands = {name: SeatDemandTracker() for name in bounds}
     demands["exempt"].add(590, 0)
-    demands["exempt"].close_period(10)
+    demands["exempt"].update_period_statistics(10)
     limits = allocate_seats(bounds, demands, "exempt")
     assert limits == {name: each.least for name, each in bounds.items()} | {"exempt": 590}
 
@@ -73,7 +73,7 @@ def test_seat_demand_statistics_are_time_weighted_and_smoothed():
     demand = SeatDemandTracker()
     demand.add(4, 0)
     demand.add(-4, 5)
-    demand.close_period(10)
+    demand.update_period_statistics(10)
     assert (demand.highest, demand.average, demand.deviation, demand.smoothed) == (4, 2, 2, 4)
-    demand.close_period(20)
+    demand.update_period_statistics(20)
     assert (demand.highest, demand.average) == (0, 0) and 3.9 < demand.smoothed < 4

@@ -11,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 
 from minik8s.api.errors import StatusError
-from minik8s.api.fault_injection.fault_files import ActiveFaultsDirectory, active_fault
+from minik8s.api.fault_injection.fault_files import ActiveFaultsDirectory, activate_fault
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.api.fault_injection.request_filter import RequestFilter
 from minik8s.api.request import Request
@@ -31,7 +31,7 @@ class Hurt:
 
     @contextmanager
     def fault(self, kind: str, **more: object) -> Iterator[None]:
-        with active_fault(Fault(kind, **{"times": 1, "delay_s": 0, **more}), self._folder, kind):
+        with activate_fault(Fault(kind, **{"times": 1, "delay_s": 0, **more}), self._folder, kind):
             yield
 
     async def call(self, verb: str, name: str = "a", body: dict | None = None, **query: str) -> dict:
@@ -181,15 +181,15 @@ def test_injected_faults_reach_http_clients_as_disconnects_and_503(tmp_path: Pat
     @scenario
     async def story() -> None:
         async with world.serving_api() as server, world.session(server, world.admin) as session:
-            with active_fault(Fault("cut-answer", times=1), tmp_path / "faults", "a") as entry:
+            with activate_fault(Fault("cut-answer", times=1), tmp_path / "faults", "a") as entry:
                 with pytest.raises(aiohttp.ServerDisconnectedError):
                     await session.post(MAPS, json={"metadata": {"name": "a"}}, headers={"User-Agent": "kopf"})
                 assert (await session.post(MAPS, json={"metadata": {"name": "a"}})).status == 409
-                assert [str(hit) for hit in entry.read_hit_requests()] == [
+                assert [str(hit) for hit in entry.read_affected_requests()] == [
                     "create configmaps default/a by kubernetes-admin (kopf)"
                 ]
             log = MAPS.replace("configmaps", "pods/web/log")
-            with active_fault(Fault("unavailable", RequestFilter(resources=("pods/log",))), tmp_path / "faults", "b"):
+            with activate_fault(Fault("unavailable", RequestFilter(resources=("pods/log",))), tmp_path / "faults", "b"):
                 assert (await session.get(log)).status == 503
             assert (await session.get(log)).status == 404
 
@@ -200,5 +200,5 @@ def test_injected_faults_reach_http_clients_as_disconnects_and_503(tmp_path: Pat
 @scenario
 async def test_faults_match_both_the_impersonating_and_the_impersonated_user(tmp_path, user, is_hit):
     faults = FaultInjectingHandler(None, ActiveFaultsDirectory(tmp_path), User("robot", impersonator=ADMIN))
-    with active_fault(Fault("slow", RequestFilter(user=user), delay_s=0), tmp_path, "slow"):
+    with activate_fault(Fault("slow", RequestFilter(user=user), delay_s=0), tmp_path, "slow"):
         assert bool(await faults.inject_request_faults(Request("list", "", "v1", "configmaps"))) is is_hit

@@ -136,7 +136,7 @@ async def test_a_watch_ends_after_its_timeout_with_a_bookmark():
     async with local_api() as api:
         client = Client(api)
         stream = await client.watch(resourceVersion=await client.revision(), allowWatchBookmarks="true")
-        stream.end_after(0.01)
+        stream.end_after_timeout(0.01)
         assert [event.type async for event in stream] == ["BOOKMARK"]
 
 

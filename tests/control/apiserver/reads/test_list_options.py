@@ -79,4 +79,4 @@ def test_invalid_numbers_return_400(query):
     ("text", "expected"), [("1", True), ("true", True), ("", True), ("0", False), ("False", False)]
 )
 def test_boolean_query_parameters_are_parsed_as_in_upstream(text, expected):
-    assert list_options.is_true(text) is expected
+    assert list_options.parse_boolean_parameter(text) is expected

@@ -38,7 +38,7 @@ def test_each_release_serves_its_api_versions(api_version, kind, first, last):
 
 
 def test_the_newest_release_has_no_removed_version():
-    assert removed_versions.resources_served_by(releases.NEWEST) == []
+    assert removed_versions.resources_served_by_release(releases.NEWEST) == []
 
 
 @pytest.mark.parametrize(
@@ -50,5 +50,5 @@ def test_the_newest_release_has_no_removed_version():
     ],
 )
 def test_release_warns_about_its_deprecated_versions(minor, warning):
-    (cronjobs,) = (each for each in removed_versions.resources_served_by(minor) if each.kind == "CronJob")
+    (cronjobs,) = (each for each in removed_versions.resources_served_by_release(minor) if each.kind == "CronJob")
     assert cronjobs.deprecation_warning == warning

@@ -81,7 +81,7 @@ def test_removed_api_versions_are_writable_when_emulating_an_older_release(minor
     @scenario
     async def run():
         async with local_api(config=CoreConfig(kubernetes_release=minor)) as api:
-            for index, resource in enumerate(removed_versions.resources_served_by(minor)):
+            for index, resource in enumerate(removed_versions.resources_served_by_release(minor)):
                 if resource.kind in SEEDS:
                     await exercise(api.as_user(ADMIN), resource, f"x{index}")
 

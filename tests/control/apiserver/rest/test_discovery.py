@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.control.apiserver.resources import ALL
-from minik8s.control.apiserver.rest.discovery import aggregated_discovery, legacy_documents
+from minik8s.control.apiserver.rest.discovery import aggregated_discovery, unaggregated_discovery_documents
 
 # Named groups in kube-apiserver's order.
 GROUPS = [
@@ -91,7 +91,7 @@ def test_aggregated_discovery_entry_for_deployments_matches_upstream():
 
 
 def test_legacy_discovery_documents_match_the_recording():
-    found = legacy_documents(ALL)
+    found = unaggregated_discovery_documents(ALL)
     assert found["/api"]["versions"] == ["v1"]
     assert [group["name"] for group in found["/apis"]["groups"]] == GROUPS
     assert found["/apis/apps"]["preferredVersion"] == {"groupVersion": "apps/v1", "version": "v1"}
@@ -135,7 +135,7 @@ def test_legacy_discovery_documents_match_the_recording():
 def test_legacy_and_aggregated_discovery_list_the_same_resources():
     old = {
         (path, entry["name"])
-        for path, document in legacy_documents(ALL).items()
+        for path, document in unaggregated_discovery_documents(ALL).items()
         if document["kind"] == "APIResourceList"
         for entry in document["resources"]
     }

@@ -15,14 +15,14 @@ from lightkube.models.core_v1 import Pod
 
 from minik8s.api.errors import StatusError
 from minik8s.api.patches import strategic_merge
-from minik8s.api.validation_causes import stop_when_full
+from minik8s.api.validation_causes import validate_until_cause_limit
 from minik8s.control.apiserver.bodies import decoding
 from minik8s.control.apiserver.bodies.field_types import FieldType, fields_of_model
 from minik8s.control.apiserver.resources import STORED
 from minik8s.control.apiserver.rules.affinity import validate_topology_spread
 from minik8s.control.apiserver.rules.devicenames import validate_binding_conditions
 from minik8s.control.apiserver.rules.objectmeta import validate_metadata
-from minik8s.control.apiserver.schemas.internal_version import schema_for_message
+from minik8s.control.apiserver.schemas.internal_version import schema_for_error_message
 from minik8s.control.apiserver.writes.metadata import drop_repeated_owners
 from minik8s.kit.data import json_tree
 from tests.control.apiserver.growth import filled, places
@@ -157,12 +157,12 @@ def test_spread_constraints_take_time_in_proportion_to_their_number():
 
 
 def test_large_crd_schema_is_truncated_in_error_messages():
-    shown = schema_for_message({"anyOf": [{"description": "a"}] * 5000})["AnyOf"]
+    shown = schema_for_error_message({"anyOf": [{"description": "a"}] * 5000})["AnyOf"]
     assert (len(shown), shown[0]["Description"], shown[-1]) == (5000, "a", None)
 
 
 def test_validation_that_stops_early_reports_only_errors_of_the_full_validation():
-    # `stop_when_full` relies on it: otherwise it could refuse a valid object.
+    # `validate_until_cause_limit` relies on it: otherwise it could refuse a valid object.
     unreported = []
     for resource, paths in _cases():
         document = SEEDS[resource.kind]
@@ -180,7 +180,7 @@ def test_validation_that_stops_early_reports_only_errors_of_the_full_validation(
             ):
                 reported = validate()
                 for chars_max in (0, 300, 3000):
-                    created = stop_when_full(validate, chars_max=chars_max)
+                    created = validate_until_cause_limit(validate, chars_max=chars_max)
                     unreported += [(resource.kind, paths, cause) for cause in created if cause not in reported]
     assert unreported == []
 
@@ -189,7 +189,7 @@ def test_validation_stops_once_its_errors_reach_the_response_size_limit():
     def cost_of(count):
         finalizers = [f"-{number}" for number in range(count)]
         validate = partial(validate_metadata, {"finalizers": finalizers})
-        return _lines(partial(stop_when_full, validate, chars_max=10_000))
+        return _lines(partial(validate_until_cause_limit, validate, chars_max=10_000))
 
     cost_of(1000)  # It fills caches.
     assert cost_of(2000) == cost_of(1000)

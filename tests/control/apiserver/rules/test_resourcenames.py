@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.control.apiserver.rules.resourcenames import validate_container_name, validate_quantity
+from minik8s.control.apiserver.rules.resourcenames import validate_container_resource_name, validate_quantity
 
 
 @pytest.mark.parametrize(
@@ -24,4 +24,4 @@ def test_countable_resources_must_be_integers(name, amount, why):
     ("name", "errors"), [("memory", 0), ("hugepages-2Mi", 0), ("example.com/gpu", 0), ("pods", 1), ("nonsense", 2)]
 )
 def test_container_resource_names_are_validated(name, errors):
-    assert len(validate_container_name(name, "here")) == errors
+    assert len(validate_container_resource_name(name, "here")) == errors

@@ -99,7 +99,7 @@ def test_pruning_and_defaulting_are_idempotent(schema, value):
     assert again == once
     assert pruning.prune(once, node, []) == once, "defaults bring nothing unknown"
     validation.validate(once, node)
-    validation.validate_lists(once, node)
+    validation.validate_list_item_uniqueness(once, node)
 
 
 KEEP = {"x-kubernetes-preserve-unknown-fields": True}

@@ -72,7 +72,7 @@ def test_validation_errors_match_upstream(schema, value, expected):
     ],
 )
 def test_set_and_map_lists_reject_duplicates(schema, value, expected):
-    (cause,) = validation.validate_lists({"spec": value}, tree(schema))
+    (cause,) = validation.validate_list_item_uniqueness({"spec": value}, tree(schema))
     assert f"{cause.field}: {cause.message}" == expected
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.api.request import Request
-from minik8s.control.apiserver.core import ApiServerCore, CoreConfig, is_progress_sound
+from minik8s.control.apiserver.core import ApiServerCore, CoreConfig, is_etcd_progress_notify_reliable
 from minik8s.control.apiserver.storage.registry import Registry
 from minik8s.control.apiserver.storage.store import (
     EtcdConfig,
@@ -240,7 +240,7 @@ def test_invalid_endpoints_are_rejected(urls):
     ],
 )
 def test_old_etcd_versions_have_unreliable_progress_notifications(version, expected):
-    assert is_progress_sound(version) is expected
+    assert is_etcd_progress_notify_reliable(version) is expected
 
 
 @scenario

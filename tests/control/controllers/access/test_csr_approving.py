@@ -13,14 +13,14 @@ from minik8s.api.certificates_v1 import CERTIFICATESIGNINGREQUESTS
 from minik8s.api.core_v1 import Node
 from minik8s.api.kind import Kind
 from minik8s.api.rbac_v1 import ClusterRoleBinding
-from minik8s.client.certificates import RefusedError, kubelet_certificate_spec, request_certificate
+from minik8s.client.certificates import CertificateRefusedError, kubelet_certificate_spec, request_certificate
 from minik8s.client.client import Client
 from minik8s.control.apiserver.core import CoreConfig
 from minik8s.control.apiserver.request.users import User
-from minik8s.control.controllers.access.csr_approving import CertificateApprover, has_only_own_names
+from minik8s.control.controllers.access.csr_approving import CertificateApprover, has_only_sans_of_own_node
 from minik8s.control.controllers.access.csr_signing import CertificateSigner
 from minik8s.control.controllers.shared.context import Config
-from minik8s.kit.crypto.csr_signing import Signer, read_request
+from minik8s.kit.crypto.csr_signing import Signer, parse_and_verify_csr
 from minik8s.kit.crypto.tls import CertificateAuthority, new_key_and_csr
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.kubelet.node.certificates import CertificateRotation
@@ -63,8 +63,8 @@ def node(name: str, address: str) -> Node:
     ],
 )
 def test_serving_certificate_is_approved_only_for_the_names_of_the_node(name, hosts, reserved, is_fine):
-    asked = read_request(new_key_and_csr(user=f"system:node:{name}", hosts=hosts)[1])
-    assert has_only_own_names(asked, reserved, [node("n", "10.0.0.1"), node("m", "10.0.0.2")]) == is_fine
+    asked = parse_and_verify_csr(new_key_and_csr(user=f"system:node:{name}", hosts=hosts)[1])
+    assert has_only_sans_of_own_node(asked, reserved, [node("n", "10.0.0.1"), node("m", "10.0.0.2")]) == is_fine
 
 
 @contextlib.asynccontextmanager
@@ -106,7 +106,7 @@ async def test_kubelet_client_csr_is_approved_for_bootstrappers_and_for_the_same
         admin = Client(api.as_user(ADMIN), field_manager="test")
         patch = {"status": {"conditions": [denied]}}
         await admin.patch(CERTIFICATESIGNINGREQUESTS, other.metadata.name, patch, subresource="approval")
-        with pytest.raises(RefusedError, match="Denied: you are n"):
+        with pytest.raises(CertificateRefusedError, match="Denied: you are n"):
             await asking
 
 

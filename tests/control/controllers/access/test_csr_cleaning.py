@@ -8,7 +8,7 @@ import pytest
 
 from minik8s.api.certificates_v1 import CERTIFICATESIGNINGREQUESTS, CertificateSigningRequest
 from minik8s.client.client import Client
-from minik8s.control.controllers.access.csr_cleaning import CertificateCleaner, ends_at_s
+from minik8s.control.controllers.access.csr_cleaning import CertificateCleaner, csr_deletion_time_s
 from minik8s.kit.crypto.tls import new_key_and_csr
 from minik8s.kit.time.clock import SystemClock
 from tests.clocks import HandClock
@@ -42,7 +42,7 @@ def at(second):
     ],
 )
 def test_csr_is_kept_an_hour_after_a_decision_and_a_day_without(request_, end_s):
-    assert ends_at_s(request_) == end_s
+    assert csr_deletion_time_s(request_) == end_s
 
 
 @scenario

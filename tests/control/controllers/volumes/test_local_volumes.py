@@ -17,9 +17,9 @@ from minik8s.control.controllers.volumes.local_volumes import (
     FINALIZER,
     PROVISIONER,
     LocalVolumeProvisioner,
-    is_to_go,
     refusal_reason,
-    wants_volume,
+    should_delete_volume,
+    should_provision_volume,
 )
 from minik8s.control.controllers.volumes.storage_protection import VolumeProtectionController
 from minik8s.control.controllers.volumes.volume_binder import VolumeBinder
@@ -46,7 +46,7 @@ LATE = storageclass(provisioner=PROVISIONER, mode="WaitForFirstConsumer")
     ],
 )
 def test_volume_is_provisioned_when_the_claim_is_assigned_to_this_provisioner(asked, which, is_wanted):
-    assert wants_volume(asked, which) is is_wanted
+    assert should_provision_volume(asked, which) is is_wanted
 
 
 @pytest.mark.skipif(os.geteuid() == 0, reason="root may delete everything")
@@ -85,7 +85,7 @@ def test_released_volume_is_deleted(phase, policy, provisioner, finalizers, is_g
     meta = {"annotations": {volume_matching.PROVISIONED_BY: provisioner}, "finalizers": finalizers}
     meta |= {"deletionTimestamp": "2026-01-01T00:00:00Z"} if is_going else {}
     found = volume(phase=phase, meta=meta, claimRef=held(), persistentVolumeReclaimPolicy=policy)
-    assert is_to_go(found) is expected
+    assert should_delete_volume(found) is expected
 
 
 def test_directory_is_deleted_if_its_claim_is_deleted_before_the_volume_exists(tmp_path):

@@ -5,7 +5,7 @@ import pytest
 from minik8s.api.core_v1 import PODS
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.control.controllers import StaleDisruptionController
-from minik8s.control.controllers.workloads.stale_disruption import stale_in_s
+from minik8s.control.controllers.workloads.stale_disruption import seconds_until_condition_stale
 from tests.control.apiserver.harness import local_api, scenario
 from tests.control.controllers.factories import NOW_S, at, pod
 from tests.control.controllers.running import controllers
@@ -34,7 +34,7 @@ def disrupted_pod(reason="PreemptionByScheduler", status="True", **more):
     ids=["it may still go", "it stays", "taken back", "by its kubelet", "it goes", "it has ended", "no condition"],
 )
 def test_disruption_target_condition_is_stale_after_two_minutes(one, left_s):
-    assert stale_in_s(one, NOW_S) == left_s
+    assert seconds_until_condition_stale(one, NOW_S) == left_s
 
 
 @scenario

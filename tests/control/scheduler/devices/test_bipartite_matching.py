@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.control.scheduler.devices.bipartite_matching import has_distinct_choices
+from minik8s.control.scheduler.devices.bipartite_matching import has_complete_matching
 
 
 @pytest.mark.parametrize(
@@ -19,4 +19,4 @@ from minik8s.control.scheduler.devices.bipartite_matching import has_distinct_ch
     ],
 )
 def test_bipartite_matching_decides_whether_each_request_can_get_a_distinct_option(options, expected):
-    assert has_distinct_choices(options) == expected
+    assert has_complete_matching(options) == expected

@@ -26,4 +26,4 @@ def fields(*terms):
     ids=["none", "by labels", "one", "one of two", "one or the other", "contradiction"],
 )
 def test_match_fields_on_node_names_limit_the_candidate_nodes(affinity, expected):
-    assert nodeaffinity.named_nodes(pod_info(pod(affinity=affinity))) == expected
+    assert nodeaffinity.node_names_required_by_affinity(pod_info(pod(affinity=affinity))) == expected

@@ -38,7 +38,7 @@ def test_missing_feature_is_reported_and_the_pod_is_retried_when_a_node_has_it()
     decision = decide(pod(hostNetwork=True, hostUsers=False), NODES[:1])
     assert decision.failure_message() == "0/1 nodes are available: 1 node(s) didn't match Pod's required features."
     assert (
-        queueing_hints.plugins_for_node_change(node("a"), declaring("a", "x"))
+        queueing_hints.plugins_affected_by_node_change(node("a"), declaring("a", "x"))
         == {nodedeclaredfeatures.NAME}
         == decision.plugins
     )

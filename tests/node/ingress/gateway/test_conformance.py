@@ -814,7 +814,7 @@ def relayed(world: World, host: str = "", port: int = 443) -> str:
     """The Service that gets a connection; "" if it is closed."""
     routes = world.table.get((world.addresses["default/front"][0], port))
     listener_routes = routes and routes.listener_for_host(host)
-    entry = listener_routes and listener_routes.find_stream_entry(host)
+    entry = listener_routes and listener_routes.find_route_for_connection(host)
     backend = entry and entry.rule.choose_backend(0.0)
     return service_at(backend.target.endpoints) if backend and backend.target.endpoints else ""
 

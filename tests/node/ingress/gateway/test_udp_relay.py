@@ -55,7 +55,7 @@ def udp_route(name: str, to: Any, **parent: Any) -> Any:
 def relayed(made: World, port: int, share: float = 0.0) -> str:
     """The Service that gets a datagram; "" if it is dropped."""
     routes = made.table[made.addresses["default/front"][0], port, "UDP"].listeners[""]
-    entry = routes.find_stream_entry("")
+    entry = routes.find_route_for_connection("")
     backend = entry and entry.rule.choose_backend(share)
     return service_at(backend.target.endpoints) if backend and backend.target.endpoints else ""
 

@@ -30,7 +30,12 @@ from minik8s.node.ingress.gateway.kinds import (
 )
 from minik8s.node.ingress.gateway.proxy import GatewayProxy
 from minik8s.node.ingress.gateway.references import CertificateSources, ReferenceGrantIndex
-from minik8s.node.ingress.gateway.render import CONTROLLER, ClusterState, managed_gateways, render
+from minik8s.node.ingress.gateway.render import (
+    CONTROLLER,
+    GatewayRoutingInputs,
+    build_routes_and_statuses,
+    managed_gateways,
+)
 from minik8s.node.ingress.gateway.status_documents import ROUTES, build_statuses
 from minik8s.node.ingress.http.backend_call import BackendRequest
 from minik8s.node.ingress.http.exchange import ClientConnection, ClientRequest, ProxyResponse
@@ -157,8 +162,8 @@ class World:
         secrets = {name: name.encode() for name in certificates}
         gateways = managed_gateways(of_kind["Gateway"], classes)
         self.addresses = assign_addresses(gateways, IPv4Network("127.1.2.0/28"), {})
-        self.table, reports = render(
-            ClusterState(
+        self.table, reports = build_routes_and_statuses(
+            GatewayRoutingInputs(
                 gateways=gateways,
                 routes=routes,
                 listener_sets=of_kind["ListenerSet"],

@@ -41,4 +41,4 @@ def test_host_header_is_lowercased_and_stripped_of_its_port(authority, host):
     [("Upgrade", "websocket", "websocket"), ("keep-alive", "websocket", ""), ("Upgrade", "h2c", "")],
 )
 def test_websocket_upgrade_is_forwarded_but_h2c_upgrade_is_not(connection, upgrade, expected):
-    assert headers.upgrade_protocol([("Connection", connection), ("Upgrade", upgrade)]) == expected
+    assert headers.requested_upgrade_protocol([("Connection", connection), ("Upgrade", upgrade)]) == expected

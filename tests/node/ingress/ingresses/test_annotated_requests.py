@@ -7,7 +7,7 @@ from multidict import CIMultiDict
 
 from minik8s.node.ingress.http.exchange import ClientConnection, ClientRequest, ProxyResponse
 from minik8s.node.ingress.ingresses.proxy import ReverseProxy
-from minik8s.node.ingress.ingresses.routing_table import render
+from minik8s.node.ingress.ingresses.routing_table import build_routing_table
 from minik8s.node.ingress.reverse_proxy.upstream import UpstreamClient
 from tests.control.apiserver.harness import scenario
 from tests.node.ingress.factories import NGINX, backends, ingress
@@ -22,7 +22,7 @@ async def respond(
 ) -> ProxyResponse:
     """The response to a client at 10.1.2.3, for an Ingress with the path /app and a Service that does not exist."""
     named = {NGINX + name: value for name, value in annotations.items()}
-    table = render([ingress(("h", "/app", "web"), annotations=named)], backends())
+    table = build_routing_table([ingress(("h", "/app", "web"), annotations=named)], backends())
     proxy = ReverseProxy(lambda: table, UpstreamClient(), https_port=443)
     connection = ClientConnection("10.1.2.3", 81)
     return await proxy.serve(ClientRequest(method, target, CIMultiDict(Host="h:81", **headers), connection))

@@ -6,7 +6,7 @@ import pytest
 from minik8s.api.core_v1 import Service
 from minik8s.api.discovery_v1 import EndpointSlice
 from minik8s.api.networking_v1 import Ingress
-from minik8s.node.ingress.ingresses.routing_table import RoutingTable, render
+from minik8s.node.ingress.ingresses.routing_table import RoutingTable, build_routing_table
 from minik8s.node.ingress.reverse_proxy.backends import Endpoint, IngressBackends
 from tests.node.ingress.factories import NGINX, address_of, backend, backends, ingress, service_document, slice_document
 
@@ -14,7 +14,7 @@ NAMES = ("a", "b", "c", "other")
 
 
 def table(*ingresses: Ingress) -> RoutingTable:
-    return render(ingresses, backends(*NAMES))
+    return build_routing_table(ingresses, backends(*NAMES))
 
 
 def answers(found: RoutingTable, url: str) -> str:
@@ -82,7 +82,7 @@ def test_a_backend_is_found_by_the_name_or_number_of_its_port():
     )
     rules = [("h", "/1", 80), ("h", "/2", "http"), ("h", "/3", 9090), ("h", "/4", "metrics")]
     paths = [{"path": path, "pathType": "Exact", "backend": backend("a", port)} for _, path, port in rules]
-    made = render([ingress(rules=[{"host": "h", "http": {"paths": paths}}])], found)
+    made = build_routing_table([ingress(rules=[{"host": "h", "http": {"paths": paths}}])], found)
     assert [made.find_route("h", path).endpoints for _, path, _ in rules] == [(http,), (http,), (metrics,), (metrics,)]
 
 
@@ -97,14 +97,16 @@ def test_a_backend_is_found_by_the_name_or_number_of_its_port():
 def test_ready_endpoints_are_used_or_else_serving_ones(conditions: dict[str, bool], is_asked: bool):
     slices = [msgspec.convert(slice_document("a", address_of("a"), **conditions), EndpointSlice)]
     services = [msgspec.convert(service_document("a"), Service)]
-    route = render([ingress(("h", "/", "a"))], IngressBackends(services, slices)).find_route("h", "/")
+    route = build_routing_table([ingress(("h", "/", "a"))], IngressBackends(services, slices)).find_route("h", "/")
     assert route is not None
     assert route.endpoints == ((address_of("a"),) if is_asked else ())
 
 
 def test_tls_hosts_are_mapped_to_their_certificate_secrets():
     tls = [{"hosts": ["a.x", "*.y"], "secretName": "s"}, {"secretName": "t"}, {"hosts": ["z"]}]
-    made = render([ingress(("h", "/", "a"), tls=tls)], backends("a"), certificates=["default/s", "default/t"])
+    made = build_routing_table(
+        [ingress(("h", "/", "a"), tls=tls)], backends("a"), certificates=["default/s", "default/t"]
+    )
     found = {host: made.tls_secret_for(host) for host in ("a.x", "b.y", "h", "z", "else")}
     assert found == {"a.x": "default/s", "b.y": "default/s", "h": "default/t", "z": "", "else": None}
     assert made.errors == {}

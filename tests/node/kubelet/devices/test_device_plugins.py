@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from minik8s.api.core_v1 import Pod
-from minik8s.kit.process.format_versions import NewerFormat
+from minik8s.kit.process.format_versions import DataFormatTooNewError
 from minik8s.kit.rpc.channel import Channel
 from minik8s.kit.rpc.methods import StreamingMethod
 from minik8s.kit.rpc.protobuf_calls import ProtobufServiceClient, method_path, method_resolver, unary_method
@@ -219,7 +219,7 @@ async def test_device_allocations_are_restored_from_a_format_1_checkpoint(tmp_pa
 
 def test_a_checkpoint_of_a_newer_format_is_refused(tmp_path):
     (tmp_path / "kubelet_internal_checkpoint").write_text('{"format": 99, "resources": 1}')
-    with pytest.raises(NewerFormat):
+    with pytest.raises(DataFormatTooNewError):
         DevicePluginManager(tmp_path).load_checkpoint()
 
 

@@ -9,8 +9,8 @@ from minik8s.node.kubelet.images.image_gc import (
     ImageGarbageCollector,
     ImageGcPolicy,
     UnusedImage,
+    amount_to_free_bytes,
     images_to_remove,
-    to_free_bytes,
 )
 from tests.clocks import HandClock
 from tests.control.apiserver.harness import scenario
@@ -29,7 +29,7 @@ NOW_S = 1000.0
     ],
 )
 def test_image_gc_frees_disk_space_from_the_high_threshold_down_to_the_low_threshold(available, policy, wanted):
-    assert to_free_bytes(1000, available, policy) == wanted
+    assert amount_to_free_bytes(1000, available, policy) == wanted
 
 
 def test_least_recently_used_images_are_deleted_first_and_used_or_new_ones_stay():

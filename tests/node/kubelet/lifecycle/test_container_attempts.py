@@ -8,12 +8,12 @@ from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
 from minik8s.node.kubelet.lifecycle.plan import (
     KillContainer,
     PodActionPlan,
-    PodStage,
+    PodLifecycleStage,
     PodSyncInputs,
     RunSandbox,
     StartContainer,
 )
-from minik8s.node.kubelet.lifecycle.pod_actions import retry_at_s
+from minik8s.node.kubelet.lifecycle.pod_actions import next_container_start_at_s
 from tests.clocks import HandClock
 from tests.node.kubelet.factories import ended
 
@@ -26,8 +26,8 @@ def test_container_counts_as_being_replaced_only_for_the_first_start_attempt():
     found, old = attempts(), ended("c")
     found.record_kills([KillContainer(old.id, "c", "", successor="always"), KillContainer("other", "d", "")])
     assert found.replaced == {old.id}
-    plan = PodActionPlan(PodStage.RUNNING, (StartContainer("c", 1, old),))
-    assert [found.is_replacing(plan), found.is_replacing(plan)] == [True, False]
+    plan = PodActionPlan(PodLifecycleStage.RUNNING, (StartContainer("c", 1, old),))
+    assert [found.plan_replaces_killed_container(plan), found.plan_replaces_killed_container(plan)] == [True, False]
 
 
 def test_restart_backoff_doubles_and_is_reset_when_the_container_spec_changes():
@@ -58,7 +58,12 @@ def test_create_container_config_error_does_not_increase_the_backoff():
     found = attempts()
     for _ in range(3):
         found.record_failure(StartContainer("c", 0), LaunchError("CreateContainerConfigError", 'secret "s" not found'))
-    assert retry_at_s("c", None, PodSyncInputs(100.0, crash_loops=found.crash_loops, failures=found.failures)) == 110
+    assert (
+        next_container_start_at_s(
+            "c", None, PodSyncInputs(100.0, crash_loops=found.crash_loops, failures=found.failures)
+        )
+        == 110
+    )
 
 
 @pytest.mark.parametrize(("runs_s", "delays_s"), [(8, [0, 0, 10, 20]), (30, [0, 0, 0, 0, 40])])
@@ -71,5 +76,5 @@ def test_restart_backoff_after_liveness_failures_matches_upstream(runs_s, delays
         found.record_kills([KillContainer(old.id, "c", "", successor="always")])
         clock.at_s += delay_s
         facts = PodSyncInputs(clock.at_s, crash_loops=found.crash_loops, replaced=found.replaced)
-        assert retry_at_s("c", old, facts) == clock.at_s
+        assert next_container_start_at_s("c", old, facts) == clock.at_s
         found.record_start(StartContainer("c", attempt + 1, old))

@@ -9,7 +9,7 @@ from minik8s.node.kubelet.lifecycle.plan import (
     FAILED_HOOK,
     KillContainer,
     PodActionPlan,
-    PodStage,
+    PodLifecycleStage,
     PodSyncInputs,
     RemoveContainer,
     ResizeContainer,
@@ -54,102 +54,121 @@ def describe_plan(plan: PodActionPlan) -> list[str]:
 @pytest.mark.parametrize(
     ("pod", "seen", "stage", "expected"),
     [
-        pytest.param(make_pod(), NOTHING, PodStage.STARTING, ["run sandbox 0"], id="new"),
-        pytest.param(make_pod(), view(), PodStage.RUNNING, ["start c 0"], id="has a sandbox"),
-        pytest.param(make_pod(**TWO), view(), PodStage.RUNNING, ["start c 0", "start d 0"], id="all containers"),
-        pytest.param(make_pod(), view(running()), PodStage.RUNNING, [], id="runs"),
-        pytest.param(make_pod(**DEBUGGED), view(running()), PodStage.RUNNING, ["start e 0"], id="is looked into"),
+        pytest.param(make_pod(), NOTHING, PodLifecycleStage.STARTING, ["run sandbox 0"], id="new"),
+        pytest.param(make_pod(), view(), PodLifecycleStage.RUNNING, ["start c 0"], id="has a sandbox"),
+        pytest.param(make_pod(**TWO), view(), PodLifecycleStage.RUNNING, ["start c 0", "start d 0"],
+                     id="all containers"),
+        pytest.param(make_pod(), view(running()), PodLifecycleStage.RUNNING, [], id="runs"),
+        pytest.param(make_pod(**DEBUGGED), view(running()), PodLifecycleStage.RUNNING, ["start e 0"],
+                     id="is looked into"),
         pytest.param(
-            make_pod(**DEBUGGED), view(running(), ended("e", code=1)), PodStage.RUNNING, [], id="was looked into"
+            make_pod(**DEBUGGED), view(running(), ended("e", code=1)), PodLifecycleStage.RUNNING, [],
+            id="was looked into"
         ),
         pytest.param(
             make_pod(**DEBUGGED, **INITS),
             view(running("one")),
-            PodStage.INITIALIZING,
+            PodLifecycleStage.INITIALIZING,
             ["start e 0"],
             id="is looked into before it is ready",
         ),
         pytest.param(
             make_pod(restart="Never", **DEBUGGED),
             view(ended(), running("e")),
-            PodStage.ENDED,
+            PodLifecycleStage.ENDED,
             ["kill e0"],
             id="done, while looked into",
         ),
-        pytest.param(make_pod(), view(created()), PodStage.RUNNING, ["remove c0"], id="made but not started"),
-        pytest.param(make_pod(), view(ended()), PodStage.RUNNING, ["start c 1"], id="Always restarts"),
-        pytest.param(make_pod(restart="OnFailure"), view(ended(code=1)), PodStage.RUNNING, ["start c 1"], id="retry"),
-        pytest.param(make_pod(restart="OnFailure"), view(ended()), PodStage.ENDED, ["stop sandbox s0"], id="done"),
-        pytest.param(make_pod(restart="Never"), view(ended(code=1)), PodStage.ENDED, ["stop sandbox s0"], id="Never"),
+        pytest.param(make_pod(), view(created()), PodLifecycleStage.RUNNING, ["remove c0"], id="made but not started"),
+        pytest.param(make_pod(), view(ended()), PodLifecycleStage.RUNNING, ["start c 1"], id="Always restarts"),
+        pytest.param(make_pod(restart="OnFailure"), view(ended(code=1)), PodLifecycleStage.RUNNING, ["start c 1"],
+                     id="retry"),
+        pytest.param(make_pod(restart="OnFailure"), view(ended()), PodLifecycleStage.ENDED, ["stop sandbox s0"],
+                     id="done"),
+        pytest.param(make_pod(restart="Never"), view(ended(code=1)), PodLifecycleStage.ENDED, ["stop sandbox s0"],
+                     id="Never"),
         pytest.param(
-            make_pod(restart="Never", **TWO), view(ended(), running("d")), PodStage.RUNNING, [],
+            make_pod(restart="Never", **TWO), view(ended(), running("d")), PodLifecycleStage.RUNNING, [],
             id="Never, one still runs"
         ),
         pytest.param(
-            make_pod(restart="Never"), view(ended(), sandboxes=(sandbox(ready=False),)), PodStage.ENDED, [],
+            make_pod(restart="Never"), view(ended(), sandboxes=(sandbox(ready=False),)), PodLifecycleStage.ENDED, [],
             id="released"
         ),
         pytest.param(
-            make_pod(status={"phase": "Failed"}), view(running()), PodStage.ENDED, ["kill c0"], id="failed stays failed"
+            make_pod(status={"phase": "Failed"}), view(running()), PodLifecycleStage.ENDED, ["kill c0"],
+            id="failed stays failed"
         ),
         pytest.param(
-            make_pod(), view(running(), sandboxes=(sandbox(ready=False),)), PodStage.STARTING, ["kill c0"],
+            make_pod(), view(running(), sandboxes=(sandbox(ready=False),)), PodLifecycleStage.STARTING, ["kill c0"],
             id="sandbox lost, container left",
         ),
         pytest.param(
-            make_pod(), view(ended(), sandboxes=(sandbox(ready=False),)), PodStage.STARTING, ["run sandbox 1"],
+            make_pod(), view(ended(), sandboxes=(sandbox(ready=False),)), PodLifecycleStage.STARTING, ["run sandbox 1"],
             id="sandbox lost",
         ),
         pytest.param(
-            make_pod(), view(ended(), sandboxes=(sandbox(1), sandbox(ready=False))), PodStage.RUNNING, ["start c 1"],
+            make_pod(), view(ended(), sandboxes=(sandbox(1), sandbox(ready=False))), PodLifecycleStage.RUNNING,
+            ["start c 1"],
             id="again in the new sandbox",
         ),
         pytest.param(
-            make_pod(), view(running(attempt=3), ended(attempt=2), ended(attempt=1), ended()), PodStage.RUNNING,
+            make_pod(), view(running(attempt=3), ended(attempt=2), ended(attempt=1), ended()),
+            PodLifecycleStage.RUNNING,
             ["remove c1", "remove c0"], id="old attempts go",
         ),
         # Init containers.
-        pytest.param(make_pod(**INITS), view(), PodStage.INITIALIZING, ["start one 0"], id="first init"),
-        pytest.param(make_pod(**INITS), view(running("one")), PodStage.INITIALIZING, [], id="first init runs"),
-        pytest.param(make_pod(**INITS), view(ended("one")), PodStage.INITIALIZING, ["start two 0"], id="second init"),
-        pytest.param(make_pod(**INITS), view(ended("one", code=1)), PodStage.INITIALIZING, ["start one 1"], id="again"),
+        pytest.param(make_pod(**INITS), view(), PodLifecycleStage.INITIALIZING, ["start one 0"], id="first init"),
+        pytest.param(make_pod(**INITS), view(running("one")), PodLifecycleStage.INITIALIZING, [], id="first init runs"),
+        pytest.param(make_pod(**INITS), view(ended("one")), PodLifecycleStage.INITIALIZING, ["start two 0"],
+                     id="second init"),
+        pytest.param(make_pod(**INITS), view(ended("one", code=1)), PodLifecycleStage.INITIALIZING, ["start one 1"],
+                     id="again"),
         pytest.param(
-            make_pod(restart="Never", **INITS), view(ended("one", code=1)), PodStage.ENDED, ["stop sandbox s0"],
+            make_pod(restart="Never", **INITS), view(ended("one", code=1)), PodLifecycleStage.ENDED,
+            ["stop sandbox s0"],
             id="init failed for good",
         ),
         pytest.param(
-            make_pod(**INITS), view(ended("two"), ended("one")), PodStage.RUNNING, ["start c 0"], id="inits are done"
+            make_pod(**INITS), view(ended("two"), ended("one")), PodLifecycleStage.RUNNING, ["start c 0"],
+            id="inits are done"
         ),
         pytest.param(
             make_pod(**INITS), view(ended("two"), ended("one"), sandboxes=(sandbox(1), sandbox(ready=False))),
-            PodStage.INITIALIZING, ["start one 1"], id="inits again in a new sandbox",
+            PodLifecycleStage.INITIALIZING, ["start one 1"], id="inits again in a new sandbox",
         ),
-        pytest.param(make_pod(**SIDECAR), view(), PodStage.INITIALIZING, ["start side 0"], id="sidecar first"),
-        pytest.param(make_pod(**SIDECAR), view(running("side")), PodStage.RUNNING, ["start c 0"], id="sidecar runs"),
+        pytest.param(make_pod(**SIDECAR), view(), PodLifecycleStage.INITIALIZING, ["start side 0"], id="sidecar first"),
+        pytest.param(make_pod(**SIDECAR), view(running("side")), PodLifecycleStage.RUNNING, ["start c 0"],
+                     id="sidecar runs"),
         pytest.param(
-            make_pod(restart="Never", **SIDECAR), view(ended(), running("side")), PodStage.ENDED, ["kill side0"],
+            make_pod(restart="Never", **SIDECAR), view(ended(), running("side")), PodLifecycleStage.ENDED,
+            ["kill side0"],
             id="sidecar left alone",
         ),
         pytest.param(
             make_pod(restart="Never", initContainers=[*SIDECAR["initContainers"], {"name": "two"}]),
-            view(ended("two", code=1), running("side")), PodStage.ENDED, ["kill side0"],
+            view(ended("two", code=1), running("side")), PodLifecycleStage.ENDED, ["kill side0"],
             id="init failed beside a sidecar",
         ),
         pytest.param(
-            make_pod(**SIDECAR), view(running(), ended("side")), PodStage.RUNNING, ["start side 1"], id="sidecar ended"
+            make_pod(**SIDECAR), view(running(), ended("side")), PodLifecycleStage.RUNNING, ["start side 1"],
+            id="sidecar ended"
         ),
         # Deletion.
-        pytest.param(make_pod(deleting=True), view(running()), PodStage.STOPPING, ["kill c0"], id="deleted"),
-        pytest.param(make_pod(deleting=True), view(ended()), PodStage.STOPPING, ["stop sandbox s0"], id="all ended"),
+        pytest.param(make_pod(deleting=True), view(running()), PodLifecycleStage.STOPPING, ["kill c0"], id="deleted"),
+        pytest.param(make_pod(deleting=True), view(ended()), PodLifecycleStage.STOPPING, ["stop sandbox s0"],
+                     id="all ended"),
         pytest.param(
-            make_pod(deleting=True, **SIDECAR), view(running(), running("side")), PodStage.STOPPING, ["kill c0"],
+            make_pod(deleting=True, **SIDECAR), view(running(), running("side")), PodLifecycleStage.STOPPING,
+            ["kill c0"],
             id="sidecars end last",
         ),
         pytest.param(
-            make_pod(deleting=True, **SIDECAR), view(ended(), running("side")), PodStage.STOPPING, ["kill side0"],
+            make_pod(deleting=True, **SIDECAR), view(ended(), running("side")), PodLifecycleStage.STOPPING,
+            ["kill side0"],
             id="then sidecars",
         ),
-        pytest.param(None, view(running()), PodStage.STOPPING, ["kill c0"], id="gone from the API"),
+        pytest.param(None, view(running()), PodLifecycleStage.STOPPING, ["kill c0"], id="gone from the API"),
     ],
 )  # fmt: skip
 def test_next_sandbox_and_container_actions_follow_from_pod_spec_and_runtime_state(pod, seen, stage, expected):
@@ -161,7 +180,7 @@ def test_next_sandbox_and_container_actions_follow_from_pod_spec_and_runtime_sta
 @pytest.mark.parametrize("pod", [make_pod(deleting=True), None])
 def test_deleted_pod_is_finished_when_no_container_or_sandbox_runs(pod, seen):
     assert compute_pod_actions(pod, seen, PodSyncInputs(now_s=NOW_S)) == PodActionPlan(
-        PodStage.STOPPING, is_finished=True
+        PodLifecycleStage.STOPPING, is_finished=True
     )
 
 
@@ -228,10 +247,13 @@ def test_restart_all_containers_rule_of_a_sidecar_kills_and_removes_all_containe
     pod = make_pod(restart="Never", initContainers=[{"name": "one"}, {"name": "side"} | own])
     cause, done = ended("side", code=9), ended("one")
     plan = compute_pod_actions(pod, view(running(), cause, done), PodSyncInputs(now_s=NOW_S))
-    assert (plan.stage, describe_plan(plan)) == (PodStage.RESTARTING, ["kill c0"])
+    assert (plan.stage, describe_plan(plan)) == (PodLifecycleStage.RESTARTING, ["kill c0"])
     seen = view(ended(code=137), cause, done)
     plan = compute_pod_actions(pod, seen, PodSyncInputs(now_s=NOW_S))
-    assert (plan.stage, describe_plan(plan)) == (PodStage.RESTARTING, ["remove c0", "remove one0", "remove side0"])
+    assert (plan.stage, describe_plan(plan)) == (
+        PodLifecycleStage.RESTARTING,
+        ["remove c0", "remove one0", "remove side0"],
+    )
     assert status_of(pod, seen)["phase"] == "Running"
 
 
@@ -246,14 +268,14 @@ def test_restart_all_containers_rule_restarts_the_pod():
     )
     cause, inits = ended(attempt=4, code=9), [ended("two"), ended("one")]
     situations = [
-        (view(cause, running("d"), *inits), PodStage.RESTARTING, ["kill d0"]),
+        (view(cause, running("d"), *inits), PodLifecycleStage.RESTARTING, ["kill d0"]),
         (
             view(cause, ended("d"), *inits),
-            PodStage.RESTARTING,
+            PodLifecycleStage.RESTARTING,
             ["remove d0", "remove two0", "remove one0", "remove c4"],
         ),
-        (view(), PodStage.INITIALIZING, ["start one 0"]),
-        (view(*inits), PodStage.RUNNING, ["start c 5", "start d 0"]),
+        (view(), PodLifecycleStage.INITIALIZING, ["start one 0"]),
+        (view(*inits), PodLifecycleStage.RUNNING, ["start c 5", "start d 0"]),
     ]
     for seen, stage, expected in situations:
         plan = compute_pod_actions(pod, seen, PodSyncInputs(now_s=NOW_S))
@@ -278,7 +300,9 @@ def test_container_is_resized_to_its_allocated_resources(policy, expected):
     assert compute_pod_actions(before, view(running()), PodSyncInputs(now_s=NOW_S, having=having)).actions == ()
     assert compute_pod_actions(after, view(running()), PodSyncInputs(now_s=NOW_S, having=having)).actions == (expected,)
     failed = PodSyncInputs(now_s=NOW_S, having=having, resize_at_s=110.0)
-    assert compute_pod_actions(after, view(running()), failed) == PodActionPlan(PodStage.RUNNING, wake_at_s=110.0)
+    assert compute_pod_actions(after, view(running()), failed) == PodActionPlan(
+        PodLifecycleStage.RUNNING, wake_at_s=110.0
+    )
 
 
 def test_running_init_container_is_resized_in_place():
@@ -294,27 +318,27 @@ def test_app_containers_wait_until_the_sidecar_has_started():
     plan = compute_pod_actions(
         make_pod(**SIDECAR), view(running("side")), PodSyncInputs(now_s=NOW_S, started={"side0": False})
     )
-    assert (plan.stage, plan.actions) == (PodStage.INITIALIZING, ())
+    assert (plan.stage, plan.actions) == (PodLifecycleStage.INITIALIZING, ())
 
 
 def test_crashed_container_is_restarted_only_after_its_backoff():
     facts = PodSyncInputs(now_s=NOW_S, crash_loops={"c": CrashLoopBackOffState(20.0, 60.0)})
     assert compute_pod_actions(make_pod(), view(ended(at_s=90.0)), facts) == PodActionPlan(
-        PodStage.RUNNING, wake_at_s=110.0
+        PodLifecycleStage.RUNNING, wake_at_s=110.0
     )
     assert describe_plan(compute_pod_actions(make_pod(), view(ended(at_s=80.0)), facts)) == ["start c 1"]
 
 
 def test_pod_is_stopped_at_its_active_deadline():
     pod, facts = make_pod(activeDeadlineSeconds=60), PodSyncInputs(now_s=NOW_S, began_at_s=50.0)
-    assert compute_pod_actions(pod, view(running()), facts) == PodActionPlan(PodStage.RUNNING, wake_at_s=110.0)
+    assert compute_pod_actions(pod, view(running()), facts) == PodActionPlan(PodLifecycleStage.RUNNING, wake_at_s=110.0)
     late = replace(facts, now_s=110.0)
-    assert compute_pod_actions(pod, view(running()), late) == PodActionPlan(PodStage.RUNNING, is_overdue=True)
+    assert compute_pod_actions(pod, view(running()), late) == PodActionPlan(PodLifecycleStage.RUNNING, is_overdue=True)
     judged = replace(late, verdict=DEADLINE_EXCEEDED)
     assert describe_plan(compute_pod_actions(pod, view(running()), judged)) == ["kill c0"]
     assert (
         compute_pod_actions(make_pod(restart="Never", activeDeadlineSeconds=60), view(ended()), late).stage
-        is PodStage.ENDED
+        is PodLifecycleStage.ENDED
     )
 
 

@@ -31,7 +31,7 @@ def test_restarted_kubelet_recovers_the_allocated_resources(pending, expected):
         "resources": {"requests": {"cpu": "1"}, "limits": {"cpu": "1"}},
     }
     conditions = [{"type": "PodResizePending", "status": "True"}] if pending else []
-    found = resizing.grant_from_status(
+    found = resizing.granted_resources_from_status(
         pod("2", status={"conditions": conditions, "containerStatuses": [container_status]})
     )
     assert found["c"].requests == {"cpu": expected}
@@ -49,7 +49,7 @@ def test_status_shows_the_actual_container_resources():
     before, after = pod("1"), pod("2")
     has = resizing.fully_actuated_resources(before, before.spec.containers[0])
     granted = after.spec.containers[0].resources
-    assert resizing.status_resources(granted, has) == document_of(before.spec.containers[0].resources)
-    assert resizing.status_resources(granted, None) == document_of(granted)
-    assert resizing.status_resources(None, has) == {}
+    assert resizing.container_status_resources(granted, has) == document_of(before.spec.containers[0].resources)
+    assert resizing.container_status_resources(granted, None) == document_of(granted)
+    assert resizing.container_status_resources(None, has) == {}
     assert msgspec.to_builtins(granted)["limits"]["cpu"] == "2"

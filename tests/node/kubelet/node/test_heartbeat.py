@@ -11,7 +11,7 @@ from minik8s.api.coordination_v1 import LEASES
 from minik8s.api.core_v1 import NODES
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.node.kubelet.node import heartbeat
-from minik8s.node.kubelet.runtime.runtime_view import RuntimeView
+from minik8s.node.kubelet.runtime.runtime_view import RuntimeStatusView
 from tests.clocks import HandClock
 from tests.node.kubelet.node.test_node_object import MACHINE
 from tests.node.kubelet.world import World, is_ready
@@ -88,8 +88,8 @@ class ApiWithoutNamespace:
 class ReadyRuntime:
     """A container runtime that is ready."""
 
-    async def runtime_status(self) -> RuntimeView:
-        return RuntimeView()
+    async def runtime_status(self) -> RuntimeStatusView:
+        return RuntimeStatusView()
 
     async def cgroup_driver(self) -> None:
         return None
@@ -126,8 +126,8 @@ def test_node_lease_creation_is_retried_until_its_namespace_exists():
 
 
 def test_lease_renewals_are_aligned_to_whole_seconds():
-    assert {at_s + heartbeat.next_renewal_s(at_s, 10.0) for at_s in (3.0, 3.25, 3.75)} == {13.0}
+    assert {at_s + heartbeat.lease_renewal_delay_s(at_s, 10.0) for at_s in (3.0, 3.25, 3.75)} == {13.0}
 
 
 def test_readiness_check_interval_grows_while_the_node_stays_not_ready():
-    assert [heartbeat.unready_check_s(waited_s) for waited_s in (0, 1, 10, 600)] == [0.1, 0.1, 0.5, 1.0]
+    assert [heartbeat.not_ready_recheck_delay_s(waited_s) for waited_s in (0, 1, 10, 600)] == [0.1, 0.1, 0.5, 1.0]

@@ -11,8 +11,8 @@ from minik8s.node.kubelet.node.node_object import (
     node_document,
     node_status,
 )
-from minik8s.node.kubelet.pod_eviction.pressure import eviction_reservation, parse_thresholds
-from minik8s.node.kubelet.runtime.runtime_view import RuntimeHandlerView, RuntimeView
+from minik8s.node.kubelet.pod_eviction.pressure import hard_eviction_reservation, parse_thresholds
+from minik8s.node.kubelet.runtime.runtime_view import RuntimeHandlerView, RuntimeStatusView
 
 MACHINE = StaticNodeInfo(name="n1", ip="127.2.0.1", port=10250, capacity={"cpu": "2"}, labels={"zone": "a"})
 
@@ -71,14 +71,16 @@ def test_eviction_thresholds_are_subtracted_from_allocatable():
         "memory.available<50%",
         "memory.available=1m",
     )
-    machine = msgspec.structs.replace(MACHINE, capacity=capacity, reserved=eviction_reservation(capacity, flags))
+    machine = msgspec.structs.replace(MACHINE, capacity=capacity, reserved=hard_eviction_reservation(capacity, flags))
     status = node_status(machine, "", [])
     assert status["capacity"] == capacity
     assert status["allocatable"] == capacity | {"memory": "824Mi", "ephemeral-storage": "9Gi"}
 
 
 def test_node_status_lists_the_runtime_features():
-    runtime = RuntimeView(handlers={"": RuntimeHandlerView(has_recursive_readonly=True)}, has_group_policies=False)
+    runtime = RuntimeStatusView(
+        handlers={"": RuntimeHandlerView(has_recursive_readonly=True)}, has_group_policies=False
+    )
     status = node_status(MACHINE, "", [], runtime=runtime)
     assert status["features"] == {"supplementalGroupsPolicy": False}
     assert status["runtimeHandlers"] == [

@@ -2,7 +2,11 @@
 
 import pytest
 
-from minik8s.node.kubelet.pod_eviction.local_storage import PodStorageUsage, has_storage_limit, storage_limit_eviction
+from minik8s.node.kubelet.pod_eviction.local_storage import (
+    PodStorageUsage,
+    has_storage_limit,
+    storage_limit_eviction_reason,
+)
 from tests.node.kubelet.factories import make_pod
 
 
@@ -27,14 +31,14 @@ def limited(**limits: str):
     ],
 )
 def test_pod_that_exceeds_its_own_storage_limit_is_evicted(volumes, containers, message):
-    verdict = storage_limit_eviction(limited(c="1Ki", d="2Ki"), PodStorageUsage(volumes, containers))
+    verdict = storage_limit_eviction_reason(limited(c="1Ki", d="2Ki"), PodStorageUsage(volumes, containers))
     assert (verdict and verdict.message) == message
 
 
 def test_memory_volumes_do_not_count_as_disk_usage():
     container = {"name": "c", "resources": {"limits": {"ephemeral-storage": "1Ki"}}}
     pod = make_pod(containers=[container], volumes=[{"name": "v", "emptyDir": {"medium": "Memory"}}])
-    assert storage_limit_eviction(pod, PodStorageUsage({"v": 5000}, {"c": 1000})) is None
+    assert storage_limit_eviction_reason(pod, PodStorageUsage({"v": 5000}, {"c": 1000})) is None
 
 
 def test_pods_without_storage_limits_are_not_measured():

@@ -8,10 +8,10 @@ from minik8s.node.kubelet.pod_eviction.eviction_manager import observe_signals
 from minik8s.node.kubelet.pod_eviction.pressure import (
     PressureTracker,
     SignalObservation,
-    eviction_rejection,
-    eviction_reservation,
+    hard_eviction_reservation,
     parse_thresholds,
-    pressure_rejection,
+    pressure_admission_rejection,
+    pressure_eviction_reason,
     rank_for_eviction,
 )
 from tests.node.kubelet.factories import make_pod
@@ -31,7 +31,7 @@ def test_the_default_thresholds_of_upstream_are_accepted() -> None:
     disks = "imagefs.available<15%,nodefs.available<10%,nodefs.inodesFree<5%,imagefs.inodesFree<5%"
     hard = parse_thresholds(f"memory.available<100Mi,{disks}")
     capacity = {"memory": "1Gi", "ephemeral-storage": "100"}
-    assert eviction_reservation(capacity, hard) == {"memory": "100Mi", "ephemeral-storage": "10"}
+    assert hard_eviction_reservation(capacity, hard) == {"memory": "100Mi", "ephemeral-storage": "10"}
     assert {threshold.signal for threshold in hard} <= observe_signals(Path("/")).keys()
 
 
@@ -73,8 +73,8 @@ def test_pressure_condition_lasts_for_the_transition_period():
     pressure = PressureTracker(parse_thresholds("pid.available<10%"), transition_s=60)
     pressure.observe(ALL | {"pid.available": SignalObservation(5, 100)}, 0)
     pressure.observe(ALL, 10)
-    assert pressure.true_conditions(60) == ["PIDPressure"]
-    assert pressure.true_conditions(61) == []
+    assert pressure.active_pressure_conditions(60) == ["PIDPressure"]
+    assert pressure.active_pressure_conditions(61) == []
 
 
 def pod(uid: str, *, priority: int = 0, request: str = "0"):
@@ -102,7 +102,9 @@ def test_eviction_order_is_excess_over_requests_then_priority_then_usage():
 
 def test_eviction_message_has_the_threshold_and_the_container_usage():
     (threshold,) = parse_thresholds("memory.available<100Mi")
-    verdict = eviction_rejection(threshold, SignalObservation(29028 << 10, 1 << 30), pod("a"), {"c": 482960 << 10})
+    verdict = pressure_eviction_reason(
+        threshold, SignalObservation(29028 << 10, 1 << 30), pod("a"), {"c": 482960 << 10}
+    )
     assert verdict.reason == "Evicted"
     assert verdict.message == (
         "The node was low on resource: memory. Threshold quantity: 100Mi, available: 29028Ki. "
@@ -120,15 +122,17 @@ def test_eviction_message_has_the_threshold_and_the_container_usage():
     ],
 )
 def test_admission_under_node_pressure_depends_on_qos_class_and_critical_priority(qos, conditions, is_refused):
-    assert (pressure_rejection(make_pod(status={"qosClass": qos}), conditions) is not None) == is_refused
-    assert pressure_rejection(make_pod(priority=2_000_000_000), conditions) is None
+    assert (pressure_admission_rejection(make_pod(status={"qosClass": qos}), conditions) is not None) == is_refused
+    assert pressure_admission_rejection(make_pod(priority=2_000_000_000), conditions) is None
 
 
 def test_pods_that_tolerate_memory_pressure_are_admitted():
     tolerant = make_pod(tolerations=[{"key": "node.kubernetes.io/memory-pressure", "operator": "Exists"}])
-    assert pressure_rejection(tolerant, ["MemoryPressure"]) is None
-    assert pressure_rejection(tolerant, ["DiskPressure"]) is not None
+    assert pressure_admission_rejection(tolerant, ["MemoryPressure"]) is None
+    assert pressure_admission_rejection(tolerant, ["DiskPressure"]) is not None
     assert (
-        pressure_rejection(make_pod(tolerations=[{"key": "another", "operator": "Exists"}]), ["MemoryPressure"])
+        pressure_admission_rejection(
+            make_pod(tolerations=[{"key": "another", "operator": "Exists"}]), ["MemoryPressure"]
+        )
         is not None
     )

@@ -10,7 +10,7 @@ import pytest
 from minik8s.api.core_v1 import PODS, Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
-from minik8s.node.kubelet.pods.host_component import HostComponent
+from minik8s.node.kubelet.pods.host_component import HostProcessShownAsPod
 from tests.node.kubelet.world import World, is_ready, world
 from tests.waiting import until
 
@@ -19,10 +19,10 @@ pytestmark = pytest.mark.slow
 NAME = "kube-scheduler-n1"
 
 
-def component(w: World, *, runs: bool, restarts: int) -> HostComponent:
+def component(w: World, *, runs: bool, restarts: int) -> HostProcessShownAsPod:
     """What the supervisor of a cluster would tell."""
     container = {"name": "c", "image": "minik8s", "ready": runs, "restartCount": restarts, "imageID": ""}
-    return HostComponent(
+    return HostProcessShownAsPod(
         manifest={
             "apiVersion": "v1",
             "kind": "Pod",
@@ -42,9 +42,9 @@ def component(w: World, *, runs: bool, restarts: int) -> HostComponent:
 def test_control_plane_pod_mirrors_its_process_and_deleting_it_does_not_stop_the_process(tmp_path):
     async def main() -> None:
         async with world(tmp_path) as w:
-            states: asyncio.Queue[list[HostComponent]] = asyncio.Queue()
+            states: asyncio.Queue[list[HostProcessShownAsPod]] = asyncio.Queue()
 
-            async def follow() -> AsyncIterator[list[HostComponent]]:
+            async def follow() -> AsyncIterator[list[HostProcessShownAsPod]]:
                 while True:
                     yield await states.get()
 

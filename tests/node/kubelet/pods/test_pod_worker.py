@@ -16,7 +16,7 @@ from minik8s.node.kubelet.pods import pod_worker
 from minik8s.node.kubelet.pods.pod_worker import PodWorker
 from minik8s.node.kubelet.pods.report_policy import StatusReportPolicy
 from minik8s.node.kubelet.probes.handlers import HandlerResult
-from minik8s.node.kubelet.runtime.runtime_view import PodView, RuntimeView
+from minik8s.node.kubelet.runtime.runtime_view import PodView, RuntimeStatusView
 from minik8s.node.kubelet.spec.resources import HostResources
 from tests.clocks import HandClock
 from tests.node.kubelet.factories import ended, make_pod, running, sandbox, view
@@ -90,7 +90,7 @@ def worker_of(
         host=HostResources(),
         node_ips=("127.0.0.1",),
         events=SimpleNamespace(event=lambda *_, **__: None),
-        runtime=RuntimeView,
+        runtime=RuntimeStatusView,
         start_container=start,
         release_volumes=release,
         clean_up=nothing,
@@ -129,7 +129,7 @@ def test_recreated_pod_is_not_deleted_in_place_of_the_old_one(is_late: bool) -> 
             await until(lambda: reports.is_deleted)
             worker.update(make_pod())
         await until(working.done, within_s=10)
-        assert worker.reappeared_pod
+        assert worker.pod_restored_in_api
         assert reports.is_deleted == is_late
 
     asyncio.run(main())

@@ -6,7 +6,7 @@ import pytest
 from prometheus_client import CollectorRegistry
 
 from minik8s.kit.time.clock import SystemClock
-from minik8s.node.kubelet.server.metrics import KubeletMetrics, operation_type
+from minik8s.node.kubelet.server.metrics import KubeletMetrics, cri_operation_label
 from tests.node.kubelet.factories import ended, make_pod, running, view
 from tests.node.kubelet.statuses import status_of
 
@@ -34,4 +34,4 @@ def test_each_container_termination_is_counted_once():
     ],
 )
 def test_runtime_operation_type_labels_match_upstream(request_type, expected):
-    assert operation_type(request_type) == expected
+    assert cri_operation_label(request_type) == expected

@@ -5,7 +5,7 @@ import pytest
 
 from minik8s.api.core_v1 import Pod, ResourceFieldSelector
 from minik8s.node.kubelet.spec.downward_api import (
-    ConfigError,
+    ContainerConfigError,
     NodeFieldValues,
     field_ref_value,
     resource_field_ref_value,
@@ -58,9 +58,9 @@ def test_resource_fields_are_rounded_up_to_whole_divisors(resource, divisor, val
 
 
 def test_unknown_field_is_a_configuration_error():
-    with pytest.raises(ConfigError, match="unsupported fieldPath"):
+    with pytest.raises(ContainerConfigError, match="unsupported fieldPath"):
         field_ref_value(POD, "spec.hostname", ADDRESSES)
-    with pytest.raises(ConfigError, match="unsupported container resource"):
+    with pytest.raises(ContainerConfigError, match="unsupported container resource"):
         resource_field_ref_value(POD, ResourceFieldSelector(resource="limits.cpu", containerName="d"), "c", ADDRESSES)
 
 

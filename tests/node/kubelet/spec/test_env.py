@@ -5,7 +5,7 @@ import pytest
 
 from minik8s.api.core_v1 import ConfigMap, Container, Secret, Service
 from minik8s.node.kubelet.spec.configmap_secret_refs import configmap_reference, secret_reference
-from minik8s.node.kubelet.spec.downward_api import ConfigError, NodeFieldValues
+from minik8s.node.kubelet.spec.downward_api import ContainerConfigError, NodeFieldValues
 from minik8s.node.kubelet.spec.env import container_environment, referenced_objects
 from tests.node.kubelet.factories import make_pod
 
@@ -63,7 +63,7 @@ def test_env_variable_is_resolved_from_its_source(variable, expected):
     ],
 )
 def test_error_names_the_missing_configmap_or_secret_of_an_env_variable(container, message):
-    with pytest.raises(ConfigError, match=message):
+    with pytest.raises(ContainerConfigError, match=message):
         env_of(container)
 
 
@@ -144,7 +144,7 @@ def test_file_key_ref_reads_an_env_variable_from_a_file_in_a_volume(key, expecte
     if expected in ("1", None):
         assert found() == expected
     else:
-        with pytest.raises(ConfigError, match=expected):
+        with pytest.raises(ContainerConfigError, match=expected):
             found()
 
 

@@ -6,7 +6,7 @@ import pytest
 from minik8s.api.core_v1 import Service
 from minik8s.api.discovery_v1 import EndpointSlice
 from minik8s.node.kubelet.spec import hosts
-from minik8s.node.kubelet.spec.downward_api import ConfigError
+from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 from minik8s.node.kubelet.spec.hosts import (
     hostname_and_domain,
     hosts_file,
@@ -45,7 +45,7 @@ def test_pod_hostname_and_domain_follow_the_hostname_and_subdomain_fields(spec, 
 
 
 def test_set_hostname_as_fqdn_fails_for_a_name_over_64_characters():
-    with pytest.raises(ConfigError, match=r"too long \(64 is the max, 88 characters requested\)"):
+    with pytest.raises(ContainerConfigError, match=r"too long \(64 is the max, 88 characters requested\)"):
         kernel_hostname(make_pod(hostname="a" * 60, subdomain="b", setHostnameAsFQDN=True), DOMAIN)
 
 

@@ -85,11 +85,11 @@ def test_hugepage_limits_use_the_page_size_names_of_the_kernel():
 def test_pod_status_has_pod_level_resources():
     asked = {"requests": {"cpu": "1", "ephemeral-storage": "1Gi"}, "limits": {"cpu": "2", "memory": "1Gi"}}
     one = make_pod(containers=[container(**asked)])
-    assert resources.shown_of_pod(one) == {
+    assert resources.pod_level_resource_status(one) == {
         "resources": {"requests": {"cpu": "1"}, "limits": {"cpu": "2", "memory": "1Gi"}},
         "allocatedResources": asked["requests"],
     }
     # One without a limit may use whatever there is.
     two = make_pod(containers=[container(**asked), container("d")])
-    assert resources.shown_of_pod(two)["resources"] == {"requests": {"cpu": "1"}}
-    assert resources.shown_of_pod(make_pod()) == {"resources": {}, "allocatedResources": None}
+    assert resources.pod_level_resource_status(two)["resources"] == {"requests": {"cpu": "1"}}
+    assert resources.pod_level_resource_status(make_pod()) == {"resources": {}, "allocatedResources": None}

@@ -7,7 +7,7 @@ import pytest
 
 from minik8s.api.core_v1 import Pod
 from minik8s.api.meta_v1 import ObjectMeta
-from minik8s.node.kubelet.spec.downward_api import ConfigError
+from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 from minik8s.node.kubelet.spec.security import (
     MASKED_PATHS,
     check_run_as_non_root,
@@ -77,7 +77,7 @@ def test_run_as_non_root_rejects_a_root_or_non_numeric_user(asked, uid, username
     careful.metadata = ObjectMeta(name="web")
     container = careful.spec.containers[0]
     assert must_not_be_root(careful, container)
-    with pytest.raises(ConfigError, match=message) if message else contextlib.nullcontext():
+    with pytest.raises(ContainerConfigError, match=message) if message else contextlib.nullcontext():
         check_run_as_non_root(careful, container, uid, username)
 
 

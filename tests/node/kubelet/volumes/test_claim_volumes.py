@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from minik8s.api.core_v1 import PodSecurityContext
-from minik8s.node.kubelet.spec.downward_api import ConfigError, NodeFieldValues
+from minik8s.node.kubelet.spec.downward_api import ContainerConfigError, NodeFieldValues
 from minik8s.node.kubelet.volumes import claim_volumes, volumes
 from tests.api.storage import claim, held, volume
 from tests.node.kubelet.factories import make_pod
@@ -83,7 +83,7 @@ def test_unmountable_volume_reports_the_reason(place, spec, message):
 def test_volume_mode_must_match_the_mount_or_device(mode, use):
     asked = "volumeDevices" if "devicePath" in use else "volumeMounts"
     one = make_pod(containers=[{"name": "c", "image": "i", asked: [{"name": "v"} | use]}])
-    with pytest.raises(ConfigError, match=f"volume v has volumeMode {mode}, but is specified in {asked}"):
+    with pytest.raises(ContainerConfigError, match=f"volume v has volumeMode {mode}, but is specified in {asked}"):
         claim_volumes.check_volume_mode(one, "v", volume(volumeMode=mode))
 
 
@@ -96,7 +96,7 @@ def test_simulated_pod_mounts_a_pv_without_its_driver_or_host_directory(source, 
 @pytest.mark.parametrize("reference", [None, held("other"), held(uid="former"), held(uid="")])
 def test_volume_is_mounted_only_for_its_bound_claim(reference):
     claim_volumes.check_binding(claim(), volume(claimRef=held()))
-    with pytest.raises(ConfigError, match="not bound to claim"):
+    with pytest.raises(ContainerConfigError, match="not bound to claim"):
         claim_volumes.check_binding(claim(), volume(claimRef=reference))
 
 
@@ -106,8 +106,8 @@ def test_volume_is_mounted_only_for_its_bound_claim(reference):
 )
 def test_copied_cluster_resolves_provisioned_pv_paths_to_its_own_directory(annotations, found):
     made = volume("pvc-1", meta={"annotations": annotations}, hostPath=None, local={"path": "/old/pvc-1"})
-    assert claim_volumes.in_current_directory(made, Path("/new")).spec.local.path == found
-    assert claim_volumes.in_current_directory(made, None).spec.local.path == "/old/pvc-1"
+    assert claim_volumes.volume_rebased_to_data_dir(made, Path("/new")).spec.local.path == found
+    assert claim_volumes.volume_rebased_to_data_dir(made, None).spec.local.path == "/old/pvc-1"
 
 
 def test_nfs_export_is_mounted_by_the_host_mount_program(place, tmp_path, monkeypatch):
@@ -134,7 +134,7 @@ def test_fs_group_is_applied_again_after_a_failure(place, monkeypatch):
             raise failures.pop()
         given.append((root, group))
 
-    monkeypatch.setattr(claim_volumes, "change_group_below", change_group)
+    monkeypatch.setattr(claim_volumes, "change_group_recursively", change_group)
     one = pod()
     one.spec.securityContext = PodSecurityContext(fsGroup=1234)
     with pytest.raises(volumes.VolumeError, match="a file is gone"):

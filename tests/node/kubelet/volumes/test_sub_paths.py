@@ -86,7 +86,7 @@ def test_runtime_rejects_a_symlink_swap_of_a_sub_path_that_is_not_bind_mounted(t
 
 def test_sub_path_symlink_within_the_volume_is_followed(volume: Path) -> None:
     (volume / "link").symlink_to("a/b")
-    assert sub_paths.marked_sub_path(volume, "link/new") == f"{volume}/./a/b/new"
+    assert sub_paths.sub_path_with_dot_separator(volume, "link/new") == f"{volume}/./a/b/new"
     assert (volume / "a/b/new").is_dir()
 
 
@@ -96,5 +96,5 @@ def test_sub_path_creates_no_directory_through_an_escaping_or_looping_symlink(
 ) -> None:
     (volume / "loop").symlink_to(target)
     with pytest.raises(sub_paths.SubPathEscapesVolume):
-        sub_paths.marked_sub_path(volume, "loop/new")
+        sub_paths.sub_path_with_dot_separator(volume, "loop/new")
     assert not (tmp_path / "outside/new").exists()

@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.runtime.engines.engine import EngineOptions
-from minik8s.node.runtime.engines.process_or_image import process_engine
+from minik8s.node.runtime.engines.process_or_image import create_process_engine
 from minik8s.node.runtime.errors import CriCallError
 from minik8s.node.runtime.images.limits import ImageLimits
 from minik8s.node.runtime.images.optional_images import COMMAND
@@ -21,7 +21,7 @@ def test_image_pull_enforces_the_configured_layer_size_limit(tmp_path):
         async with asyncio.timeout(120), fake_registry() as registry:
             registry.put("1", *image([tar(entry("a", b"data"))]))
             options = EngineOptions(image_dir=tmp_path / "images", image_limits=ImageLimits(layer_bytes=1))
-            engine = process_engine(RuntimeStateStore(tmp_path), options, SystemClock())
+            engine = create_process_engine(RuntimeStateStore(tmp_path), options, SystemClock())
             spec = cri.ImageSpec(image=f"{registry.host}/a:1", annotations={COMMAND: ""})
             with pytest.raises(CriCallError, match="--image-layer-size-max"):
                 await engine.image_service.pull_image(cri.PullImageRequest(image=spec))

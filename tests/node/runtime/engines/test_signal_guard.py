@@ -106,7 +106,7 @@ def test_without_pid_namespaces_host_pid_1_is_protected_and_the_status_warns(tmp
 
 def test_seccomp_signal_filter_has_16_instructions_on_x86_64_and_aarch64():
     for machine_name in ("x86_64", "aarch64"):
-        assert len(signal_guard.signal_filter(machine_name)) == 8 * 16
+        assert len(signal_guard.build_seccomp_filter(machine_name)) == 8 * 16
 
 
 def test_containers_share_the_pid_namespace_of_the_pod_or_of_a_debug_target(who):

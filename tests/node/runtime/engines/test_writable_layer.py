@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.node.runtime.engines.oci import image_copies, overlay
-from minik8s.node.runtime.engines.writable_layer import DiskUsage, directory_usage, usage_since
+from minik8s.node.runtime.engines.writable_layer import DiskUsage, directory_usage, disk_usage_of_changed_files
 
 MIB = 1 << 20
 
@@ -25,9 +25,9 @@ def test_hard_linked_file_counts_once_in_disk_usage(tmp_path):
 
 def test_disk_usage_is_zero_without_a_start_marker_or_for_files_older_than_it(tmp_path):
     write(tmp_path / "root/old", MIB)
-    assert usage_since(tmp_path / "marker", tmp_path / "root") == DiskUsage()
+    assert disk_usage_of_changed_files(tmp_path / "marker", tmp_path / "root") == DiskUsage()
     (tmp_path / "marker").touch()
-    assert usage_since(tmp_path / "marker", tmp_path / "root") == DiskUsage()
+    assert disk_usage_of_changed_files(tmp_path / "marker", tmp_path / "root") == DiskUsage()
 
 
 @pytest.mark.parametrize("is_copy", [False, True], ids=["overlay", "copy"])

@@ -6,13 +6,13 @@ import subprocess
 import pytest
 
 from minik8s.node.runtime.errors import CriCallError
-from minik8s.node.runtime.images.build import build_image, parse_item
+from minik8s.node.runtime.images.build import build_image, parse_host_path_argument
 from minik8s.node.runtime.images.image import Image
 from minik8s.node.runtime.images.store import ImageStore
 
 
 def built(home, *items: str, command=()) -> Image:
-    build_image(home / "a.tar", "a:1", [parse_item(item) for item in items], command)
+    build_image(home / "a.tar", "a:1", [parse_host_path_argument(item) for item in items], command)
     return asyncio.run(ImageStore(home / "s").load(home / "a.tar"))[0]
 
 
@@ -58,7 +58,7 @@ def test_image_built_from_busybox_has_symlinks_for_its_applets(tmp_path):
 
 def test_build_rejects_a_missing_binary_or_an_image_name_with_a_digest(tmp_path):
     with pytest.raises(CriCallError, match='there is no "no-such-program" on this machine'):
-        parse_item("no-such-program")
+        parse_host_path_argument("no-such-program")
     with pytest.raises(CriCallError, match="must not contain a digest"):
-        build_image(tmp_path / "a.tar", f"a@sha256:{'a' * 64}", [parse_item(str(tmp_path))])
+        build_image(tmp_path / "a.tar", f"a@sha256:{'a' * 64}", [parse_host_path_argument(str(tmp_path))])
     assert list(tmp_path.iterdir()) == []

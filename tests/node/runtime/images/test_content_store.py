@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.kit.process.format_versions import NewerFormat
+from minik8s.kit.process.format_versions import DataFormatTooNewError
 from minik8s.node.runtime.errors import CriCallError
-from minik8s.node.runtime.images.content_store import ContentStore, own_subdirectory, subdirectory_name
+from minik8s.node.runtime.images.content_store import ContentStore, current_user_subdirectory, subdirectory_name
 from minik8s.node.runtime.images.logins import RegistryCredentials
 from minik8s.node.runtime.images.records import ImageRecords
 from minik8s.node.runtime.images.store import ImageStore
@@ -58,12 +58,12 @@ def test_a_store_of_a_newer_format_is_refused_and_keeps_its_content(tmp_path):
         await store(tmp_path, "a").pull(f"{registry.host}/a:1")
         neighbour = store(tmp_path, "b")
         (tmp_path / "a/format").write_text("2")
-        with pytest.raises(NewerFormat, match="a has format 2, and this minik8s reads up to 1: install"):
+        with pytest.raises(DataFormatTooNewError, match="a has format 2, and this minik8s reads up to 1: install"):
             store(tmp_path, "a")
         ImageRecords(neighbour.root, tmp_path / "pool").collect_garbage()
         assert layers(tmp_path) == 2
         (tmp_path / "pool/format").write_text("3")
-        with pytest.raises(NewerFormat, match="pool has format 3"):
+        with pytest.raises(DataFormatTooNewError, match="pool has format 3"):
             store(tmp_path, "b")
 
     run(scenario)
@@ -72,7 +72,7 @@ def test_a_store_of_a_newer_format_is_refused_and_keeps_its_content(tmp_path):
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 def test_shared_image_directory_created_by_root_is_owned_by_the_parent_directory_owner(tmp_path):
     os.chown(tmp_path, 65534, 65534)
-    with ContentStore(tmp_path / ".images").prevent_collection(tmp_path / "a/images"):
+    with ContentStore(tmp_path / ".images").prevent_garbage_collection(tmp_path / "a/images"):
         assert (tmp_path / ".images").stat().st_uid == 65534
 
 
@@ -179,9 +179,9 @@ def test_content_is_shared_between_stores_with_the_same_file_owners(user, uid_ma
 
 def test_user_without_chown_gets_a_separate_shared_layer_directory(tmp_path):
     """Else a program that runs as another user would find its files to be root's."""
-    assert own_subdirectory(tmp_path) == (tmp_path if os.geteuid() == 0 else tmp_path / "one-owner")
+    assert current_user_subdirectory(tmp_path) == (tmp_path if os.geteuid() == 0 else tmp_path / "one-owner")
     ask = "import pathlib, minik8s.node.runtime.images.content_store as found; "
-    ask += "print(found.own_subdirectory(pathlib.Path('a')))"
+    ask += "print(found.current_user_subdirectory(pathlib.Path('a')))"
     line = ["unshare", "--user", "--map-root-user", sys.executable, "-c", ask]
     done = subprocess.run(line, capture_output=True, text=True, env=os.environ | {"PYTHONPATH": ":".join(sys.path)})
     if "Operation not permitted" in done.stderr:

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from minik8s.node.runtime.images.logins import ANONYMOUS, DockerCredentialStore, RegistryCredentials, host_of
+from minik8s.node.runtime.images.logins import ANONYMOUS, DockerCredentialStore, RegistryCredentials, registry_host_of
 
 LONG = base64.encodebytes(b"me:" + b"p" * 99).decode()  # in several lines
 
@@ -96,4 +96,4 @@ def test_malformed_auth_entry_is_reported(find):
 
 def test_docker_hub_aliases_are_normalized_to_docker_io():
     names = "docker.io", "https://index.docker.io/v1/", "registry-1.docker.io"
-    assert {host_of(name) for name in names} == {"docker.io"}
+    assert {registry_host_of(name) for name in names} == {"docker.io"}

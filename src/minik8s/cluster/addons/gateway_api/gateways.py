@@ -27,7 +27,7 @@ _LISTENER = object_schema(
     supportedKinds=array_schema(ROUTE_KIND, 8),
 )
 _LISTENERS = array_schema(_LISTENER, 64, by="name")
-_IS_ADDRESS = validations.address_marker("only contain valid characters", validations.IS_HOSTNAME)
+_IS_ADDRESS = validations.address_constraints("only contain valid characters", validations.IS_HOSTNAME)
 _ADDRESS: Schema = schema_of(Annotated[kinds.GatewayAddress, _IS_ADDRESS]) | {"required": ["value"]}
 _ADDRESS["properties"]["value"]["minLength"] = 1
 _ANCESTOR = object_schema(

@@ -37,7 +37,7 @@ def _type_schema(type_: inspect.Type, without: tuple[str, ...] = ()) -> Schema:
             fields = {field.encode_name: field for field in all_fields if field.encode_name not in without}
             keywords = {
                 "properties": {
-                    name: _type_schema(field.type) | _default_keyword(field) for name, field in fields.items()
+                    name: _type_schema(field.type) | _default_value_schema(field) for name, field in fields.items()
                 },
                 "required": sorted(name for name, field in fields.items() if field.required),
                 "x-kubernetes-validations": list(getattr(model, "validations", ())),
@@ -46,7 +46,7 @@ def _type_schema(type_: inspect.Type, without: tuple[str, ...] = ()) -> Schema:
     return {"type": _SCALARS[type(type_)]}
 
 
-def _default_keyword(field: inspect.Field) -> Schema:
+def _default_value_schema(field: inspect.Field) -> Schema:
     return {"default": field.default} if field.default and isinstance(field.default, str | int) else {}
 
 
@@ -57,7 +57,7 @@ def spec_schema(model: type) -> Schema:
 
 def string_schema(shortest: int | None = None, longest: int | None = None, pattern: str = "", **more: Any) -> Schema:
     """Returns the schema of a string with limits of its length."""
-    return schema_of(Annotated[str, schema_markers.string_marker(shortest, longest, pattern or None)]) | more
+    return schema_of(Annotated[str, schema_markers.string_constraints(shortest, longest, pattern or None)]) | more
 
 
 def enum_schema(*values: str, **more: Any) -> Schema:
@@ -67,7 +67,7 @@ def enum_schema(*values: str, **more: Any) -> Schema:
 
 def integer_schema(lowest: int | None = None, highest: int | None = None, **more: Any) -> Schema:
     """Returns the schema of a 32-bit integer."""
-    return schema_of(Annotated[int, schema_markers.integer_marker(lowest, highest)]) | more
+    return schema_of(Annotated[int, schema_markers.integer_constraints(lowest, highest)]) | more
 
 
 def object_schema(required: str = "", /, *rules: Schema, **fields: Schema) -> Schema:
@@ -88,7 +88,7 @@ def array_schema(
 ) -> Schema:
     """Returns the schema of a list. `by` is `atomic`, `set`, or the field that identifies an item in patches."""
     return {"type": "array", "items": items} | (
-        schema_markers.list_marker(most, *rules, least=least, by=by).extra_json_schema or {}
+        schema_markers.list_constraints(most, *rules, least=least, by=by).extra_json_schema or {}
     )
 
 

@@ -14,7 +14,7 @@ _GROUP = "certificates.k8s.io"
 class _SignerPermissionPlugin(AuthorizingPlugin):
     """The base class of both plugins, which checks the permission of a user for a signer."""
 
-    async def may_for_signer(self, write: AdmissionAttributes, verb: str, signer: str) -> bool:
+    async def is_authorized_for_signer(self, write: AdmissionAttributes, verb: str, signer: str) -> bool:
         """Whether the user has the verb on the signer, or on all signers of its domain."""
         names = (signer, f"{signer.split('/')[0]}/*")
         return any([await self.is_user_allowed(write, verb, _GROUP, "signers", name) for name in names])
@@ -28,7 +28,7 @@ class CertificateApproval(_SignerPermissionPlugin):
     async def validate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Raises StatusError Forbidden."""
         signer = _signer_name(attributes.old or document)
-        if not await self.may_for_signer(attributes, "approve", signer):
+        if not await self.is_authorized_for_signer(attributes, "approve", signer):
             raise attributes.forbidden_error(f'user not permitted to approve requests with signerName "{signer}"')
 
 
@@ -43,7 +43,7 @@ class CertificateSigning(_SignerPermissionPlugin):
         if all(old.get(field) == new.get(field) for field in ("certificate", "conditions")):
             return
         signer = _signer_name(attributes.old or document)
-        if not await self.may_for_signer(attributes, "sign", signer):
+        if not await self.is_authorized_for_signer(attributes, "sign", signer):
             raise attributes.forbidden_error(f'user not permitted to sign requests with signerName "{signer}"')
 
 

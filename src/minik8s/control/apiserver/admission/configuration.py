@@ -16,7 +16,7 @@ from minik8s.api.encoding.config_files import (
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.duration import format_duration
 from minik8s.api.syntax.names import dns_label_name_error, subdomain_name_error
-from minik8s.control.apiserver.admission.event_rate_limit import BUCKETS_MAX, TYPES, Limit
+from minik8s.control.apiserver.admission.event_rate_limit import BUCKETS_MAX, TYPES, EventLimitConfig
 from minik8s.control.apiserver.admission.image_policy_webhook import ImagePolicyConfig
 from minik8s.control.apiserver.admission.limited_resources import LimitedResource
 from minik8s.control.apiserver.admission.pod_security import (
@@ -185,7 +185,7 @@ def parse_pod_security(document: Any) -> PodSecurityConfig:
     )
 
 
-def parse_event_rate_limits(document: Any) -> tuple[Limit, ...]:
+def parse_event_rate_limits(document: Any) -> tuple[EventLimitConfig, ...]:
     """Reads the configuration of EventRateLimit, which is required. Raises ValueError with upstream's message."""
     entries = None if document is None else check_kind(document, _EVENT_LIMITS).get("limits")
     limits: Sequence[_EventRateLimitEntry] = convert_to_model(entries or (), tuple[_EventRateLimitEntry, ...], "limits")
@@ -195,7 +195,7 @@ def parse_event_rate_limits(document: Any) -> tuple[Limit, ...]:
     if errors:
         messages = [f"{error.field}: {error.message}" for error in errors]
         raise ValueError(messages[0] if len(messages) == 1 else f"[{', '.join(messages)}]")
-    return tuple(Limit(each.type, each.qps, each.burst, each.cacheSize or BUCKETS_MAX) for each in limits)
+    return tuple(EventLimitConfig(each.type, each.qps, each.burst, each.cacheSize or BUCKETS_MAX) for each in limits)
 
 
 def parse_node_selectors(document: Any) -> dict[str, str]:

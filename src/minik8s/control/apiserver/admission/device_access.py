@@ -30,7 +30,7 @@ class DeviceAccessCheck(AuthorizingPlugin):
 
     async def validate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Raises StatusError Invalid, as upstream."""
-        path = _path_of_admin_access(document, attributes)
+        path = _admin_access_field_path(document, attributes)
         if path and not await _has_admin_access_label(attributes):
             why = f"admin access to devices requires the `{_LABEL}: true` label on the containing namespace"
             raise _invalid_claim_error(attributes, path, why)
@@ -51,17 +51,19 @@ class DeviceAccessCheck(AuthorizingPlugin):
         """Raises StatusError Invalid if the user may not change the state of devices of these drivers."""
         verb = attributes.request.verb if attributes.request else attributes.verb
         verbs = [f"arbitrary-node:{verb}"]
-        if _is_on_node(attributes, _allocated_node_name(document["status"]["allocation"])):
+        if _is_service_account_on_node(attributes, _allocated_node_name(document["status"]["allocation"])):
             verbs.insert(0, f"associated-node:{verb}")
         causes = []
         for driver in sorted(_changed_drivers(document, attributes.old or {})):
-            if refusal := await self._refusal_of_driver(attributes, verbs, driver):
+            if refusal := await self._driver_forbidden_message(attributes, verbs, driver):
                 why = f'changing status.devices requires resource="resourceclaims/driver", verb="[{" ".join(verbs)}]" '
                 causes.append(forbidden("status.devices", f"{why}permission: {refusal}"))
         if causes:
             raise errors.invalid(attributes.resource.kind, _GROUP, attributes.name, causes)
 
-    async def _refusal_of_driver(self, attributes: AdmissionAttributes, verbs: Iterable[str], driver: str) -> str:
+    async def _driver_forbidden_message(
+        self, attributes: AdmissionAttributes, verbs: Iterable[str], driver: str
+    ) -> str:
         """Returns "" if the user may do one of the verbs for a driver, or else why not."""
         refusals = []
         for verb in verbs:
@@ -85,7 +87,7 @@ async def _has_admin_access_label(attributes: AdmissionAttributes) -> bool:
     return (namespace["metadata"].get("labels") or {}).get(_LABEL) == "true"
 
 
-def _path_of_admin_access(document: Document, attributes: AdmissionAttributes) -> str:
+def _admin_access_field_path(document: Document, attributes: AdmissionAttributes) -> str:
     """Returns the first field that asks for admin access, or grants it newly; "" if there is none."""
     if attributes.subresource:
         if any(result.get("adminAccess") for result in _allocation_results(attributes.old or {})):
@@ -131,7 +133,7 @@ def _allocated_node_name(allocation: Document) -> str:
     return ""
 
 
-def _is_on_node(attributes: AdmissionAttributes, node: str) -> bool:
+def _is_service_account_on_node(attributes: AdmissionAttributes, node: str) -> bool:
     """Returns whether the user is a ServiceAccount whose pod is on this node."""
     is_account = attributes.user_name.startswith("system:serviceaccount:")
     return bool(node) and is_account and [*attributes.extra.get(_NODE_NAME, ())] == [node]

@@ -6,7 +6,7 @@ import msgspec
 
 from minik8s.control.apiserver.admission import ALL, OFF_BY_DEFAULT
 from minik8s.control.apiserver.admission.authorizing_plugin import AuthorizingPlugin
-from minik8s.control.apiserver.admission.event_rate_limit import Limit
+from minik8s.control.apiserver.admission.event_rate_limit import EventLimitConfig
 from minik8s.control.apiserver.admission.image_policy_webhook import ImagePolicyConfig
 from minik8s.control.apiserver.admission.limited_resources import LimitedResource
 from minik8s.control.apiserver.admission.pod_node_selector import PodNodeSelector
@@ -37,7 +37,7 @@ class AdmissionConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     enabled: Sequence[str] = ()  # in addition to the default
     disabled: Sequence[str] = ()
     pod_security: PodSecurityConfig = msgspec.field(default_factory=PodSecurityConfig)
-    event_limits: Sequence[Limit] = ()  # of EventRateLimit
+    event_limits: Sequence[EventLimitConfig] = ()  # of EventRateLimit
     tolerations: TolerationRules = TolerationRules()  # of PodTolerationRestriction
     node_selectors: Mapping[str, str] = msgspec.field(default_factory=dict)  # of PodNodeSelector
     limited_resources: Sequence[LimitedResource] = ()  # of ResourceQuota

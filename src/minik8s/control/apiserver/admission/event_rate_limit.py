@@ -18,7 +18,7 @@ from minik8s.kit.time.clock import Clock
 BUCKETS_MAX = 4096  # per limit; the default
 
 
-class Limit(msgspec.Struct, frozen=True):
+class EventLimitConfig(msgspec.Struct, frozen=True):
     """One rate limit of the configuration."""
 
     type: str
@@ -32,7 +32,7 @@ class EventRateLimit(AdmissionPlugin):
 
     on_create = on_update = ("events",)
 
-    def __init__(self, limits: Sequence[Limit], clock: Clock) -> None:
+    def __init__(self, limits: Sequence[EventLimitConfig], clock: Clock) -> None:
         self._clock = clock
         self._limits = [(limit, _TokenBuckets(limit)) for limit in limits]
 
@@ -54,7 +54,7 @@ class EventRateLimit(AdmissionPlugin):
 class _TokenBuckets:
     """The token buckets of one rate limit."""
 
-    def __init__(self, limit: Limit) -> None:
+    def __init__(self, limit: EventLimitConfig) -> None:
         self._limit = limit
         self._left: BoundedCache[str, tuple[float, float]] = BoundedCache(limit.buckets_max)  # events, and their time
 
@@ -67,7 +67,7 @@ class _TokenBuckets:
         return is_free
 
 
-def _source_and_object(document: Document, _: AdmissionAttributes) -> str:
+def _source_and_object_key(document: Document, _: AdmissionAttributes) -> str:
     source, involved = document.get("source") or {}, document.get("involvedObject") or {}
     about = (involved.get(name) for name in ("kind", "namespace", "name", "uid", "apiVersion"))
     return "".join(each or "" for each in (source.get("component"), source.get("host"), *about))
@@ -76,7 +76,7 @@ def _source_and_object(document: Document, _: AdmissionAttributes) -> str:
 TYPES: dict[str, Callable[[Document, AdmissionAttributes], str]] = {
     "Namespace": lambda _, attributes: attributes.namespace,
     "Server": lambda *_: "",
-    "SourceAndObject": _source_and_object,
+    "SourceAndObject": _source_and_object_key,
     "User": lambda _, attributes: attributes.user_name,
 }
 """Type of a limit → the function that returns the bucket key of an event."""

@@ -9,7 +9,7 @@ from functools import partial
 
 from minik8s.api import errors
 from minik8s.api.errors import Cause
-from minik8s.api.validation_causes import stop_when_full
+from minik8s.api.validation_causes import validate_until_cause_limit
 from minik8s.control.apiserver.bodies.background_processing import run_in_thread_if_large
 from minik8s.control.apiserver.bodies.validation_causes import invalid
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
@@ -24,7 +24,7 @@ class LoopbackEndpoints(AdmissionPlugin):
 
     async def validate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Raises StatusError Invalid."""
-        validate = partial(stop_when_full, partial(_loopback_address_errors, document, attributes.old))
+        validate = partial(validate_until_cause_limit, partial(_loopback_address_errors, document, attributes.old))
         if causes := await run_in_thread_if_large(attributes.resource, attributes.size_bytes, validate):
             raise errors.invalid(attributes.resource.kind, attributes.resource.group, attributes.name, causes)
 

@@ -34,7 +34,7 @@ class NamespaceLifecycle(AdmissionPlugin):
             return
         if not attributes.dry_run:
             recent = await attributes.reader.stored("namespaces", "", attributes.namespace)
-            if recent and not (_may_be_going(recent) and _is_terminating(recent.document())):
+            if recent and not (_may_be_terminating(recent) and _is_terminating(recent.document())):
                 if not attributes.subresource:
                     attributes.upon.append(recent)
                 return
@@ -49,7 +49,7 @@ class NamespaceLifecycle(AdmissionPlugin):
             )
 
 
-def _may_be_going(namespace: StoredObject) -> bool:
+def _may_be_terminating(namespace: StoredObject) -> bool:
     """Returns False if the namespace is active, without decoding it, as every create needs this."""
     return b'"Terminating"' in namespace.value or b'"deletionTimestamp"' in namespace.value
 

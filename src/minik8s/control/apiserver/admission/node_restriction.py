@@ -105,13 +105,13 @@ async def check_token_request(
             why = "node requested token bound to a pod scheduled on a different node"
         elif len(audiences) > 1:
             why = "node may only request 0 or 1 audiences"
-        elif not await _wants_token_for("".join(audiences), pod, objects):
+        elif not await _pod_needs_token_audience("".join(audiences), pod, objects):
             why = f'audience "{"".join(audiences)}" not found in pod spec volume'
     if why:
         raise errors.forbidden("serviceaccounts", "", account, why)
 
 
-async def _wants_token_for(audience: str, pod: Document, objects: ObjectGetter) -> bool:
+async def _pod_needs_token_audience(audience: str, pod: Document, objects: ObjectGetter) -> bool:
     """Whether a volume of the pod needs a token for this audience (empty: the API server)."""
     for volume in pod.get("spec", {}).get("volumes") or ():
         sources = (volume.get("projected") or {}).get("sources") or ()

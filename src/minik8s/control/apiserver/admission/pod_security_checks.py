@@ -57,7 +57,7 @@ def _format_noun_with_names(singular: str, names: list[str]) -> str:
     return f"{singular if len(names) == 1 else singular + 's'} {_join_quoted(names)}"
 
 
-def _describe_violating_parts(spec: Spec, is_bad: Callable[[Spec], bool]) -> str:
+def _describe_violating_contexts(spec: Spec, is_bad: Callable[[Spec], bool]) -> str:
     """The parts of a pod whose securityContext is bad: `pod and container "a"`, or ""."""
     containers = _violating_container_names(spec, lambda container: is_bad(_security_context(container)))
     parts = (["pod"] if is_bad(_security_context(spec)) else []) + (
@@ -70,7 +70,7 @@ def _is_windows(spec: Spec) -> bool:
     return (spec.get("os") or {}).get("name") == "windows"
 
 
-def as_user_of_its_own(run: Run) -> Run:
+def skip_for_user_namespace_pods(run: Run) -> Run:
     """Returns a check that ignores pods in a user namespace of their own."""
     return lambda annotations, spec: None if spec.get("hostUsers") is False else run(annotations, spec)
 
@@ -80,7 +80,7 @@ def skip_for_windows_pods(run: Run) -> Run:
     return lambda annotations, spec: None if _is_windows(spec) else run(annotations, spec)
 
 
-def _profile_types(contexts: Iterable[Spec], field: str) -> set[str]:
+def _security_profile_types(contexts: Iterable[Spec], field: str) -> set[str]:
     return {(context.get(field) or {}).get("type", "") for context in contexts if context.get(field) is not None}
 
 
@@ -91,13 +91,13 @@ def check_apparmor_profile(annotations: Mapping[str, str], spec: Spec) -> Findin
         return context.get("appArmorProfile") is not None and context["appArmorProfile"].get("type") not in _PROFILES
 
     contexts = [_security_context(spec), *map(_security_context, _all_containers(spec))]
-    values = sorted(_profile_types(filter(is_bad, contexts), "appArmorProfile"))
+    values = sorted(_security_profile_types(filter(is_bad, contexts), "appArmorProfile"))
     annotated = sorted(
         f"{key}={json.dumps(value)}"
         for key, value in annotations.items()
         if key.startswith(_APPARMOR) and value not in ("", "runtime/default") and not value.startswith("localhost/")
     )
-    setters = [each for each in [_describe_violating_parts(spec, is_bad)] if each]
+    setters = [each for each in [_describe_violating_contexts(spec, is_bad)] if each]
     if annotated:
         setters.append("annotation" if len(annotated) == 1 else "annotations")
     if not setters:
@@ -227,7 +227,7 @@ def make_selinux_check(minor: int) -> Run:
         return set_fields + ([] if options.get("type", "") in allowed else [options["type"]])
 
     def run(annotations: Mapping[str, str], spec: Spec) -> Finding:
-        if not (setters := _describe_violating_parts(spec, lambda context: bool(errors(context)))):
+        if not (setters := _describe_violating_contexts(spec, lambda context: bool(errors(context)))):
             return None
         contexts = [_security_context(spec), *map(_security_context, _all_containers(spec))]
         options = [context.get("seLinuxOptions") or {} for context in contexts]
@@ -259,10 +259,10 @@ def check_seccomp_annotations(annotations: Mapping[str, str], spec: Spec) -> Fin
 
 def check_baseline_seccomp(annotations: Mapping[str, str], spec: Spec) -> Finding:
     """Pods must not disable seccomp."""
-    if not (setters := _describe_violating_parts(spec, _is_bad_seccomp)):
+    if not (setters := _describe_violating_contexts(spec, _is_bad_seccomp)):
         return None
     contexts = [_security_context(spec), *map(_security_context, _all_containers(spec))]
-    values = sorted(_profile_types(filter(_is_bad_seccomp, contexts), "seccompProfile"))
+    values = sorted(_security_profile_types(filter(_is_bad_seccomp, contexts), "seccompProfile"))
     return "seccompProfile", f"{setters} must not set securityContext.seccompProfile.type to {_join_quoted(values)}"
 
 
@@ -291,7 +291,7 @@ def make_sysctls_check(minor: int) -> Run:
 
 def check_host_process(annotations: Mapping[str, str], spec: Spec) -> Finding:
     """Windows containers must not be HostProcess containers."""
-    setters = _describe_violating_parts(
+    setters = _describe_violating_contexts(
         spec, lambda context: bool((context.get("windowsOptions") or {}).get("hostProcess"))
     )
     return (
@@ -324,7 +324,7 @@ def check_volume_types(annotations: Mapping[str, str], spec: Spec) -> Finding:
 def check_run_as_non_root(annotations: Mapping[str, str], spec: Spec) -> Finding:
     """Containers must set runAsNonRoot."""
     reason = "runAsNonRoot != true"
-    if setters := _describe_violating_parts(spec, lambda context: context.get("runAsNonRoot") is False):
+    if setters := _describe_violating_contexts(spec, lambda context: context.get("runAsNonRoot") is False):
         return reason, f"{setters} must not set securityContext.runAsNonRoot=false"
     if _security_context(spec).get("runAsNonRoot"):
         return None
@@ -338,5 +338,5 @@ def check_run_as_non_root(annotations: Mapping[str, str], spec: Spec) -> Finding
 
 def check_run_as_user(annotations: Mapping[str, str], spec: Spec) -> Finding:
     """Containers must not set runAsUser to 0."""
-    setters = _describe_violating_parts(spec, lambda context: context.get("runAsUser") == 0)
+    setters = _describe_violating_contexts(spec, lambda context: context.get("runAsUser") == 0)
     return ("runAsUser=0", f"{setters} must not set runAsUser=0") if setters else None

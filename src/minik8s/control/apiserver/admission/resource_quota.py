@@ -71,7 +71,7 @@ class ResourceQuota:
         read = attributes.reader.get if is_newest else attributes.reader.recent
         quotas = [await read("resourcequotas", attributes.namespace, name) for name in names]
         is_claim = (attributes.resource.plural, attributes.resource.group) == ("resourceclaims", "resource.k8s.io")
-        relations = await _read_claim_relations(document, attributes) if is_claim else None
+        relations = await _read_claim_usage_inputs(document, attributes) if is_claim else None
         try:
             charges = quota_updates(
                 [quota for quota in quotas if quota],
@@ -108,7 +108,7 @@ def quota_updates(
         if not limited or not quota_usage.matches_all_scopes(quota, plural, group, document):
             continue
         name = quota["metadata"]["name"]
-        if (plural, group) == ("pods", "") and (names := quota_usage.missing_resources(document, limited)):
+        if (plural, group) == ("pods", "") and (names := quota_usage.missing_resources_message(document, limited)):
             raise attributes.forbidden_error(f"failed quota: {name}: must specify {names}")
         if not all(each in used for each in limited):
             raise attributes.forbidden_error(
@@ -131,13 +131,15 @@ def quota_updates(
     return charges
 
 
-async def _read_claim_relations(claim: Document, attributes: AdmissionAttributes) -> ClaimUsageInputs:
+async def _read_claim_usage_inputs(claim: Document, attributes: AdmissionAttributes) -> ClaimUsageInputs:
     """Reads the objects on which the usage of a new ResourceClaim depends."""
     reader, namespace = attributes.reader, attributes.namespace
     names = device_quota.extended_resource_names(await reader.list("deviceclasses"))
     owner = device_quota.owner_pod_reference(claim)
     pod = await reader.get("pods", namespace, owner["name"]) if owner else None
-    if pod is None or not device_quota.is_claim_of(pod, claim, await reader.list("resourceclaims", namespace)):
+    if pod is None or not device_quota.is_pods_extended_claim(
+        pod, claim, await reader.list("resourceclaims", namespace)
+    ):
         return ClaimUsageInputs(names)
     return ClaimUsageInputs(names, pod)
 

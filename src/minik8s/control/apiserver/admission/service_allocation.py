@@ -13,7 +13,7 @@ from typing import Any
 
 from minik8s.api import errors
 from minik8s.api.errors import Cause, StatusError
-from minik8s.api.validation_causes import stop_when_full
+from minik8s.api.validation_causes import validate_until_cause_limit
 from minik8s.control.apiserver.bodies.background_processing import run_in_thread_if_large
 from minik8s.control.apiserver.bodies.validation_causes import invalid
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
@@ -24,8 +24,8 @@ from minik8s.control.apiserver.rules.clusterips import (
     addresses_to_allocate,
     default_ip_families,
 )
-from minik8s.control.apiserver.rules.servicespec import needs_health_check, wants_node_ports
-from minik8s.control.apiserver.rules.serviceupdate import complete_cluster_ips
+from minik8s.control.apiserver.rules.servicespec import needs_health_check_node_port, wants_node_ports
+from minik8s.control.apiserver.rules.serviceupdate import fill_cluster_ips_from_cluster_ip
 from minik8s.kit.net.ip_ranges import Network, parse_ranges
 
 NODE_PORTS = range(30000, 32768)
@@ -48,18 +48,18 @@ class ServiceAddressAllocator(AdmissionPlugin):
         """Runs on create and update. Raises StatusError Invalid for conflicting fields and for values out of range."""
         old = attributes.old
         spec, before = document["spec"], (old or {}).get("spec", {})
-        complete_cluster_ips(document, old)  # A webhook may have set only clusterIP.
+        fill_cluster_ips_from_cluster_ip(document, old)  # A webhook may have set only clusterIP.
         settle = partial(default_ip_families, document, old, tuple(self._networks))
         if causes := await run_in_thread_if_large(
-            attributes.resource, attributes.size_bytes, partial(stop_when_full, settle)
+            attributes.resource, attributes.size_bytes, partial(validate_until_cause_limit, settle)
         ):
             raise _invalid_service_error(attributes, causes)
         await self._allocate_cluster_ips(document, before, attributes)
-        causes = self._change_node_ports(document, before) if old else self._fill_node_ports(document)
+        causes = self._allocate_node_ports_on_update(document, before) if old else self._fill_node_ports(document)
         if causes:
             raise _invalid_service_error(attributes, causes)
-        if needs_health_check(document) and not (old and needs_health_check(old)):
-            self._fill_health_check(spec)
+        if needs_health_check_node_port(document) and not (old and needs_health_check_node_port(old)):
+            self._allocate_health_check_port(spec)
 
     async def _allocate_cluster_ips(self, service: Document, before: Document, attributes: AdmissionAttributes) -> None:
         """Sets the cluster IPs that the Service lacks, and checks those that an update adds."""
@@ -122,36 +122,38 @@ class ServiceAddressAllocator(AdmissionPlugin):
             number = port["nodePort"]
             if number != assigned.get(place):
                 if number in held or number not in self._node_ports:
-                    return [self._port_out_of_range_cause(f"spec.ports[{index}].nodePort", number)]
+                    return [self._unavailable_port_cause(f"spec.ports[{index}].nodePort", number)]
                 held.add(number)
                 assigned.setdefault(place, number)
         return []
 
-    def _change_node_ports(self, service: Document, before: Document) -> list[Cause]:
+    def _allocate_node_ports_on_update(self, service: Document, before: Document) -> list[Cause]:
         """Sets missing node ports in an update, and checks new ones. Existing ones are kept."""
         had, taken = {port.get("nodePort") for port in before.get("ports", ())}, _used_node_ports(service["spec"])
         for index, port in enumerate(service["spec"].get("ports", ())):
             number = port.get("nodePort", 0)
             if service["spec"]["type"] in _WITH_NODE_PORTS and number and number not in had:
                 if number not in self._node_ports or number == before.get("healthCheckNodePort"):
-                    return [self._port_out_of_range_cause(f"spec.ports[{index}].nodePort", number)]
+                    return [self._unavailable_port_cause(f"spec.ports[{index}].nodePort", number)]
             elif not number and wants_node_ports(service):
                 port["nodePort"] = self._allocate_node_port(taken)
         return []
 
-    def _port_out_of_range_cause(self, path: str, number: int) -> Cause:
+    def _unavailable_port_cause(self, path: str, number: int) -> Cause:
         if number in self._node_ports:
             return invalid(path, number, "provided port is already allocated")
-        return invalid(path, number, self._out_of_range())
+        return invalid(path, number, self._port_out_of_range_message())
 
-    def _out_of_range(self) -> str:
+    def _port_out_of_range_message(self) -> str:
         first, last = self._node_ports[0], self._node_ports[-1]
         return f"provided port is not in the valid range. The range of valid ports is {first}-{last}"
 
-    def _fill_health_check(self, spec: Document) -> None:
+    def _allocate_health_check_port(self, spec: Document) -> None:
         number = spec.get("healthCheckNodePort", 0)
         if number and number not in self._node_ports:  # As upstream, an internal error instead of a validation error.
-            raise errors.internal(f"failed to allocate requested HealthCheck NodePort {number}: {self._out_of_range()}")
+            raise errors.internal(
+                f"failed to allocate requested HealthCheck NodePort {number}: {self._port_out_of_range_message()}"
+            )
         spec["healthCheckNodePort"] = number or self._allocate_node_port(_used_node_ports(spec))
 
     def _allocate_node_port(self, taken: set[Any]) -> int:

@@ -40,10 +40,10 @@ class AggregatedDiscovery:
 
     @property
     def group_versions(self) -> tuple[AggregatedGroupVersion, ...]:
-        """All groups and versions, in the order of `retain_only`."""
+        """All groups and versions, in the order of `retain_group_versions`."""
         return tuple(self._versions.values())
 
-    def store_check_result(self, name: str, result: AggregatedGroupVersion) -> None:
+    def update_group_version(self, name: str, result: AggregatedGroupVersion) -> None:
         """Stores the result of a check."""
         previous = self._versions.get(name)
         if result.resources is None:
@@ -52,7 +52,7 @@ class AggregatedDiscovery:
             self._versions[name] = result
             self.generation += 1
 
-    def retain_only(self, names: Sequence[str]) -> None:
+    def retain_group_versions(self, names: Sequence[str]) -> None:
         """Removes all others, and sets the order."""
         kept = {name: self._versions[name] for name in names if name in self._versions}
         if list(kept) != list(self._versions):

@@ -34,7 +34,7 @@ from minik8s.control.apiserver.webhooks.webhook_client import (
 from minik8s.kit.crypto import tls
 from minik8s.kit.net import upgrade
 from minik8s.kit.net.bytestream import SocketStream
-from minik8s.kit.net.http_client import open_session, send_writes_once
+from minik8s.kit.net.http_client import no_write_retry_middleware, open_session
 
 CONNECT_TIMEOUT_S = 5.0
 
@@ -176,7 +176,7 @@ class Aggregator:
         except (OSError, WebhookFailed) as error:
             raise _unreachable_error(error) from error
 
-    def has_stand_in(self, remote: AggregatedApi) -> bool:
+    def has_default_backend(self, remote: AggregatedApi) -> bool:
         """Whether there is a default backend for the group and version."""
         return remote.name in self._stand_ins
 
@@ -217,7 +217,7 @@ class Aggregator:
     def _ensure_http_session(self) -> aiohttp.ClientSession:
         if self._session is None:
             connector = aiohttp.TCPConnector(limit=0)  # No limit, because watches keep their connections open.
-            self._session = open_session(connector, auto_decompress=False, middlewares=(send_writes_once,))
+            self._session = open_session(connector, auto_decompress=False, middlewares=(no_write_retry_middleware,))
         return self._session
 
 

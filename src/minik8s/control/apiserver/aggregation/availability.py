@@ -90,7 +90,7 @@ class ApiServiceController:
         """Runs the controller until cancelled."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self._watch_api_services())
-            await self._look_for_ever()
+            await self._run_availability_loop()
 
     async def _watch_api_services(self) -> None:
         """Triggers a check when an APIService changes."""
@@ -104,7 +104,7 @@ class ApiServiceController:
                     self.changed.set()
             await sleep(backoff.next_delay_s())
 
-    async def _look_for_ever(self) -> None:
+    async def _run_availability_loop(self) -> None:
         backoff = Backoff(self._rng, first_s=0.2, max_s=2.0)
         generation = -1
         while True:
@@ -120,7 +120,7 @@ class ApiServiceController:
                 remotes = self._aggregator.list_remote_apis()
                 for remote in remotes:
                     is_well = await self._check_availability(remote) and is_well
-                self._remotes.retain_only([remote.name for remote in remotes])
+                self._remotes.retain_group_versions([remote.name for remote in remotes])
             except StatusError as error:
                 log.info("cannot check APIServices yet; retrying", error=error.message)
                 is_well = False
@@ -159,7 +159,7 @@ class ApiServiceController:
 
     async def _check_availability(self, remote: AggregatedApi) -> bool:
         """Checks one aggregated API server and writes the result. Returns whether it is available."""
-        problem = None if self._aggregator.has_stand_in(remote) else await self._backing_service_error(remote)
+        problem = None if self._aggregator.has_default_backend(remote) else await self._backing_service_error(remote)
         version = AggregatedGroupVersion(remote.group, remote.version, None)
         verdict = "all checks passed"
         if problem is None:
@@ -172,13 +172,13 @@ class ApiServiceController:
             except _FAILURES as error:
                 where = f"https://{remote.service.get('name')}.{remote.service.get('namespace')}.svc{remote.path}"
                 problem = "FailedDiscoveryCheck", f"failing or missing response from {where}: {error}"
-        self._remotes.store_check_result(remote.name, version)
+        self._remotes.update_group_version(remote.name, version)
         if not remote.is_declared:
             return problem is None
         if problem:
-            await self._set_available(remote.name, "False", *problem)
+            await self._update_available_condition(remote.name, "False", *problem)
         else:
-            await self._set_available(remote.name, "True", "Passed", verdict)
+            await self._update_available_condition(remote.name, "True", "Passed", verdict)
         return problem is None
 
     async def _backing_service_error(self, remote: AggregatedApi) -> tuple[str, str] | None:
@@ -228,7 +228,7 @@ class ApiServiceController:
         document = msgspec.json.decode(body) if response.status == 200 else None
         return response.status, document if isinstance(document, dict) else {}
 
-    async def _set_available(self, name: str, status: str, reason: str, message: str) -> None:
+    async def _update_available_condition(self, name: str, status: str, reason: str, message: str) -> None:
         response = await self._handler.call(Request("get", *_PLACE, name=name))
         document: Document = msgspec.json.decode(response.body)
         await self._write_available_condition(document, status, reason, message)

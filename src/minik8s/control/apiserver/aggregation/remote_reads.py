@@ -7,7 +7,7 @@ from yarl import URL
 
 from minik8s.api import errors
 from minik8s.api.request import JSON, Request, Response
-from minik8s.api.syntax.names import path_segment_name
+from minik8s.api.syntax.names import path_segment_name_error
 from minik8s.control.apiserver.aggregation.aggregator import AggregatedApi, Aggregator, BackendUnavailable
 from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.resource_registry import ServedResources
@@ -37,7 +37,7 @@ class AggregatedApiReader:
         Authorization has checked verb and names, so a request whose path would mean something else is rejected.
         """
         names = (request.resource, request.namespace, request.name, request.subresource)
-        if (request.verb == "get") != bool(request.name) or any(map(path_segment_name, names)):
+        if (request.verb == "get") != bool(request.name) or any(map(path_segment_name_error, names)):
             raise errors.bad_request(f"cannot {request.verb} {request.resource} named {request.name!r}")
         target = URL.build(path=request.path, query=dict(request.query))
         try:

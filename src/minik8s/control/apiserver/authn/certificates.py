@@ -16,7 +16,7 @@ from cryptography.x509.oid import NameOID
 from minik8s.control.apiserver.authn.authentication_methods import InvalidCredentials
 from minik8s.control.apiserver.authn.credentials import RequestCredentials
 from minik8s.control.apiserver.request.users import CREDENTIAL_ID, User
-from minik8s.kit.time.clock import Clock, without_offset
+from minik8s.kit.time.clock import Clock, clock_without_offset
 
 _CERTIFICATES_KEPT_MAX = 1024
 # As upstream, an attribute for the user's uid (RFC 2253 has no name for it).
@@ -92,6 +92,6 @@ class CertificateAuthenticator(msgspec.Struct, frozen=True):
         certificate = parse_certificate_subject(credentials.certificate)
         if self.authorities is not None and not is_issued_by(credentials.certificate, self.authorities):
             return None
-        if not certificate.not_before_s <= without_offset(self.clock).now_s() <= certificate.not_after_s:
+        if not certificate.not_before_s <= clock_without_offset(self.clock).now_s() <= certificate.not_after_s:
             raise InvalidCredentials("the client certificate has expired or is not yet valid")
         return certificate.user

@@ -14,7 +14,7 @@ from minik8s.control.apiserver.authn.certificates import is_issued_by, parse_cer
 from minik8s.control.apiserver.authn.credentials import RequestCredentials
 from minik8s.control.apiserver.request.users import User
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
-from minik8s.kit.time.clock import Clock, without_offset
+from minik8s.kit.time.clock import Clock, clock_without_offset
 
 
 class FrontProxyConfig(DataclassCompatible, msgspec.Struct, frozen=True):
@@ -41,7 +41,7 @@ class FrontProxyAuthenticator(msgspec.Struct, frozen=True):
         certificate = parse_certificate_subject(credentials.certificate)
         if not is_issued_by(credentials.certificate, self.config.authorities):
             return None
-        if not certificate.not_before_s <= without_offset(self.clock).now_s() <= certificate.not_after_s:
+        if not certificate.not_before_s <= clock_without_offset(self.clock).now_s() <= certificate.not_after_s:
             raise InvalidCredentials("the proxy's certificate has expired or is not yet valid")
         if self.config.allowed_names and (
             certificate.user is None or certificate.user.name not in self.config.allowed_names

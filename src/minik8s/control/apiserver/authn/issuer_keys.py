@@ -61,19 +61,19 @@ class IssuerKeyCache:
         """Returns the issuer's keys, refreshed if `key_id` is unknown. Raises InvalidCredentials if there are no keys
         yet.
         """
-        if not self._are_good_for(key_id):
+        if not self._has_fresh_key(key_id):
             async with self._fetching:
-                if not self._are_good_for(key_id) and self._elapsed_s(self._tried_at_s) >= _ATTEMPT_INTERVAL_S:
+                if not self._has_fresh_key(key_id) and self._seconds_since(self._tried_at_s) >= _ATTEMPT_INTERVAL_S:
                     await self._refresh_keys()
         if not self._keys:
             raise InvalidCredentials("oidc: the keys of the issuer are not available")
         return self._keys
 
-    def _are_good_for(self, key_id: str) -> bool:
+    def _has_fresh_key(self, key_id: str) -> bool:
         is_known = any(key_id in ("", key.id) for key in self._keys)
-        return is_known and self._elapsed_s(self._fetched_at_s) < _AGE_S_MAX
+        return is_known and self._seconds_since(self._fetched_at_s) < _AGE_S_MAX
 
-    def _elapsed_s(self, since_s: float) -> float:
+    def _seconds_since(self, since_s: float) -> float:
         return self._clock.monotonic_s() - since_s
 
     async def _refresh_keys(self) -> None:

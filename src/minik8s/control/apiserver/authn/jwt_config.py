@@ -205,11 +205,14 @@ def _compile_list_expression(source: str, path: str) -> Callable[[Claims], tuple
 
 
 def _compile_cel_program(source: str, variable: str, path: str) -> Callable[[Any], Any]:
-    from minik8s.control.apiserver.cel import CelError, compile_stored  # Imported late: few clusters use it.
+    from minik8s.control.apiserver.cel import (  # Imported late: few clusters use it.
+        CelError,
+        compile_without_type_check,
+    )
     from minik8s.control.apiserver.cel.escaping import with_escaped_fields
 
     try:
-        program = compile_stored(source, (variable,))
+        program = compile_without_type_check(source, (variable,))
     except CelError as error:
         raise ValueError(f"{path}: {error}") from None
 

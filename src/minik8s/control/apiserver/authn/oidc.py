@@ -64,7 +64,9 @@ class JwtTokenAuthenticator:
             if parsed.algorithm not in self._config.algorithms:
                 raise InvalidCredentials("oidc: the algorithm of the signature is not accepted")
             jws.verify(parsed, await self._issuer.get_verification_keys(parsed.key_id))
-            jws.check_times(parsed.claims, self._clock.now_s(), 0.0, not_before_leeway_s=_NOT_BEFORE_LEEWAY_S)
+            jws.check_token_validity_period(
+                parsed.claims, self._clock.now_s(), 0.0, not_before_leeway_s=_NOT_BEFORE_LEEWAY_S
+            )
             if not set(jws.string_list_claim(parsed.claims, "aud")) & set(self._config.audiences):
                 raise InvalidCredentials("oidc: the token is for another audience")
             return VerifiedToken(self._user_from_claims(parsed.claims), tuple(audiences))

@@ -95,7 +95,7 @@ class ServiceAccountAuthenticator(msgspec.Struct, frozen=True):
             if issuer not in self.config.issuers:
                 return None
             jws.verify(parsed, self.config.keys)
-            jws.check_times(parsed.claims, self.clock.now_s(), _LEEWAY_S)
+            jws.check_token_validity_period(parsed.claims, self.clock.now_s(), _LEEWAY_S)
             return await self._verify_bound_token(parsed, audiences)
         except BadToken as error:
             raise InvalidCredentials(str(error)) from None

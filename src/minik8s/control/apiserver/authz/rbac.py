@@ -118,7 +118,7 @@ class RbacPolicy:
         for grant in self.grants_for(user, namespace):
             role = self._roles.get(grant.role)
             if role is None:
-                errors.append(role_not_found(*grant.role))
+                errors.append(role_not_found_message(*grant.role))
             else:
                 user_rules += role
         return user_rules, errors
@@ -179,7 +179,7 @@ class RbacAuthorizer:
         for grant in policy.grants_for(intent.user, intent.namespace):
             role = policy.role_rules(*grant.role)
             if role is None:
-                errors.append(role_not_found(*grant.role))
+                errors.append(role_not_found_message(*grant.role))
                 continue
             for rule in role:
                 if rule.allows(intent):
@@ -197,7 +197,7 @@ class RbacAuthorizer:
         """Does nothing."""
 
 
-def role_not_found(namespace: str, name: str) -> str:
+def role_not_found_message(namespace: str, name: str) -> str:
     """The error for a binding to a role that does not exist."""
     return f'{"role" if namespace else "clusterrole"}.rbac.authorization.k8s.io "{name}" not found'
 

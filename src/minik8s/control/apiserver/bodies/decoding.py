@@ -139,7 +139,7 @@ def _check_kind_and_fields(
     errors: Sequence[str] = (),
     refuse: Refusal | None = None,
 ) -> tuple[Document, list[str]]:
-    refuse = refuse or partial(_cannot_be_handled, resource)
+    refuse = refuse or partial(_undecodable_as_kind_error, resource)
     _check_kind(tree, resource, refuse)
     findings = StrictDecodingErrors(list(errors))
     try:
@@ -217,7 +217,7 @@ def _check_kind(tree: Document, resource: Resource, refuse: Refusal) -> None:
     )
 
 
-def _cannot_be_handled(resource: Resource, tree: Document, why: ValueError) -> StatusError:
+def _undecodable_as_kind_error(resource: Resource, tree: Document, why: ValueError) -> StatusError:
     kind = tree.get("kind") or resource.kind
     version = str(tree.get("apiVersion") or resource.version).rpartition("/")[2]
     return bad_request(f'{kind} in version "{version}" cannot be handled as a {resource.kind}: {why}')

@@ -70,7 +70,9 @@ def _build_normalization_plan(model: type[msgspec.Struct], is_complete: bool) ->
             for each in fields
             if _may_need_normalization(each.shape, (model,), is_complete)
         },
-        () if is_complete else tuple((each.name, _ZEROS[each.shape.form]) for each in fields if is_always_there(each)),
+        ()
+        if is_complete
+        else tuple((each.name, _ZEROS[each.shape.form]) for each in fields if defaults_to_zero_value(each)),
         frozenset(each.name for each in fields if _is_omitted_when_empty(model, each)),
     )
 
@@ -80,7 +82,7 @@ def _is_omitted_when_empty(model: type[msgspec.Struct], field: Field) -> bool:
     return not field.required and field.shape.form in _EMPTY and not is_kept_when_empty(model.__name__, field.name)
 
 
-def is_always_there(field: Field) -> bool:
+def defaults_to_zero_value(field: Field) -> bool:
     """Whether a missing field is set to its zero value."""
     return field.required and field.shape.form in _ZEROS
 
@@ -94,7 +96,7 @@ def _may_need_normalization(shape: FieldType, above: tuple[type, ...], is_comple
     if shape.model in above:
         return False
     return any(
-        (not is_complete and is_always_there(field))
+        (not is_complete and defaults_to_zero_value(field))
         or _is_omitted_when_empty(shape.model, field)
         or _may_need_normalization(field.shape, (*above, shape.model), is_complete)
         for field in fields_of_model(shape.model).values()
@@ -133,7 +135,7 @@ def _normalize_quantity(value: str | float) -> str:
 
 
 def _normalize_resource_amount(value: str | float) -> str:
-    return quantity.canonical_of_resource(_quantity_text(value))
+    return quantity.canonicalize_resource_amount(_quantity_text(value))
 
 
 def _quantity_text(value: str | float) -> str:

@@ -86,7 +86,7 @@ def parse(request: Request, resource: Resource) -> Patch:
             message = f"The allowed maximum operations in a JSON patch is {OPERATIONS_MAX}, got {len(tree)}"
             raise StatusError("RequestEntityTooLarge", message)
     elif kind == STRATEGIC_MERGE_PATCH and _FLOAT.search(request.body):
-        tree = with_whole_numbers(tree)
+        tree = convert_whole_floats_to_ints(tree)
     return Patch(kind, tree, problems)
 
 
@@ -113,13 +113,13 @@ def _unknown_field_errors(operations: Any) -> Iterator[str]:
             yield from (f'unknown field "[{index}].{name}"' for name in operation if name not in MEMBERS)
 
 
-def with_whole_numbers(node: Any) -> Any:
+def convert_whole_floats_to_ints(node: Any) -> Any:
     """Converts floats without a fraction to integers. As upstream, `replicas: 1.0` is valid."""
     if isinstance(node, dict):
         for name, value in node.items():
-            node[name] = with_whole_numbers(value)
+            node[name] = convert_whole_floats_to_ints(value)
     elif isinstance(node, list):
-        node[:] = map(with_whole_numbers, node)
+        node[:] = map(convert_whole_floats_to_ints, node)
     elif isinstance(node, float) and node.is_integer() and abs(node) < _WHOLE_MAX:
         return int(node)
     return node
@@ -165,7 +165,7 @@ def parse_apply_configuration(
         api_version = api_version if "/" in api_version else f"/{api_version}"
         raise errors.bad_request(f"invalid object type: {api_version}, Kind={kind}")
     if b"." in body:
-        with_whole_numbers(config)
+        convert_whole_floats_to_ints(config)
     return config, list(duplicates) if field_validation == "Warn" else []
 
 

@@ -17,7 +17,7 @@ from lightkube.models.apiextensions_v1 import JSONSchemaProps
 from minik8s.api.encoding import json_text
 from minik8s.api.encoding.duplicate_keys import ObjectWithDuplicateKeys
 from minik8s.control.apiserver.bodies.field_types import FieldType, fields_of_model, go_type_name
-from minik8s.control.apiserver.bodies.normalization import MICRO_LAYOUT, is_always_there
+from minik8s.control.apiserver.bodies.normalization import MICRO_LAYOUT, defaults_to_zero_value
 from minik8s.control.apiserver.bodies.null_handling import zero_value
 from minik8s.control.apiserver.resource import Document
 
@@ -66,7 +66,7 @@ def _build_strict_struct(model: type[msgspec.Struct], is_complete: bool) -> type
     fields: list[Any] = []
     for index, each in enumerate(fields_of_model(model).values()):
         kind = _strict_python_type(each.shape, is_complete)
-        is_needed = is_complete and is_always_there(each)
+        is_needed = is_complete and defaults_to_zero_value(each)
         fields.append((f"f{index}", kind) if is_needed else (f"f{index}", kind | None, None))
     names = {f"f{index}": name for index, name in enumerate(fields_of_model(model))}
     return msgspec.defstruct(model.__name__, fields, rename=names, forbid_unknown_fields=True, gc=False, kw_only=True)

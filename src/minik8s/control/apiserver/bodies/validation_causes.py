@@ -43,7 +43,7 @@ def too_many(path: str, count: int, count_max: int) -> Cause:
     )
 
 
-def invalid_for_each_error(path: str, value: Any, faults: Iterable[str]) -> list[Cause]:
+def errors_to_invalid_causes(path: str, value: Any, faults: Iterable[str]) -> list[Cause]:
     """Returns one cause for each error in a value."""
     return [invalid(path, value, error) for error in faults]
 

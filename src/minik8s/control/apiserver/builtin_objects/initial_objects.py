@@ -47,7 +47,7 @@ def default_flow_control_objects(now: str) -> list[InitialObject]:
     return objects
 
 
-def of_api_services(served: ServedResources, now: str) -> list[InitialObject]:
+def local_api_service_objects(served: ServedResources, now: str) -> list[InitialObject]:
     """Returns the APIServices of the local API groups."""
     status = {"conditions": [availability.local_available_condition(now)]}
     return [

@@ -1,12 +1,12 @@
 """An implementation of the Common Expression Language (CEL), with Kubernetes' function libraries.
 
 `compile(source, declarations) -> Program`, `Program.evaluate(bindings, budget) -> value`; both raise CelError.
-`compile_stored` compiles expressions that have been validated before. `checker.check_expression` returns the types in
-an expression.
+`compile_without_type_check` compiles expressions that have been validated before. `checker.check_expression` returns
+the types in an expression.
 """
 
 from minik8s.control.apiserver.cel.errors import CelError, CostBudget, CostExceeded
-from minik8s.control.apiserver.cel.program import Program, compile, compile_cached, compile_stored
+from minik8s.control.apiserver.cel.program import Program, compile, compile_cached, compile_without_type_check
 from minik8s.control.apiserver.cel.types import DYN, CelType
 
 __all__ = [
@@ -18,5 +18,5 @@ __all__ = [
     "Program",
     "compile",
     "compile_cached",
-    "compile_stored",
+    "compile_without_type_check",
 ]

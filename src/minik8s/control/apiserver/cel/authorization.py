@@ -1,7 +1,7 @@
 """The CEL library for authorization checks, such as `authorizer.group('').resource('pods').check('create').allowed()`.
 
 The authorizer is asynchronous, but evaluations are synchronous. A check without a known result ends the evaluation with
-AuthorizationNeeded. The caller runs the check and evaluates again (`admission.dynamic.expressions`).
+AuthorizationResultNeeded. The caller runs the check and evaluates again (`admission.dynamic.expressions`).
 """
 
 import dataclasses
@@ -23,7 +23,7 @@ CHECK = CelType("kubernetes.authorization.Check")
 DECISION = CelType("kubernetes.authorization.Decision")
 
 
-class AuthorizationNeeded(EvaluationAborted):
+class AuthorizationResultNeeded(EvaluationAborted):
     """An evaluation needs the result of an authorization check, and must run again with it."""
 
     def __init__(self, question: Attributes) -> None:
@@ -71,17 +71,17 @@ class CelAuthorizationDecision(LibraryTypeValue):
     type_name = DECISION.name
 
 
-def _path_check(authorizer: CelAuthorizer, path: str) -> CelAuthorizerCheck:
+def _build_path_check(authorizer: CelAuthorizer, path: str) -> CelAuthorizerCheck:
     if not path:
         raise CelError("path must not be empty")
     return CelAuthorizerCheck(authorizer, Attributes(authorizer.user, "get", path=path))
 
 
-def _attribute_setter(name: str) -> Any:
+def _make_check_attribute_setter(name: str) -> Any:
     return lambda check, value: dataclasses.replace(check, question=replace(check.question, **{name: value}))
 
 
-def _resource_check(check: CelAuthorizerCheck, resource: str) -> CelAuthorizerCheck:
+def _build_resource_check(check: CelAuthorizerCheck, resource: str) -> CelAuthorizerCheck:
     return dataclasses.replace(check, question=replace(check.question, resource=resource))
 
 
@@ -89,7 +89,7 @@ def _evaluate_check(check: CelAuthorizerCheck, verb: str) -> CelAuthorizationDec
     question = replace(check.question, verb=verb)
     result = check.authorizer.answers.get(question)
     if result is None:
-        raise AuthorizationNeeded(question)
+        raise AuthorizationResultNeeded(question)
     return CelAuthorizationDecision(result)
 
 
@@ -99,17 +99,17 @@ def _service_account_authorizer(authorizer: CelAuthorizer, namespace: str, name:
 
 
 AUTHORIZATION = (
-    method_overload("path", f"{AUTHORIZER.name} string", _path_check),
+    method_overload("path", f"{AUTHORIZER.name} string", _build_path_check),
     method_overload(
         "group", f"{AUTHORIZER.name} string", lambda a, g: CelAuthorizerCheck(a, Attributes(a.user, "", g, "*"))
     ),
     method_overload("serviceAccount", f"{AUTHORIZER.name} string string", _service_account_authorizer),
-    method_overload("resource", f"{CHECK.name} string", _resource_check),
-    method_overload("subresource", f"{CHECK.name} string", _attribute_setter("subresource")),
-    method_overload("namespace", f"{CHECK.name} string", _attribute_setter("namespace")),
-    method_overload("name", f"{CHECK.name} string", _attribute_setter("name")),
-    method_overload("fieldSelector", f"{CHECK.name} string", _attribute_setter("field_selector")),
-    method_overload("labelSelector", f"{CHECK.name} string", _attribute_setter("label_selector")),
+    method_overload("resource", f"{CHECK.name} string", _build_resource_check),
+    method_overload("subresource", f"{CHECK.name} string", _make_check_attribute_setter("subresource")),
+    method_overload("namespace", f"{CHECK.name} string", _make_check_attribute_setter("namespace")),
+    method_overload("name", f"{CHECK.name} string", _make_check_attribute_setter("name")),
+    method_overload("fieldSelector", f"{CHECK.name} string", _make_check_attribute_setter("field_selector")),
+    method_overload("labelSelector", f"{CHECK.name} string", _make_check_attribute_setter("label_selector")),
     method_overload("check", f"{CHECK.name} string", _evaluate_check),
     method_overload("allowed", DECISION.name, lambda decision: decision.verdict.is_allowed),
     method_overload("reason", DECISION.name, lambda decision: decision.verdict.reason),

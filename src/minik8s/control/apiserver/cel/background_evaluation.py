@@ -19,7 +19,7 @@ _beside = ThreadPoolExecutor(1, "cel")
 T = TypeVar("T")
 
 
-async def evaluate_with_offload(budget: CostBudget, evaluate: Callable[[], T]) -> T:
+async def evaluate_in_thread_if_slow(budget: CostBudget, evaluate: Callable[[], T]) -> T:
     """Runs `evaluate`, in a thread if it takes long, and returns its result.
 
     `evaluate` must spend its steps from `budget`, and must not have side effects.

@@ -69,7 +69,7 @@ def estimate_call_cost(call: OverloadCall) -> CallEstimate | None:
     return make(call) if make else None
 
 
-def _nominal_cost(call: OverloadCall) -> CallEstimate:
+def _constant_unit_cost(call: OverloadCall) -> CallEstimate:
     return CallEstimate(ONE)
 
 
@@ -139,11 +139,11 @@ def _split_cost(call: OverloadCall) -> CallEstimate | None:
     if call.target is None:
         return None
     size = call.argument_size(call.target)
-    most = _literal_number(call.arguments[1], size.most) if len(call.arguments) > 1 else size.most
+    most = _int_literal_or_default(call.arguments[1], size.most) if len(call.arguments) > 1 else size.most
     return CallEstimate(size.scaled_by(2 * TEXT), CostRange(0, most))
 
 
-def _literal_number(part: ArgumentEstimate, otherwise: int) -> int:
+def _int_literal_or_default(part: ArgumentEstimate, otherwise: int) -> int:
     """Returns a number that is a literal in the expression."""
     if isinstance(part.node, Literal) and type(part.node.value) is int:
         return part.node.value % 2**64
@@ -172,7 +172,7 @@ def _regex_find_cost(call: OverloadCall) -> CallEstimate | None:
 
 def _ip_parse_cost(call: OverloadCall) -> CallEstimate | None:
     """`ip(text)`, or the address of a network, which needs no parsing."""
-    return _nominal_cost(call) if call.target is not None else _string_scan_estimator()(call)
+    return _constant_unit_cost(call) if call.target is not None else _string_scan_estimator()(call)
 
 
 def _contains_address_cost(call: OverloadCall) -> CallEstimate:
@@ -267,7 +267,7 @@ _NOMINAL = """serviceAccount path group resource subresource namespace name allo
     getHostname getHost getPort getEscapedPath getQuery"""
 
 _CALLS: Mapping[str, Callable[[OverloadCall], CallEstimate | None]] = {
-    **dict.fromkeys(_NOMINAL.split(), _nominal_cost),
+    **dict.fromkeys(_NOMINAL.split(), _constant_unit_cost),
     **dict.fromkeys(("isSorted", "sum", "max", "min", "indexOf", "lastIndexOf"), _traversal_cost),
     **dict.fromkeys(("lowerAscii", "upperAscii", "substring", "trim"), _substring_cost),
     **dict.fromkeys(

@@ -41,18 +41,18 @@ def estimate_max_cost(checked: CheckedExpression, sizes: Sizes) -> int:
     return _CostEstimator(checked, sizes).cost(checked.root).most
 
 
-class _EntrySizes(msgspec.Struct, frozen=True):
+class _KeyAndValueSizeRanges(msgspec.Struct, frozen=True):
     """The sizes of keys and values in a list or map that the expression creates."""
 
     container: str  # list, map
     key: CostRange
     value: CostRange
 
-    def union(self, other: "_EntrySizes | None") -> "_EntrySizes | None":
+    def union(self, other: "_KeyAndValueSizeRanges | None") -> "_KeyAndValueSizeRanges | None":
         """Returns sizes that include both."""
         if other is None:
             return None
-        return _EntrySizes(self.container, self.key.union(other.key), self.value.union(other.value))
+        return _KeyAndValueSizeRanges(self.container, self.key.union(other.key), self.value.union(other.value))
 
 
 class _MacroVariable(msgspec.Struct, frozen=True):
@@ -60,7 +60,7 @@ class _MacroVariable(msgspec.Struct, frozen=True):
 
     path: tuple[str, ...]
     size: CostRange | None
-    entries: _EntrySizes | None = None
+    entries: _KeyAndValueSizeRanges | None = None
 
 
 class _CostEstimator:
@@ -71,7 +71,7 @@ class _CostEstimator:
         self._schema = sizes
         self._paths: dict[int, tuple[str, ...]] = {}
         self._sizes: dict[int, CostRange] = {}
-        self._entries: dict[int, _EntrySizes] = {}
+        self._entries: dict[int, _KeyAndValueSizeRanges] = {}
         self._variables: dict[str, list[_MacroVariable]] = {}
 
     def cost(self, node: Node) -> CostRange:
@@ -96,7 +96,7 @@ class _CostEstimator:
                 return self._call_cost(node, None, (node.operand, node.index))
             case syntax_nodes.FunctionCall(function="dyn", arguments=(argument,)):
                 cost = ONE.plus(self.cost(argument))
-                self._copy_sizes(node, argument)
+                self._copy_size_estimates(node, argument)
                 return cost
             case syntax_nodes.FunctionCall():
                 # In `lists.range(3)`, `lists` is not a value.
@@ -114,7 +114,7 @@ class _CostEstimator:
             case syntax_nodes.MessageLiteral():
                 return _sum_costs([self.cost(value) for _, value, _ in node.entries]).plus(OBJECT)
             case syntax_nodes.Comprehension():
-                return self._bind_cost(node) if node.accumulator != RESULT else self._fold_cost(node)
+                return self._bind_macro_cost(node) if node.accumulator != RESULT else self._comprehension_cost(node)
         raise AssertionError(node)
 
     def _select_cost(self, node: syntax_nodes.FieldSelection) -> CostRange:
@@ -144,12 +144,12 @@ class _CostEstimator:
             if estimated.size is not None:
                 size = estimated.size if size is None else size.union(estimated.size)
             kind = meaning.parameters[0].name if meaning.parameters else ""
-            entries = self._entry_sizes(arguments[0]) if meaning.name in ("_[_]", "_+_") else None
+            entries = self._key_and_value_sizes(arguments[0]) if meaning.name in ("_[_]", "_+_") else None
             if meaning.name == "_[_]" and kind in ("list", "map"):
                 size = entries.value if entries else None
                 step = "@items" if kind == "list" else "@values"
                 self._paths[id(node)] = (*self._schema_path(arguments[0]), step)
-            elif entries and kind in _SUMS and (joined := entries.union(self._entry_sizes(arguments[1]))):
+            elif entries and kind in _SUMS and (joined := entries.union(self._key_and_value_sizes(arguments[1]))):
                 self._entries[id(node)] = joined
             if size is None:
                 size = self._value_size(node)
@@ -196,16 +196,16 @@ class _CostEstimator:
 
     def _conditional_cost(self, node: syntax_nodes.Conditional) -> CostRange:
         condition, yes, no = (self.cost(each) for each in (node.condition, node.yes, node.no))
-        self._sizes[id(node)] = self._size_or_any(node.yes).union(self._size_or_any(node.no))
-        entries = self._entry_sizes(node.yes)
-        if entries and (joined := entries.union(self._entry_sizes(node.no))):
+        self._sizes[id(node)] = self._size_range_or_unbounded(node.yes).union(self._size_range_or_unbounded(node.no))
+        entries = self._key_and_value_sizes(node.yes)
+        if entries and (joined := entries.union(self._key_and_value_sizes(node.no))):
             self._entries[id(node)] = joined
         return condition.plus(yes.union(no))
 
     def _list_literal_cost(self, node: syntax_nodes.ListLiteral) -> CostRange:
         items = [item for item, _ in node.items]
         cost = _sum_costs([self.cost(item) for item in items]).plus(LIST)
-        self._entries[id(node)] = _EntrySizes("list", ONE, self._combined_size_range(items))
+        self._entries[id(node)] = _KeyAndValueSizeRanges("list", ONE, self._combined_size_range(items))
         return cost
 
     def _map_literal_cost(self, node: syntax_nodes.MapLiteral) -> CostRange:
@@ -213,17 +213,19 @@ class _CostEstimator:
         for key, value, _ in node.entries:
             cost = cost.plus(self.cost(key)).plus(self.cost(value))
         keys, values = [key for key, _, _ in node.entries], [value for _, value, _ in node.entries]
-        self._entries[id(node)] = _EntrySizes("map", self._combined_size_range(keys), self._combined_size_range(values))
+        self._entries[id(node)] = _KeyAndValueSizeRanges(
+            "map", self._combined_size_range(keys), self._combined_size_range(values)
+        )
         return cost.plus(MAP)
 
     def _combined_size_range(self, parts: Sequence[Node]) -> CostRange:
         widest = _NOTHING
         for index, node in enumerate(parts):
-            size = self._size_or_any(node)
+            size = self._size_range_or_unbounded(node)
             widest = widest.union(size) if index else size
         return widest
 
-    def _fold_cost(self, node: syntax_nodes.Comprehension) -> CostRange:
+    def _comprehension_cost(self, node: syntax_nodes.Comprehension) -> CostRange:
         cost = self.cost(node.source).plus(self.cost(node.initial))
         self._push_variable(node.accumulator, self._variable_for_value(node.initial))
         for name, variable in zip(node.names, self._loop_variables(node), strict=True):
@@ -234,19 +236,19 @@ class _CostEstimator:
             self._variables[name].pop()
         cost = cost.plus(self.cost(node.result))
         self._variables[node.accumulator].pop()
-        count = self._size_or_any(node.source)
+        count = self._size_range_or_unbounded(node.source)
         cost = cost.plus(count.times(each))
         if isinstance(node.initial, syntax_nodes.Literal):
             self._sizes[id(node)] = ONE
         elif isinstance(node.initial, syntax_nodes.ListLiteral | syntax_nodes.MapLiteral):
             self._sizes[id(node)] = count
-            if entries := self._entry_sizes(node.step):
+            if entries := self._key_and_value_sizes(node.step):
                 self._entries[id(node)] = entries
         return cost
 
     def _loop_variables(self, node: syntax_nodes.Comprehension) -> list[_MacroVariable]:
         """Returns the variables of a loop: an element, or key and value."""
-        entries, path = self._entry_sizes(node.source), self._schema_path(node.source)
+        entries, path = self._key_and_value_sizes(node.source), self._schema_path(node.source)
         is_list = (entries.container if entries else self._node_type(node.source).name) == "list"
         key = _MacroVariable((*path, "@indices" if is_list else "@keys"), entries.key if entries else None)
         value = _MacroVariable((*path, "@items" if is_list else "@values"), entries.value if entries else None)
@@ -254,17 +256,17 @@ class _CostEstimator:
             return [key, value]
         return [value] if is_list else [key]
 
-    def _bind_cost(self, node: syntax_nodes.Comprehension) -> CostRange:
+    def _bind_macro_cost(self, node: syntax_nodes.Comprehension) -> CostRange:
         """Estimates `cel.bind`, which is a fold over an empty list."""
         cost = self.cost(node.source).plus(self.cost(node.initial))
         self._push_variable(node.accumulator, self._variable_for_value(node.initial))
         cost = cost.plus(self.cost(node.result))
         self._variables[node.accumulator].pop()
-        self._copy_sizes(node, node.result)
+        self._copy_size_estimates(node, node.result)
         return cost
 
     def _variable_for_value(self, value: Node) -> _MacroVariable:
-        return _MacroVariable(self._schema_path(value), self._value_size(value), self._entry_sizes(value))
+        return _MacroVariable(self._schema_path(value), self._value_size(value), self._key_and_value_sizes(value))
 
     def _push_variable(self, name: str, variable: _MacroVariable) -> None:
         self._variables.setdefault(name, []).append(variable)
@@ -285,7 +287,7 @@ class _CostEstimator:
             return variable.path
         return self._paths.get(id(node), ())
 
-    def _size_or_any(self, node: Node) -> CostRange:
+    def _size_range_or_unbounded(self, node: Node) -> CostRange:
         return self._value_size(node) or ANY
 
     def _value_size(self, node: Node) -> CostRange | None:
@@ -308,17 +310,17 @@ class _CostEstimator:
             return variable.size
         return None
 
-    def _entry_sizes(self, node: Node) -> _EntrySizes | None:
+    def _key_and_value_sizes(self, node: Node) -> _KeyAndValueSizeRanges | None:
         if entries := self._entries.get(id(node)):
             return entries
         if isinstance(node, syntax_nodes.Identifier) and (variable := self._find_variable(node.name)):
             return variable.entries
         return None
 
-    def _copy_sizes(self, node: Node, source: Node) -> None:
+    def _copy_size_estimates(self, node: Node, source: Node) -> None:
         if size := self._value_size(source):
             self._sizes[id(node)] = size
-        if entries := self._entry_sizes(source):
+        if entries := self._key_and_value_sizes(source):
             self._entries[id(node)] = entries
 
 

@@ -251,14 +251,14 @@ class Signature(msgspec.Struct, frozen=True):
 def function_signatures(*, mutates: bool = False) -> Mapping[str, tuple[Signature, ...]]:
     """Returns the overloads of all functions by name. `mutates`: includes the library for mutating policies."""
     overloads: dict[str, tuple[Signature, ...]] = {}
-    text = "\n".join([_STANDARD, _EXTENSIONS, _KUBERNETES, *_generated_signatures(), _MUTATION if mutates else ""])
+    text = "\n".join([_STANDARD, _EXTENSIONS, _KUBERNETES, *_signatures_for_many_types(), _MUTATION if mutates else ""])
     for line in filter(None, text.splitlines()):
         meaning = _parse_signature(line)
         overloads[meaning.name] = (*overloads.get(meaning.name, ()), meaning)
     return overloads
 
 
-def _generated_signatures() -> Iterator[str]:
+def _signatures_for_many_types() -> Iterator[str]:
     """Signatures that exist for many types."""
     for sign in ("_<_", "_<=_", "_>_", "_>=_"):
         yield from (f"{sign}({left}, {right}) bool" for left in _NUMBERS for right in _NUMBERS)

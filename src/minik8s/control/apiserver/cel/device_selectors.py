@@ -10,7 +10,7 @@ from typing import Any
 from minik8s.control.apiserver.cel.checker import check_expression
 from minik8s.control.apiserver.cel.errors import COST_MAX, CelError, CostBudget
 from minik8s.control.apiserver.cel.kubernetes_library import parse_quantity, parse_semver
-from minik8s.control.apiserver.cel.program import compile_stored
+from minik8s.control.apiserver.cel.program import compile_without_type_check
 from minik8s.control.apiserver.cel.types import BOOL, DYN, STRING, CelType, map_of, object_of
 from minik8s.control.apiserver.cel.values import MapWithDefault
 
@@ -25,7 +25,7 @@ _DEVICE = object_of(
 )
 
 
-def selector_type(expression: str) -> CelType:
+def selector_result_type(expression: str) -> CelType:
     """Returns the type of a new expression. Raises CelError."""
     return check_expression(expression, {"device": _DEVICE}, binds=True).result_type
 
@@ -37,7 +37,7 @@ def compile_selector(expression: str) -> Callable[[Any], tuple[bool, int]]:
     returns whether the device is selected, and the cost of the evaluation.
     """
     try:
-        program = compile_stored(expression, ("device",))
+        program = compile_without_type_check(expression, ("device",))
     except CelError as error:
         raise ValueError(f"compilation failed: {error.message}") from None
 

@@ -10,7 +10,7 @@ from minik8s.api.errors import Cause
 from minik8s.api.validation_causes import invalid
 from minik8s.control.apiserver.cel.checker import check_expression
 from minik8s.control.apiserver.cel.errors import CelError
-from minik8s.control.apiserver.cel.program import Program, compile_stored
+from minik8s.control.apiserver.cel.program import Program, compile_without_type_check
 from minik8s.control.apiserver.cel.types import (
     BOOL,
     DYN,
@@ -83,7 +83,7 @@ def variable_types(names: Sequence[str], variables: Mapping[str, CelType] | None
     return declared
 
 
-def type_and_errors(
+def result_type_and_compile_errors(
     expression: str, path: str, declared: Mapping[str, CelType], *, mutates: bool = False
 ) -> tuple[CelType, list[Cause]]:
     """Returns the type of an expression, and its errors. If there are any, the type is dynamic."""
@@ -95,7 +95,7 @@ def type_and_errors(
 
 def compile_with_variables(expression: str, names: Sequence[str], variables: Sequence[str] | None = None) -> Program:
     """Compiles a validated expression with the variables `names`, and `variables` if given. Raises CelError."""
-    return compile_stored(expression, names if variables is None else (*names, "variables"))
+    return compile_without_type_check(expression, names if variables is None else (*names, "variables"))
 
 
 def expression_errors(
@@ -107,7 +107,7 @@ def expression_errors(
     mutates: bool = False,
 ) -> list[Cause]:
     """Returns the errors in an expression. Its type must be one of `results`, if there are any."""
-    kind, causes = type_and_errors(expression, path, declared, mutates=mutates)
+    kind, causes = result_type_and_compile_errors(expression, path, declared, mutates=mutates)
     result = kind.full_name
     if causes or not results or result in results:
         return causes

@@ -45,10 +45,10 @@ class CostBudget:
 
     def sub_budget(self) -> "CostBudget":
         """Returns a budget for one evaluation, whose steps also count for this one."""
-        return _SharedBudgetPart(self)
+        return _PerEvaluationSubBudget(self)
 
 
-class _SharedBudgetPart(CostBudget):
+class _PerEvaluationSubBudget(CostBudget):
     """The budget of one evaluation, as part of a shared budget."""
 
     __slots__ = ("_whole",)

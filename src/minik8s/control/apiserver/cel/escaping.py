@@ -41,18 +41,18 @@ class EscapedFields(dict[str, Any]):
         self.unnamed = unnamed or {}
 
     def __missing__(self, name: str) -> Any:
-        alias = _alternative_field_name(name)
+        alias = _toggle_field_name_escaping(name)
         if super().__contains__(alias):
             return self[alias]
         raise KeyError(name)
 
     def __contains__(self, name: object) -> bool:
         return super().__contains__(name) or (
-            isinstance(name, str) and super().__contains__(_alternative_field_name(name))
+            isinstance(name, str) and super().__contains__(_toggle_field_name_escaping(name))
         )
 
 
-def _alternative_field_name(name: str) -> str:
+def _toggle_field_name_escaping(name: str) -> str:
     return unescape_field_name(name) if "__" in name else f"__{name}__"
 
 

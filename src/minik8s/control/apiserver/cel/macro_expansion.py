@@ -84,7 +84,9 @@ class _MacroExpander:
         """Expands `all`, with one or two variables."""
         step = syntax_nodes.LogicalOperation(self._at, "&&", (self._accumulator_node(), arguments[-1]))
         condition = self._function_call_node("@not_strictly_false", self._accumulator_node())
-        return self._fold_node(target, arguments[:-1], syntax_nodes.Literal(self._at, True), condition, step)
+        return self._build_comprehension_node(
+            target, arguments[:-1], syntax_nodes.Literal(self._at, True), condition, step
+        )
 
     def expand_exists(self, target: Node, arguments: tuple[Node, ...]) -> Node:
         """Expands `expand_exists`."""
@@ -92,14 +94,16 @@ class _MacroExpander:
         condition = self._function_call_node(
             "@not_strictly_false", self._function_call_node("!_", self._accumulator_node())
         )
-        return self._fold_node(target, arguments[:-1], syntax_nodes.Literal(self._at, False), condition, step)
+        return self._build_comprehension_node(
+            target, arguments[:-1], syntax_nodes.Literal(self._at, False), condition, step
+        )
 
     def expand_exists_one(self, target: Node, arguments: tuple[Node, ...]) -> Node:
         """Expands `existsOne`."""
         counted = self._function_call_node("_+_", self._accumulator_node(), syntax_nodes.Literal(self._at, 1))
         step = syntax_nodes.Conditional(self._at, arguments[-1], counted, self._accumulator_node())
         is_one = self._function_call_node("_==_", self._accumulator_node(), syntax_nodes.Literal(self._at, 1))
-        return self._fold_node(
+        return self._build_comprehension_node(
             target, arguments[:-1], syntax_nodes.Literal(self._at, 0), self._true_literal(), step, is_one
         )
 
@@ -119,8 +123,8 @@ class _MacroExpander:
 
     def _fold_into_list(self, target: Node, names: tuple[Node, ...], bodies: tuple[Node, ...], why: str = "") -> Node:
         more = syntax_nodes.ListLiteral(self._at, ((bodies[-1], False),))
-        step = self._apply_filter(self._function_call_node("_+_", self._accumulator_node(), more), bodies)
-        return self._fold_node(
+        step = self._guard_step_with_filter(self._function_call_node("_+_", self._accumulator_node(), more), bodies)
+        return self._build_comprehension_node(
             target, names, syntax_nodes.ListLiteral(self._at, ()), self._true_literal(), step, why=why
         )
 
@@ -136,20 +140,22 @@ class _MacroExpander:
         )
 
     def _fold_into_map(self, target: Node, arguments: tuple[Node, ...], more: Node) -> Node:
-        step = self._apply_filter(more, arguments[2:])
-        return self._fold_node(target, arguments[:2], syntax_nodes.MapLiteral(self._at, ()), self._true_literal(), step)
+        step = self._guard_step_with_filter(more, arguments[2:])
+        return self._build_comprehension_node(
+            target, arguments[:2], syntax_nodes.MapLiteral(self._at, ()), self._true_literal(), step
+        )
 
     def expand_optional_map(self, target: Node, arguments: tuple[Node, ...]) -> Node:
         """Expands `optMap`."""
-        return self._expand_if_present(
+        return self._expand_optional_macro(
             target, arguments, lambda result: self._function_call_node("optional.of", result)
         )
 
     def optional_flat_map(self, target: Node, arguments: tuple[Node, ...]) -> Node:
         """Expands `optFlatMap`."""
-        return self._expand_if_present(target, arguments, lambda result: result)
+        return self._expand_optional_macro(target, arguments, lambda result: result)
 
-    def _expand_if_present(self, target: Node, arguments: tuple[Node, ...], wrap: Callable[[Node], Node]) -> Node:
+    def _expand_optional_macro(self, target: Node, arguments: tuple[Node, ...], wrap: Callable[[Node], Node]) -> Node:
         name, body = arguments
         if not isinstance(name, syntax_nodes.Identifier):
             raise self._macro_error(name, f"{self._call.function}() variable name must be a simple identifier")
@@ -175,7 +181,7 @@ class _MacroExpander:
         never, same = syntax_nodes.Literal(self._at, False), syntax_nodes.Identifier(self._at, name)
         return syntax_nodes.Comprehension(self._at, nothing, (_UNUSED,), name, value, never, same, body)
 
-    def _fold_node(
+    def _build_comprehension_node(
         self,
         target: Node,
         names: tuple[Node, ...],
@@ -196,7 +202,7 @@ class _MacroExpander:
             self._at, target, tuple(variables), RESULT, initial, condition, step, result or self._accumulator_node()
         )
 
-    def _apply_filter(self, step: Node, bodies: tuple[Node, ...]) -> Node:
+    def _guard_step_with_filter(self, step: Node, bodies: tuple[Node, ...]) -> Node:
         return (
             syntax_nodes.Conditional(self._at, bodies[0], step, self._accumulator_node()) if len(bodies) == 2 else step
         )

@@ -30,7 +30,7 @@ class _LazyFieldTypes(Mapping[str, CelType]):
         }
 
     def __getitem__(self, name: str) -> CelType:
-        return _shape_cel_type(self._fields[name].shape)
+        return _cel_type_of_field(self._fields[name].shape)
 
     def __iter__(self) -> Iterator[str]:
         return iter(self._fields)
@@ -45,11 +45,11 @@ class _LazyFieldTypes(Mapping[str, CelType]):
         return id(self)
 
 
-def _shape_cel_type(shape: FieldType) -> CelType:
+def _cel_type_of_field(shape: FieldType) -> CelType:
     if shape.form == "object" and shape.model is not None:
         return model_cel_type(shape.model)
     if shape.form == "list" and shape.item is not None:
-        return list_of(_shape_cel_type(shape.item))
+        return list_of(_cel_type_of_field(shape.item))
     if shape.form == "map" and shape.item is not None:
-        return map_of(_shape_cel_type(shape.item))
+        return map_of(_cel_type_of_field(shape.item))
     return _SCALARS.get(shape.form, DYN)

@@ -45,11 +45,11 @@ def type_check_policy(spec: Document) -> Document:
 def _matched_kinds(spec: Document) -> list[Kind[Any]]:
     """Returns the built-in kinds that the rules name, in upstream's order."""
     rules = spec.get("matchConstraints", {}).get("resourceRules", ())
-    matching = [each for each in kinds.ALL.values() if any(_rule_names_kind(rule, each) for rule in rules)]
+    matching = [each for each in kinds.ALL.values() if any(_rule_lists_kind_explicitly(rule, each) for rule in rules)]
     return sorted(matching, key=lambda each: (each.group, each.version, each.name))
 
 
-def _rule_names_kind(rule: Document, kind: Kind[Any]) -> bool:
+def _rule_lists_kind_explicitly(rule: Document, kind: Kind[Any]) -> bool:
     return (
         kind.group in rule.get("apiGroups", ())
         and kind.version in rule.get("apiVersions", ())

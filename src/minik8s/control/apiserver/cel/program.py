@@ -48,10 +48,10 @@ def compile(source: str, declarations: Mapping[str, CelType] | None = None) -> P
     """Type-checks and compiles a new expression. Raises CelError for all errors."""
     declarations = declarations or {}
     result = check_expression(source, declarations).result_type
-    return compile_stored(source, declarations, result)
+    return compile_without_type_check(source, declarations, result)
 
 
-def compile_stored(source: str, names: Iterable[str], result: CelType = DYN) -> Program:
+def compile_without_type_check(source: str, names: Iterable[str], result: CelType = DYN) -> Program:
     """Compiles an expression that was validated before, without type checks.
 
     So stored expressions keep working if the rules for new ones become stricter.
@@ -67,8 +67,8 @@ def compile_stored(source: str, names: Iterable[str], result: CelType = DYN) -> 
 
 @lru_cache(maxsize=1024)
 def compile_cached(source: str, names: tuple[str, ...]) -> Program:
-    """As `compile_stored`, with a cache for programs that are used often. Raises CelError."""
-    return compile_stored(source, names)
+    """As `compile_without_type_check`, with a cache for programs that are used often. Raises CelError."""
+    return compile_without_type_check(source, names)
 
 
 @cache

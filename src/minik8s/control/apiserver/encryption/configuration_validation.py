@@ -19,22 +19,22 @@ _NO_API = ("apiserveripinfo", "serviceipallocations", "servicenodeportallocation
 def configuration_errors(config: Configuration) -> Iterator[Cause]:
     """Returns the errors in a configuration."""
     if not config.resources:
-        yield _at_least_one_error("resources")
+        yield _empty_list_error("resources")
     for index, each in enumerate(config.resources):
         path = f"resources[{index}]"
         if not each.resources:
-            yield _at_least_one_error(f"{path}.resources")
+            yield _empty_list_error(f"{path}.resources")
         yield from _resource_overlap_errors(each.resources, f"{path}.resources")
         for position, name in enumerate(each.resources):
             if why := _resource_name_error(name):
                 yield invalid(f"{path}.resources[{position}]", name, why)
         if not each.providers:
-            yield _at_least_one_error(f"{path}.providers")
+            yield _empty_list_error(f"{path}.providers")
         for position, provider in enumerate(each.providers):
             yield from _provider_errors(provider, f"{path}.providers[{position}]")
 
 
-def _at_least_one_error(path: str) -> Cause:
+def _empty_list_error(path: str) -> Cause:
     return required(path, f"at least one {path} is required")
 
 
@@ -43,12 +43,12 @@ def _resource_overlap_errors(names: Sequence[str], path: str) -> Iterator[Cause]
     pairs = list(itertools.permutations([name.partition(".")[::2] for name in names], 2))
     if any(left == right for left, right in pairs):
         yield invalid(path, list(names), "the same resource cannot be specified multiple times")
-    if any(left != right and _masks_resource(left, right) for left, right in pairs):
+    if any(left != right and _wildcard_covers_resource(left, right) for left, right in pairs):
         why = "using overlapping resources such as 'secrets' and '*.' in the same resource list is not allowed"
         yield invalid(path, list(names), f"{why} as they will be masked")
 
 
-def _masks_resource(pattern: tuple[str, ...], resource: tuple[str, ...]) -> bool:
+def _wildcard_covers_resource(pattern: tuple[str, ...], resource: tuple[str, ...]) -> bool:
     """Whether one (resource, group) includes another."""
     return pattern == ("*", "*") or (pattern[1] == resource[1] and pattern[0] == "*")
 

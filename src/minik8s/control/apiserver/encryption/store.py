@@ -38,7 +38,7 @@ class EncryptedStore:
             is_everything = request.range_end == ROOT_END  # The watch cache reads everything.
             for kv in response.kvs:
                 if is_everything:
-                    self._try_to_open(kv)
+                    self._decrypt_or_mark_unreadable(kv)
                 else:
                     self._decrypt_value(kv)
         return response
@@ -63,13 +63,13 @@ class EncryptedStore:
     def decrypt_events(self, response: rpc.WatchResponse) -> None:
         """Decrypts the values in a watch response, in place. Values that cannot be decrypted become UNREADABLE."""
         for event in response.events:
-            self._try_to_open(event.kv)
-            self._try_to_open(event.prev_kv)
+            self._decrypt_or_mark_unreadable(event.kv)
+            self._decrypt_or_mark_unreadable(event.prev_kv)
 
     def _keyring_for_key(self, key: bytes) -> Keyring | None:
         return next((keyring for prefix, keyring in self._keyrings.items() if key.startswith(prefix)), None)
 
-    def _try_to_open(self, kv: Any) -> None:
+    def _decrypt_or_mark_unreadable(self, kv: Any) -> None:
         try:
             self._decrypt_value(kv)
         except StoreError as error:

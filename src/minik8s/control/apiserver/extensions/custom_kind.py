@@ -72,7 +72,7 @@ def _build_version_resource(
         default=lambda document: defaulting.apply_defaults(document, node),
         first_status=None,
         on_create=_make_create_hook(definition, has_status=has_status),
-        on_update=_bump_generation_on_status,
+        on_update=_bump_generation_on_status_edit,
         field_names=selectable,
         warn=finalizer_warnings,
         custom=CustomKindDetails(
@@ -114,7 +114,7 @@ def _deprecation_warning(spec: Document, version: Document) -> str:
     return f"{group}/{version['name']} {kind} is deprecated{instead}"
 
 
-def _bump_generation_on_status(new: Document, old: Document) -> None:
+def _bump_generation_on_status_edit(new: Document, old: Document) -> None:
     """Increases the generation when the status changes: without a status subresource, it is a field like any other."""
     new_fields, had = (
         {name: value for name, value in each.items() if name not in ("metadata", "status")} for each in (new, old)

@@ -35,7 +35,7 @@ class ConversionCache:
 
     def __init__(self, bytes_max: int = _BYTES_MAX) -> None:
         self._shown: SizeLimitedCache[tuple[CustomObjectDecoder, bytes], bytes] = SizeLimitedCache(
-            bytes_max, _size_bytes
+            bytes_max, _cache_entry_size_bytes
         )
 
     def find(self, reading: "CustomObjectDecoder", stored: bytes) -> bytes | None:
@@ -47,7 +47,7 @@ class ConversionCache:
         self._shown.put((reading, stored), shown)
 
 
-def _size_bytes(key: tuple[object, bytes], shown: bytes) -> int:
+def _cache_entry_size_bytes(key: tuple[object, bytes], shown: bytes) -> int:
     _, stored = key
     return len(stored) if shown is stored else len(stored) + len(shown)
 
@@ -70,7 +70,7 @@ class CustomObjectDecoder:
         `size_bytes` is the size of the largest document.
         """
         shown = await run_in_thread_if_large(
-            None, size_bytes, lambda: [self._in_own_version(document) for document in stored]
+            None, size_bytes, lambda: [self._prune_and_apply_defaults(document) for document in stored]
         )
         if strange := [index for index, each in enumerate(shown) if each["apiVersion"] != self._api_version]:
             converted = await self._converter.convert([shown[index] for index in strange], self._api_version)
@@ -78,7 +78,7 @@ class CustomObjectDecoder:
                 shown[index] = pruning.prune(document, self._nodes[self._api_version], [])
         return shown
 
-    def _in_own_version(self, document: Document) -> Document:
+    def _prune_and_apply_defaults(self, document: Document) -> Document:
         """Prunes and defaults a document by the schema of its own version.
 
         Raises StatusError if that version was removed.

@@ -16,7 +16,7 @@ from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_1035_label_errors, label_key_errors, parse_api_group
 from minik8s.control.apiserver.bodies.background_processing import run_in_thread_if_large
 from minik8s.control.apiserver.bodies.validation_causes import invalid, required
-from minik8s.control.apiserver.cel.background_evaluation import evaluate_with_offload
+from minik8s.control.apiserver.cel.background_evaluation import evaluate_in_thread_if_slow
 from minik8s.control.apiserver.cel.errors import REQUEST_COST_MAX, CelError, CostBudget
 from minik8s.control.apiserver.extensions.subresources import replicas_errors
 from minik8s.control.apiserver.resource import Document
@@ -70,8 +70,8 @@ class CustomObjectValidator:
         if self._scale is not None:
             causes += replicas_errors(document, old, self._scale)
         causes += _embedded_object_errors(document, self._node, "", old)
-        lists = validation.validate_lists(document, self._node)
-        if lists and old is not None and validation.validate_lists(old, self._node):
+        lists = validation.validate_list_item_uniqueness(document, self._node)
+        if lists and old is not None and validation.validate_list_item_uniqueness(old, self._node):
             lists = []
         return causes + lists
 
@@ -84,7 +84,7 @@ class CustomObjectValidator:
         if (place := self._place) is None:
             return []
         budget = CostBudget(REQUEST_COST_MAX)
-        return await evaluate_with_offload(
+        return await evaluate_in_thread_if_slow(
             budget, lambda: cel_rule_evaluation.evaluate_rules(place, document, old, budget, has_old=old is not None)
         )
 

@@ -13,31 +13,31 @@ from minik8s.control.apiserver.schemas.structural import OBJECT_META, SchemaNode
 
 def apply_defaults(document: Document, node: SchemaNode) -> None:
     """Fills in the defaults of an object. apiVersion, kind and metadata have none."""
-    _default_object(document, node, is_resource=True)
+    _apply_defaults_to_object(document, node, is_resource=True)
 
 
-def _default_value(value: Any, node: SchemaNode) -> None:
+def _apply_defaults_to_value(value: Any, node: SchemaNode) -> None:
     if not node.has_defaults_below:
         return
     if isinstance(value, dict):
-        _default_object(value, node, is_resource=node.is_resource)
+        _apply_defaults_to_object(value, node, is_resource=node.is_resource)
     elif isinstance(value, list) and node.items is not None:
         for index, item in enumerate(value):
             if item is None and node.items.has_default and not node.items.is_nullable:
                 value[index] = copy.deepcopy(node.items.default_value)
             else:
-                _default_value(item, node.items)
+                _apply_defaults_to_value(item, node.items)
 
 
-def _default_object(value: Document, node: SchemaNode, *, is_resource: bool) -> None:
+def _apply_defaults_to_object(value: Document, node: SchemaNode, *, is_resource: bool) -> None:
     for name, child in node.properties.items():
         if is_resource and name in OBJECT_META:
             continue
         if child.has_default and (name not in value or (value[name] is None and not child.is_nullable)):
             value[name] = copy.deepcopy(child.default_value)
         if child.has_defaults_below and name in value:
-            _default_value(value[name], child)
+            _apply_defaults_to_value(value[name], child)
     if node.additional is not None:
         for name, item in value.items():
             if name not in node.properties and not (is_resource and name in OBJECT_META):
-                _default_value(item, node.additional)
+                _apply_defaults_to_value(item, node.additional)

@@ -102,14 +102,14 @@ def _typed_value_at(document: Document, path: str, kind: type[Any], name: str) -
     node: Any = document
     for step in _split_field_path(path) or ():
         if not isinstance(node, dict):
-            return kind(), _accessor_error(path, node, "map[string]interface {}")
+            return kind(), _wrong_field_type_message(path, node, "map[string]interface {}")
         if step not in node:
             return kind(), ""
         node = node[step]
-    return (node, "") if type(node) is kind else (kind(), _accessor_error(path, node, name))
+    return (node, "") if type(node) is kind else (kind(), _wrong_field_type_message(path, node, name))
 
 
-def _accessor_error(path: str, value: Any, expected: str) -> str:
+def _wrong_field_type_message(path: str, value: Any, expected: str) -> str:
     return f"{path} accessor error: {format_go_value(value)} is of the type {go_type_name(value)}, expected {expected}"
 
 

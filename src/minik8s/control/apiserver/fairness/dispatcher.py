@@ -108,7 +108,7 @@ class Dispatcher:
         ticket = level.dequeue()
         self._progress = level.progress
         level.progress += ticket.seats / max(1, level.bounds.nominal)
-        self._waits_no_more(ticket, now_s, ran=True)
+        self._record_end_of_queue_wait(ticket, now_s, ran=True)
         self._occupy_seats(ticket)
         return ticket
 
@@ -126,7 +126,7 @@ class Dispatcher:
         else:
             level.remove(ticket)
             flow.tally.rejected["time-out"] += 1
-            self._waits_no_more(ticket, now_s, ran=False)
+            self._record_end_of_queue_wait(ticket, now_s, ran=False)
         ticket.seats = 0
 
     def _occupy_seats(self, ticket: QueuedRequest) -> None:
@@ -138,7 +138,7 @@ class Dispatcher:
         tally.executing += 1
         tally.seats += ticket.seats
 
-    def _waits_no_more(self, ticket: QueuedRequest, now_s: float, *, ran: bool) -> None:
+    def _record_end_of_queue_wait(self, ticket: QueuedRequest, now_s: float, *, ran: bool) -> None:
         tally = ticket.flow.tally
         self.waiting -= 1
         tally.waiting -= 1
@@ -155,7 +155,7 @@ class Dispatcher:
         """Recomputes how many seats each priority level has, by lending unused seats to other levels."""
         self._adjusted_s = now_s
         for level in self.levels.values():
-            level.demand.close_period(now_s)
+            level.demand.update_period_statistics(now_s)
         bounds = {name: level.bounds for name, level in self.levels.items()}
         demands = {name: level.demand for name, level in self.levels.items()}
         for name, limit in seat_shares.allocate_seats(bounds, demands, EXEMPT).items():

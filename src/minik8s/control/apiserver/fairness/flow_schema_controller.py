@@ -44,7 +44,7 @@ def updated_default_object(stored: Document, first: Document) -> Document | None
     return stored | {"metadata": annotated, "spec": first["spec"] if has_changed else stored["spec"]}
 
 
-def outdated_defaults(stored: Iterable[Document], firsts: Mapping[str, Document]) -> list[Document]:
+def obsolete_default_objects(stored: Iterable[Document], firsts: Mapping[str, Document]) -> list[Document]:
     """Returns the default objects of earlier releases that this release does not have."""
     return [
         each
@@ -100,7 +100,7 @@ class FlowSchemaController:
             for name, first in firsts.items():
                 if name in stored and (better := updated_default_object(stored[name], first)):
                     await self._write_object("update", plural, name, better)
-            for each in outdated_defaults(stored.values(), firsts):
+            for each in obsolete_default_objects(stored.values(), firsts):
                 await self._write_object("delete", plural, each["metadata"]["name"])
         levels = {each["metadata"]["name"] for each in await self._list_objects("prioritylevelconfigurations")}
         await asyncio.gather(

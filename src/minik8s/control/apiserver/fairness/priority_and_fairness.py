@@ -100,9 +100,9 @@ class FairQueueing:
     @property
     def is_busy(self) -> bool:
         """Whether a request that arrives now must be queued."""
-        return self.dispatcher.waiting > 0 or self._free_start_slots() <= 0
+        return self.dispatcher.waiting > 0 or self._startable_request_count() <= 0
 
-    def enqueue_unparsed(
+    def enqueue_unparsed_request(
         self, flow: Flow, intent: Attributes, request: Request | None, begin: Callable[[], None]
     ) -> QueuedRequest:
         """Queues a request that has not been parsed yet. `begin` is called later, when it may be parsed.
@@ -145,7 +145,7 @@ class FairQueueing:
             if request is not None and work_estimate.needs_seat_estimate(request)
             else 1
         )
-        is_free = brought is not None or self._free_start_slots() > 0
+        is_free = brought is not None or self._startable_request_count() > 0
         ticket = self.dispatcher.dispatch_or_enqueue(flow, seats, now_s, is_free=is_free)
         if self.dispatcher.waiting:  # The level may have borrowed seats meanwhile.
             self._schedule_dispatch()
@@ -193,7 +193,7 @@ class FairQueueing:
         """Whether all recent requests are from the same client."""
         return self._clock.monotonic_s() - self._flow_changed_s > _CONTENTION_WINDOW_S
 
-    def _free_start_slots(self) -> int:
+    def _startable_request_count(self) -> int:
         """Returns how many more requests may start without waiting."""
         running = self.dispatcher.running
         return _AT_ONCE - running if running < _AT_ONCE or not self._has_single_client() else _ALONE - running
@@ -214,7 +214,7 @@ class FairQueueing:
         self._is_turning = False
         if not self.queued_count:
             return
-        for _ in range(max(1, self._free_start_slots() if self._has_single_client() else 1)):
+        for _ in range(max(1, self._startable_request_count() if self._has_single_client() else 1)):
             if not self._start_next_request():
                 return  # No level has free seats; the next request that ends checks again.
         self._schedule_dispatch()

@@ -27,7 +27,7 @@ class SeatDemandTracker:
         if value > self._max:
             self._max = value
 
-    def close_period(self, now_s: float) -> None:
+    def update_period_statistics(self, now_s: float) -> None:
         """Updates the statistics with the demand since the last call."""
         self.add(0, now_s)
         lasted_s = now_s - self._begun_s

@@ -30,7 +30,7 @@ def estimate_seats(request: Request, *, objects: int, object_bytes: float, most:
     query = request.query
     limit = query.get("limit", "")
     read = min(objects, int(limit)) if limit.isdecimal() and int(limit) else objects
-    if _is_from_store(request.verb, query):
+    if _list_bypasses_watch_cache(request.verb, query):
         if "labelSelector" in query or "fieldSelector" in query:
             read = max(read, objects // 2)
         size = read * object_bytes
@@ -39,7 +39,7 @@ def estimate_seats(request: Request, *, objects: int, object_bytes: float, most:
     return max(1, min(math.ceil(size / _SEAT_BYTES), most or SEATS_MAX, SEATS_MAX))
 
 
-def _is_from_store(verb: str, query: Mapping[str, str]) -> bool:
+def _list_bypasses_watch_cache(verb: str, query: Mapping[str, str]) -> bool:
     """Whether the list must be read from the store, because the cache does not have its revision."""
     if verb == "watch":
         return False

@@ -167,7 +167,7 @@ def _conflicting_fields(other_entries: list[Entry], changes: ChangedFields) -> l
     """Returns which fields of each other manager the changes affect."""
     taken = []
     for entry in other_entries:
-        if (at := changes.in_version(entry["apiVersion"])) and (
+        if (at := changes.diff_in_api_version(entry["apiVersion"])) and (
             fields := intersection(entry["fieldsV1"], union(at.modified, at.added))
         ):
             taken.append((entry, fields))

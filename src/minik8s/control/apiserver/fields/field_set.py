@@ -198,11 +198,11 @@ def quote_as_json(text: str) -> str:
     return f'"{text}"' if text.isidentifier() else _encode_json(text)
 
 
-def key_element(keys: dict[str, Any]) -> str:
+def path_element_for_list_keys(keys: dict[str, Any]) -> str:
     """Returns the path element of a list element with these keys."""
     return "k:" + _encode_json(dict(sorted(keys.items())))
 
 
-def value_element(value: Any) -> str:
+def path_element_for_set_value(value: Any) -> str:
     """Returns the path element of a member in a set of scalars."""
     return "v:" + _encode_json(value)

@@ -26,7 +26,7 @@ Entry = dict[str, Any]
 Convert = Callable[[Document, str], tuple[Document, ObjectTopology] | None]
 
 
-def _served_in_no_other(document: Document, api_version: str) -> None:
+def _convert_single_version_kind(document: Document, api_version: str) -> None:
     """The conversion function for kinds with a single version."""
 
 
@@ -71,7 +71,7 @@ class FieldTrackingRules(msgspec.Struct, frozen=True):
     topology: ObjectTopology
     beginning: Document  # the initial content of the object
     ignored: FieldSet = msgspec.field(default_factory=dict)  # resetFields, as upstream calls them
-    convert: Convert = _served_in_no_other
+    convert: Convert = _convert_single_version_kind
     restore: Callable[[Document, str], Document] = _no_conversion  # converts an object back from another apiVersion
 
 
@@ -86,7 +86,7 @@ class ChangedFields:
         self.own = self._compare(terms.topology, old, new)
         self._versions: dict[str, FieldDiff | None] = {api_version: self.own}
 
-    def in_version(self, api_version: str) -> FieldDiff | None:
+    def diff_in_api_version(self, api_version: str) -> FieldDiff | None:
         """Returns the changes in one version, or None if that version is not served any more."""
         if api_version not in self._versions:
             old, new = (self._terms.convert(document, api_version) for document in (self._old, self._new))
@@ -134,7 +134,7 @@ def entries_after_update(
     """
     try:
         if not entries:  # The object is new, or its fields are not tracked.
-            taken = {} if old else _fields_of_new(new, terms)
+            taken = {} if old else _fields_owned_by_creator(new, terms)
             return [writer.make_entry(taken, now, taken)] if taken else []
         changes = ChangedFields(terms, terms.beginning if old is None else old, new, writer.api_version)
     except MissingListKey:
@@ -173,15 +173,15 @@ def _without_times(entries: list[Entry]) -> list[Entry]:
     return sort_entries([entry | {"time": None} for entry in entries])
 
 
-def _fields_of_new(new: Document, terms: FieldTrackingRules) -> FieldSet:
+def _fields_owned_by_creator(new: Document, terms: FieldTrackingRules) -> FieldSet:
     """Returns the sorted fields that the writer of a new object owns. Raises MissingListKey."""
     if "spec" not in new:
-        return recursive_difference(_fields_of_new_object(new, terms), terms.ignored)
+        return recursive_difference(_diff_against_empty_object(new, terms), terms.ignored)
     nameless = new | {"metadata": {name: value for name, value in new["metadata"].items() if name not in IDENTITY}}
     template_key = terms.topology, tuple((new["metadata"].get("labels") or {}).items())
     fields = _known.get(nameless, template_key)
     if fields is None:
-        fields = _fields_of_new_object(new, terms)
+        fields = _diff_against_empty_object(new, terms)
         _known.put(nameless, template_key, fields)
     return recursive_difference(fields, terms.ignored)
 
@@ -191,7 +191,7 @@ _known: DocumentResultCache[FieldSet] = (
 )  # the fields of new objects, by their content without name and uid
 
 
-def _fields_of_new_object(new: Document, terms: FieldTrackingRules) -> FieldSet:
+def _diff_against_empty_object(new: Document, terms: FieldTrackingRules) -> FieldSet:
     changes = terms.topology.compare(terms.beginning, new)
     assert changes is not None
     return field_set.sort_fields(union(changes.added, changes.modified))
@@ -201,7 +201,7 @@ def remove_changed_fields(entries: Sequence[Entry], changes: ChangedFields) -> l
     """Returns the entries of other managers, without the fields that a write changed or removed."""
     kept = []
     for entry in entries:
-        at = changes.in_version(entry["apiVersion"])
+        at = changes.diff_in_api_version(entry["apiVersion"])
         if at is None:
             continue
         rest = difference(entry["fieldsV1"], at.changed_fields)

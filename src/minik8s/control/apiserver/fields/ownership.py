@@ -71,7 +71,7 @@ def entries_after_write(
     if sent_fields and sent_fields != entries and not request.subresource:
         sent_entries = managed_fields.parse_entries(sent_fields)
         entries = entries if sent_entries is None else sent_entries
-    terms = _field_context(stored, requested, request.subresource, versions, is_new=old is None)
+    terms = _build_field_tracking_rules(stored, requested, request.subresource, versions, is_new=old is None)
     if requested is not stored and requested.conversion:
         old, new = old and requested.conversion.from_stored(old), requested.conversion.from_stored(new)
     return managed_fields.entries_after_update(entries, old, new, _field_manager(requested, request), terms, now)
@@ -97,7 +97,7 @@ def run_server_side_apply(
         live,
         config,
         _field_manager(requested, request, managed_fields.APPLY),
-        _field_context(stored, requested, request.subresource, versions, is_new=False),
+        _build_field_tracking_rules(stored, requested, request.subresource, versions, is_new=False),
         force=request.query.get("force") in ("true", "1", ""),
         now=now,
         told_version="autoscaling/v1" if request.subresource == "scale" else "",
@@ -109,7 +109,7 @@ def _field_manager(requested: Resource, request: Request, operation: str = manag
     return FieldManager(manager or "unknown", operation, requested.api_version, request.subresource)
 
 
-def _field_context(
+def _build_field_tracking_rules(
     stored: Resource, requested: Resource, subresource: str, versions: Sequence[Resource], *, is_new: bool
 ) -> FieldTrackingRules:
     ignored = _ignored_fields(stored.kind, stored.has_status(), subresource, is_new)

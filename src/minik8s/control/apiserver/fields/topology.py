@@ -10,7 +10,14 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from minik8s.control.apiserver.fields.field_set import SELF, FieldSet, key_element, quote_as_json, union, value_element
+from minik8s.control.apiserver.fields.field_set import (
+    SELF,
+    FieldSet,
+    path_element_for_list_keys,
+    path_element_for_set_value,
+    quote_as_json,
+    union,
+)
 
 _WHOLE: FieldSet = {}
 _ABSENT = object()
@@ -134,7 +141,7 @@ class ListTopology:
         if not self.keys:
             if isinstance(value, dict | list) or value is None:
                 raise MissingListKey("associative list without keys has an element that's not a scalar")
-            return value_element(value)
+            return path_element_for_set_value(value)
         if not isinstance(value, dict):
             raise MissingListKey("associative list with keys may not have non-map elements")
         keys = {}
@@ -148,7 +155,7 @@ class ListTopology:
                     f'associative list with keys has an element that omits key field "{name}" '
                     "(and doesn't have default value)"
                 )
-        return key_element(keys)
+        return path_element_for_list_keys(keys)
 
     def items_by_path_element(self, items: list[Any]) -> dict[str, Any]:
         """Returns the list elements by path element. Elements with the same keys are combined in a `DuplicateItem`."""

@@ -68,7 +68,7 @@ def _create_nested_objects(document: Document, path: list[str], model: type[msgs
 def openapi_extensions(model: type[msgspec.Struct], field: Field) -> Document:
     """Returns how a field is owned, as x-kubernetes extensions of OpenAPI."""
     place = f"{_model_full_name(model)}.{field.name}"
-    node = _shape_topology(field.shape, place)
+    node = _topology_of_field_type(field.shape, place)
     match node:
         case ListTopology(keys=()):
             return {"x-kubernetes-list-type": "set"}
@@ -90,7 +90,9 @@ def _model_full_name(model: type[msgspec.Struct]) -> str:
 
 def _field_topologies(model: type[msgspec.Struct]) -> Mapping[str, Node]:
     owner = _model_full_name(model)
-    return {name: _shape_topology(each.shape, f"{owner}.{name}") for name, each in fields_of_model(model).items()}
+    return {
+        name: _topology_of_field_type(each.shape, f"{owner}.{name}") for name, each in fields_of_model(model).items()
+    }
 
 
 @cache
@@ -103,7 +105,7 @@ def object_topology(model: type[msgspec.Struct]) -> AtomicTopology | ObjectTopol
     )
 
 
-def _shape_topology(shape: FieldType, place: str) -> Node:
+def _topology_of_field_type(shape: FieldType, place: str) -> Node:
     match shape.form:
         case "object":
             assert shape.model
@@ -116,7 +118,7 @@ def _shape_topology(shape: FieldType, place: str) -> Node:
             return (
                 AtomicTopology("map")
                 if place in facts.ATOMIC
-                else ObjectTopology(dict, _shape_topology(shape.item, ""))
+                else ObjectTopology(dict, _topology_of_field_type(shape.item, ""))
             )
         case "list":
             return _list_topology(shape, place)
@@ -132,6 +134,6 @@ def _list_topology(shape: FieldType, place: str) -> Node:
     if keys is None and rule and rule.merge and rule.key:
         keys = (rule.key,)
     if keys:
-        return ListTopology(_shape_topology(shape.item, ""), keys, facts.KEY_DEFAULTS)
+        return ListTopology(_topology_of_field_type(shape.item, ""), keys, facts.KEY_DEFAULTS)
     is_set = place in facts.SETS or (rule is not None and rule.merge and keys is None)
-    return ListTopology(_shape_topology(shape.item, "")) if is_set else AtomicTopology("list")
+    return ListTopology(_topology_of_field_type(shape.item, "")) if is_set else AtomicTopology("list")

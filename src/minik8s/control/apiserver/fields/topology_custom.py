@@ -34,7 +34,7 @@ def kind_topology(schema: Document) -> ObjectTopology:
 
 def _root_topology(schema: Document) -> ObjectTopology:
     return root_topology(
-        lambda: _fields_with_type_meta(schema), object_topology(ObjectMeta), _additional_topology(schema)
+        lambda: _fields_with_type_meta(schema), object_topology(ObjectMeta), _additional_properties_topology(schema)
     )
 
 
@@ -52,7 +52,7 @@ def _property_topologies(schema: Document) -> Mapping[str, Node]:
     return {name: _schema_topology(below) for name, below in (schema.get("properties") or {}).items()}
 
 
-def _additional_topology(schema: Document) -> Node | None:
+def _additional_properties_topology(schema: Document) -> Node | None:
     more: Any = schema.get("additionalProperties")
     if isinstance(more, dict):
         return _schema_topology(more)
@@ -67,8 +67,8 @@ def _schema_topology(schema: Document) -> Node:
             if schema.get("x-kubernetes-map-type") == "atomic":
                 return AtomicTopology("map")
             if schema.get("x-kubernetes-embedded-resource"):
-                return ObjectTopology(lambda: _fields_with_type_meta(schema), _additional_topology(schema))
-            return ObjectTopology(lambda: _property_topologies(schema), _additional_topology(schema))
+                return ObjectTopology(lambda: _fields_with_type_meta(schema), _additional_properties_topology(schema))
+            return ObjectTopology(lambda: _property_topologies(schema), _additional_properties_topology(schema))
         case "array":
             return _list_topology(schema)
         case str() as form:

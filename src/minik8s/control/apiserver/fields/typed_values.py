@@ -28,7 +28,7 @@ def to_field_set(node: Node, value: Any, *, strict: bool = True) -> FieldSet:
     elements, unless `strict` is False, as for objects that are already stored.
     """
     errors: list[str] = []
-    fields = _fields_below(node, value, (), errors if strict else None)
+    fields = _descendant_field_set(node, value, (), errors if strict else None)
     if errors:
         raise SchemaMismatch(errors[0] if len(errors) == 1 else "errors:\n  " + "\n  ".join(errors))
     return fields or {}
@@ -37,10 +37,10 @@ def to_field_set(node: Node, value: Any, *, strict: bool = True) -> FieldSet:
 _Path = tuple[str, ...]  # of path elements
 
 
-def _fields_below(node: Node, value: Any, path: _Path, errors: list[str] | None) -> FieldSet | None:
+def _descendant_field_set(node: Node, value: Any, path: _Path, errors: list[str] | None) -> FieldSet | None:
     """Returns the fields below a value, without the value itself; None if it is owned as a whole."""
     if isinstance(node, DeducedTopology):
-        return _fields_below(ANYTHING, value, path, errors) if isinstance(value, dict) else None
+        return _descendant_field_set(ANYTHING, value, path, errors) if isinstance(value, dict) else None
     if value is None:
         return None
     if isinstance(node, AtomicTopology):
@@ -66,7 +66,7 @@ def _object_field_set(node: ObjectTopology, value: Any, path: _Path, errors: lis
             if errors is not None:
                 errors.append(f"{_format_path((*path, element))}: field not declared in schema")
             continue
-        inner = _fields_below(below, item, (*path, element), errors)
+        inner = _descendant_field_set(below, item, (*path, element), errors)
         if name in node.hidden:
             continue
         is_member = inner is None or item == {} or declared is None
@@ -94,7 +94,7 @@ def _list_field_set(node: ListTopology, value: Any, path: _Path, errors: list[st
             continue
         if element in fields and errors is not None:
             errors.append(f"{_format_path(path)}: duplicate entries for key {format_path_element(element)}")
-        inner = _fields_below(node.item, item, (*path, element), errors)
+        inner = _descendant_field_set(node.item, item, (*path, element), errors)
         fields[element] = {SELF: {}} | inner if inner else {}
     return fields
 

@@ -84,7 +84,7 @@ class KindCache:
             changes.append(change)
         return changes[::-1]
 
-    def redefine(self, resource: Resource) -> None:
+    def replace_resource_definition(self, resource: Resource) -> None:
         """Replaces the definition of the kind.
 
         As upstream, its watches end without an error. Clients that resume them get objects by the new definition.

@@ -78,7 +78,7 @@ def parse_list_options(query: Mapping[str, str]) -> ListOptions:
 def parse_watch_options(query: Mapping[str, str]) -> ListOptions:
     """Parses the options of a watch. Raises StatusError Invalid, InvalidCsr."""
     match = query.get("resourceVersionMatch", "")
-    initial = is_true(query["sendInitialEvents"]) if "sendInitialEvents" in query else None
+    initial = parse_boolean_parameter(query["sendInitialEvents"]) if "sendInitialEvents" in query else None
     causes = []
     if initial is not None and match != "NotOlderThan":
         causes.append(
@@ -93,7 +93,7 @@ def parse_watch_options(query: Mapping[str, str]) -> ListOptions:
         if query.get("continue"):
             causes.append(_forbidden_cause(_MATCH, "resourceVersionMatch is forbidden when continue is provided"))
     _raise_if_invalid(causes)
-    bookmarks = "allowWatchBookmarks" in query and is_true(query["allowWatchBookmarks"])
+    bookmarks = "allowWatchBookmarks" in query and parse_boolean_parameter(query["allowWatchBookmarks"])
     timeout_s, _ = _parse_integer_parameter(query, "timeoutSeconds"), _parse_integer_parameter(query, "limit")
     return ListOptions(parse_revision(query, is_list=False), False, 0, None, initial, bookmarks, timeout_s)
 
@@ -132,7 +132,7 @@ def decode_continue_token(text: str) -> ContinueToken:
     return ContinueToken(document.rv, document.start)
 
 
-def is_true(text: str) -> bool:
+def parse_boolean_parameter(text: str) -> bool:
     """Parses a boolean parameter. As upstream, every value except `false` and `0` is true."""
     return text.lower() != "false" and text != "0"
 

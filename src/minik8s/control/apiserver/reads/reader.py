@@ -28,7 +28,7 @@ from minik8s.control.apiserver.reads.list_options import (
     parse_watch_options,
 )
 from minik8s.control.apiserver.reads.read_coalescing import CoalescedRead
-from minik8s.control.apiserver.reads.watch_cache import WatchCache, too_large_revision
+from minik8s.control.apiserver.reads.watch_cache import WatchCache, revision_too_large_error
 from minik8s.control.apiserver.reads.watch_conversion import matches_field_selector
 from minik8s.control.apiserver.reads.watchers import (
     INDEXED_FIELDS,
@@ -143,7 +143,7 @@ class Reader:
             newest=self,
         )
         # As upstream: 30 to 60 minutes, so that clients are distributed among API servers again.
-        watcher.end_after(min(options.timeout_s, _WATCH_TIMEOUT_S_MAX) or self._rng.uniform(1800, 3600))
+        watcher.end_after_timeout(min(options.timeout_s, _WATCH_TIMEOUT_S_MAX) or self._rng.uniform(1800, 3600))
         return watcher
 
     @property
@@ -183,12 +183,12 @@ class Reader:
         """
         target = await self._newest.get() if revision is None else revision
         while True:
-            await self._wait_until_filled()
+            await self._wait_until_cache_filled()
             is_reached = await self._cache.wait_for_revision(target, self._cache_wait_timeout_s(revision))
             if self._cache.filled.is_set():  # Otherwise it is being filled again: start over.
                 break
         if revision is not None and not is_reached:
-            raise too_large_revision(target, self._cache.revision)
+            raise revision_too_large_error(target, self._cache.revision)
         return is_reached
 
     def _cache_wait_timeout_s(self, revision: int | None) -> float:
@@ -196,7 +196,7 @@ class Reader:
         is_revision_known = revision is not None or self._cache.is_progress_sound
         return _TOO_LARGE_TIMEOUT_S if is_revision_known else _NO_PROGRESS_TIMEOUT_S
 
-    async def _wait_until_filled(self) -> None:
+    async def _wait_until_cache_filled(self) -> None:
         try:
             async with asyncio.timeout(_FILL_TIMEOUT_S):
                 await self._cache.filled.wait()
@@ -232,10 +232,10 @@ class Reader:
             revision = self._cache.revision
             response = await _list_response(resource, selection, [entry.body for entry in entries], revision)
             self._lists[key] = response
-            asyncio.get_running_loop().call_later(_SHARED_LIST_S, self._forget_list, key, revision)
+            asyncio.get_running_loop().call_later(_SHARED_LIST_S, self._evict_cached_list_response, key, revision)
         return response
 
-    def _forget_list(self, key: tuple[str, ...], revision: int) -> None:
+    def _evict_cached_list_response(self, key: tuple[str, ...], revision: int) -> None:
         """Forgets a list, unless a newer one has replaced it, which freed its memory."""
         if (response := self._lists.get(key)) and response.revision == revision:
             del self._lists[key]
@@ -271,7 +271,7 @@ class Reader:
         self, resource: Resource, selection: WatchSelection, revision: int, limit: int
     ) -> Response:
         if revision > self._cache.revision and not await self._cache.wait_for_revision(revision, _TOO_LARGE_TIMEOUT_S):
-            raise too_large_revision(revision, self._cache.revision)
+            raise revision_too_large_error(revision, self._cache.revision)
         return await self._list_from_store(resource, selection, ContinueToken(revision, ""), limit)
 
     async def _read_store_page(

@@ -102,7 +102,7 @@ class WatchCache:
 
     def find_by_store_key(self, key: bytes) -> StoredObject | None:
         """Returns the cached object at a key of the store, or None. It may be slightly outdated."""
-        place = self._locate_key(key) if self.filled.is_set() else None
+        place = self._kind_cache_and_name_for_key(key) if self.filled.is_set() else None
         entry = place[0].entries.get(place[1]) if place else None
         if entry is None:
             return None
@@ -112,7 +112,7 @@ class WatchCache:
         """Follows the changes in the store until cancelled."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self._send_periodic_bookmarks())
-            await self._follow_for_ever()
+            await self._list_and_watch_store_forever()
 
     async def wait_for_revision(self, revision: int, timeout_s: float) -> bool:
         """Waits until the cache has `revision`. Returns False after `timeout_s`."""
@@ -150,13 +150,13 @@ class WatchCache:
             watcher.send_bookmark(self.revision)
             watcher.end()
 
-    async def _follow_for_ever(self) -> None:
+    async def _list_and_watch_store_forever(self) -> None:
         backoff = Backoff(self._rng, first_s=0.02, max_s=0.3)
         while True:
             try:
                 if not self.filled.is_set():
                     await self._load_all_objects()
-                await self._follow_store(backoff)
+                await self._apply_store_watch_events(backoff)
                 log.info("store watch ended", revision=self.revision)
             except StoreError as error:
                 report = log.debug if backoff.attempts else log.warning  # Once per failure, not per attempt.
@@ -185,7 +185,7 @@ class WatchCache:
             )
             revision = revision or response.header.revision
             for kv in response.kvs:
-                if place := self._locate_key(kv.key):
+                if place := self._kind_cache_and_name_for_key(kv.key):
                     kind, key = place
                     if entry := _entry_from_key_value(kind.resource, key, kv):
                         entries.append((kind, key, entry))
@@ -203,7 +203,7 @@ class WatchCache:
         self.filled.set()
         log.info("watch cache filled", objects=len(entries), revision=revision)
 
-    async def _follow_store(self, backoff: Backoff) -> None:
+    async def _apply_store_watch_events(self, backoff: Backoff) -> None:
         """Applies the changes in the store after `revision` until its watch ends."""
         self._stream = self._store.watch(
             rpc.WatchCreateRequest(
@@ -233,7 +233,7 @@ class WatchCache:
             assert kv.mod_revision > 0
             if kv.mod_revision <= self.revision:
                 continue  # Ignore repeated events, so that the revision never decreases.
-            if place := self._locate_key(kv.key):
+            if place := self._kind_cache_and_name_for_key(kv.key):
                 kind, key = place
                 is_put = event.type == event.PUT
                 entry = _entry_from_key_value(kind.resource, key, kv) if is_put else None
@@ -281,7 +281,7 @@ class WatchCache:
             defined.pop(resource.storage_prefix, None)
         for prefix, resource in defined.items():
             if prefix in self._kinds:
-                self._kinds[prefix].redefine(resource)
+                self._kinds[prefix].replace_resource_definition(resource)
             else:
                 self._kinds[prefix] = KindCache(resource, self.config.history_changes)
                 self._kinds[prefix].oldest = revision
@@ -291,7 +291,7 @@ class WatchCache:
                 for watcher in kind.watchers.all():
                     watcher.end()
 
-    def _locate_key(self, key: bytes) -> tuple[KindCache, str] | None:
+    def _kind_cache_and_name_for_key(self, key: bytes) -> tuple[KindCache, str] | None:
         """Returns the kind and the `namespace/name` of a key in the store, or None if it belongs to no kind."""
         path = key[len(ROOT) :].decode(errors="replace")
         # A storage prefix has one segment ("pods") or two ("services/specs").
@@ -308,7 +308,9 @@ class WatchCache:
             try:
                 await self._stream.request_progress()
             except StoreError as error:
-                log.debug("progress request failed", error=str(error))  # `_follow_store` sees the same failure.
+                log.debug(
+                    "progress request failed", error=str(error)
+                )  # `_apply_store_watch_events` sees the same failure.
 
     async def _send_periodic_bookmarks(self) -> None:
         """Sends every watch a bookmark once a minute, so that clients can resume from a recent revision."""
@@ -327,7 +329,7 @@ def _entry_from_key_value(resource: Resource, key: str, kv: Any) -> CachedObject
     return make_cache_entry(resource, key, kv.value, kv.mod_revision, created=kv.create_revision, version=kv.version)
 
 
-def too_large_revision(revision: int, current: int) -> StatusError:
+def revision_too_large_error(revision: int, current: int) -> StatusError:
     """Returns the error for a request whose resourceVersion the store has not reached."""
     cause = errors.Cause("ResourceVersionTooLarge", "Too large resource version")
     message = f"Timeout: Too large resource version: {revision}, current: {current}"

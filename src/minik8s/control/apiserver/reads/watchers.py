@@ -149,7 +149,7 @@ class Watcher:
             self._index.discard(self)
             self._wake.set()
 
-    def end_after(self, timeout_s: float) -> None:
+    def end_after_timeout(self, timeout_s: float) -> None:
         """Ends the watch after `timeout_s` seconds, with a last bookmark and without an error."""
 
         def expire() -> None:

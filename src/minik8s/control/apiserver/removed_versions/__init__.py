@@ -64,7 +64,7 @@ _VERSIONS = (
 ALL: tuple[Resource, ...] = tuple(resource for version in _VERSIONS for resource in version.RESOURCES)
 
 
-def resources_served_by(minor: int) -> list[Resource]:
+def resources_served_by_release(minor: int) -> list[Resource]:
     """Returns the kinds in removed versions that the release 1.MINOR served, with its deprecation warnings."""
     return [
         replace(resource, deprecated=lifecycles.deprecation_warning(resource.api_version, resource.kind, minor))

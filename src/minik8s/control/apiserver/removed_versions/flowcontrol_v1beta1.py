@@ -45,19 +45,19 @@ class PriorityLevelConfiguration(msgspec.Struct, omit_defaults=True):
 
 def level_from_v1(level: Document) -> Document:
     """Converts a PriorityLevelConfiguration from v1."""
-    return _rename_limited_field(level, "nominalConcurrencyShares", "assuredConcurrencyShares")
+    return _rename_field_in_spec_limited(level, "nominalConcurrencyShares", "assuredConcurrencyShares")
 
 
 def level_to_v1(level: Document) -> Document:
     """Converts a PriorityLevelConfiguration to v1. Without shares it gets those of v1 by default."""
-    renamed = _rename_limited_field(level, "assuredConcurrencyShares", "nominalConcurrencyShares")
+    renamed = _rename_field_in_spec_limited(level, "assuredConcurrencyShares", "nominalConcurrencyShares")
     limited = renamed.get("spec", {}).get("limited")
     if limited and not limited.get("nominalConcurrencyShares"):
         limited.pop("nominalConcurrencyShares", None)
     return renamed
 
 
-def _rename_limited_field(level: Document, old: str, new: str) -> Document:
+def _rename_field_in_spec_limited(level: Document, old: str, new: str) -> Document:
     """Returns a copy in which a field of `spec.limited` has another name."""
     spec = level.get("spec") or {}
     if (limited := spec.get("limited")) is None:

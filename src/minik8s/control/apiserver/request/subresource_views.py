@@ -39,7 +39,7 @@ class SubresourceView(msgspec.Struct, frozen=True):
         """Whether the view shows the whole object."""
         return self.read is _read_unchanged
 
-    def copy_patchable_parts(self, old: Document, patch: Any) -> Document:
+    def copy_patchable_fields(self, old: Document, patch: Any) -> Document:
         """Returns a copy of the parts that a patch may change: those that the view writes or the patch mentions."""
         shown = self.read(old)
         if self.parts and isinstance(patch, dict):

@@ -9,10 +9,10 @@ from typing import Any
 
 from minik8s.api import apiregistration_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_1035_label_errors, dns_subdomain_errors, path_segment_name
+from minik8s.api.syntax.names import dns_1035_label_errors, dns_subdomain_errors, path_segment_name_error
 from minik8s.control.apiserver.bodies.validation_causes import (
+    errors_to_invalid_causes,
     invalid,
-    invalid_for_each_error,
     required,
     validate_one_of,
 )
@@ -50,8 +50,8 @@ def _validate(document: Document) -> list[Cause]:
     if not group and version != "v1":
         why = "only v1 may have an empty group and it better be legacy kube"
         causes.append(required("spec.group", why))
-    causes += invalid_for_each_error("spec.group", group, dns_subdomain_errors(group)) if group else []
-    causes += invalid_for_each_error("spec.version", version, dns_1035_label_errors(version))
+    causes += errors_to_invalid_causes("spec.group", group, dns_subdomain_errors(group)) if group else []
+    causes += errors_to_invalid_causes("spec.version", version, dns_1035_label_errors(version))
     for field, limit in (("groupPriorityMinimum", _GROUP_PRIORITY_MAX), ("versionPriority", _VERSION_PRIORITY_MAX)):
         value = spec.get(field, 0)
         if not 0 < value <= limit:
@@ -124,5 +124,5 @@ APISERVICES = Resource(
     on_create=_prepare_for_create,
     validate=_validate,
     validate_status=_validate_status,
-    validate_name=path_segment_name,
+    validate_name=path_segment_name_error,
 )

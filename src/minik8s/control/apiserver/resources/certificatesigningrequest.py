@@ -12,7 +12,12 @@ from typing import Any
 from minik8s.api import certificates_v1
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.duration import human_duration
-from minik8s.api.syntax.names import SUBDOMAIN_CHARS_MAX, dns_label_errors, dns_subdomain_errors, path_segment_name
+from minik8s.api.syntax.names import (
+    SUBDOMAIN_CHARS_MAX,
+    dns_label_errors,
+    dns_subdomain_errors,
+    path_segment_name_error,
+)
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
     duplicate_indices,
@@ -116,13 +121,13 @@ def _validate_signer(name: str, path: str) -> list[Cause]:
         return [invalid(path, name, why)]
     domain, _, rest = name.partition("/")
     causes = [too_long(path, SUBDOMAIN_CHARS_MAX)] if len(domain) > SUBDOMAIN_CHARS_MAX else []
-    causes += _first_label_errors(domain, path, dns_label_errors)
+    causes += _first_invalid_dns_label_errors(domain, path, dns_label_errors)
     if "." not in domain:
         causes.append(invalid(path, domain, "should be a domain with at least two segments separated by dots"))
-    return causes + _first_label_errors(rest, path, dns_subdomain_errors)
+    return causes + _first_invalid_dns_label_errors(rest, path, dns_subdomain_errors)
 
 
-def _first_label_errors(text: str, path: str, errors_of: Callable[[str], list[str]]) -> list[Cause]:
+def _first_invalid_dns_label_errors(text: str, path: str, errors_of: Callable[[str], list[str]]) -> list[Cause]:
     """Returns errors for the first invalid label of a domain."""
     for part in text.split("."):
         if errors := errors_of(part):
@@ -177,6 +182,6 @@ CERTIFICATESIGNINGREQUESTS = Resource(
     validate=_validate,
     validate_create=_validate_create,
     validate_status=validate_signer_update,
-    validate_name=path_segment_name,
+    validate_name=path_segment_name_error,
     fields=_selectable_fields,
 )

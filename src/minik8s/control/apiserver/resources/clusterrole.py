@@ -5,11 +5,11 @@ Defines its validation.
 
 from minik8s.api import rbac_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import path_segment_name
+from minik8s.api.syntax.names import path_segment_name_error
 from minik8s.control.apiserver.bodies.validation_causes import invalid, required
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
-from minik8s.control.apiserver.rules.policyrule import keep_emptied_rules, validate_rules
+from minik8s.control.apiserver.rules.policyrule import keep_empty_rules_list_on_update, validate_rules
 
 
 def _validate(role: Document) -> list[Cause]:
@@ -30,7 +30,7 @@ def _validate_aggregation(aggregation: Document) -> list[Cause]:
 
 CLUSTERROLES = Resource(
     rbac_v1.CLUSTERROLES,
-    on_update=keep_emptied_rules,
+    on_update=keep_empty_rules_list_on_update,
     validate=_validate,
-    validate_name=path_segment_name,
+    validate_name=path_segment_name_error,
 )

@@ -5,7 +5,7 @@ from typing import Any
 from minik8s.api import core_v1
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import config_key_errors
-from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, invalid_for_each_error, too_long
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, forbidden, invalid, too_long
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
@@ -17,12 +17,12 @@ def _validate(configmap: Document) -> list[Cause]:
     size_bytes = 0
     data, binary = configmap.get("data", {}), configmap.get("binaryData", {})
     for key, value in data.items():
-        causes += invalid_for_each_error(f"data[{key}]", key, config_key_errors(key))
+        causes += errors_to_invalid_causes(f"data[{key}]", key, config_key_errors(key))
         if key in binary:
             causes.append(invalid(f"data[{key}]", key, "duplicate of key present in binaryData"))
         size_bytes += len(value.encode())
     for key, value in binary.items():
-        causes += invalid_for_each_error(f"binaryData[{key}]", key, config_key_errors(key))
+        causes += errors_to_invalid_causes(f"binaryData[{key}]", key, config_key_errors(key))
         size_bytes += len(value) * 3 // 4
     if size_bytes > SIZE_BYTES_MAX:
         causes.append(too_long("[]", SIZE_BYTES_MAX))

@@ -11,9 +11,9 @@ from minik8s.api.syntax.cron_schedule import parse_schedule, parse_time_zone
 from minik8s.api.syntax.duration import format_time_since
 from minik8s.control.apiserver.bodies.validation_causes import invalid, required, validate_non_negative, validate_one_of
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.rules.jobspec import validate_job_spec, validate_no_selector
+from minik8s.control.apiserver.rules.jobspec import forbid_job_template_selector, validate_job_spec
 from minik8s.control.apiserver.rules.podtemplate import default_template
-from minik8s.control.apiserver.rules.podwarnings import warning_of_template
+from minik8s.control.apiserver.rules.podwarnings import make_template_warnings_hook
 from minik8s.control.apiserver.rules.status import accept_any_status
 from minik8s.control.apiserver.table_columns import AGE, NAME, NONE, SELECTOR, Column, template_columns
 
@@ -42,7 +42,7 @@ def _validate(cronjob: Document) -> list[Cause]:
     causes += validate_one_of("spec.concurrencyPolicy", spec["concurrencyPolicy"], _POLICIES)
     template = spec["jobTemplate"]["spec"]
     causes += validate_job_spec(template, "spec.jobTemplate.spec")
-    causes += validate_no_selector(template, "spec.jobTemplate.spec")
+    causes += forbid_job_template_selector(template, "spec.jobTemplate.spec")
     for name in ("successfulJobsHistoryLimit", "failedJobsHistoryLimit"):
         causes += validate_non_negative(f"spec.{name}", spec[name])
     return causes
@@ -114,6 +114,6 @@ CRONJOBS = Resource(
     default=_set_defaults,
     validate=_validate,
     validate_create=_validate_create,
-    warn=warning_of_template("spec", "jobTemplate", "spec", "template"),
+    warn=make_template_warnings_hook("spec", "jobTemplate", "spec", "template"),
     validate_status=accept_any_status,
 )

@@ -5,8 +5,8 @@ from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import label_key_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
+    errors_to_invalid_causes,
     invalid,
-    invalid_for_each_error,
     required,
     validate_immutable,
     validate_non_negative,
@@ -45,7 +45,7 @@ def _validate_topology_keys(keys: list[str], path: str) -> list[Cause]:
     for key in keys:
         causes += [] if key else [required(path)]
         causes += [duplicate(path, key)] if key in seen else []
-        causes += invalid_for_each_error(path, key, label_key_errors(key))
+        causes += errors_to_invalid_causes(path, key, label_key_errors(key))
         seen.add(key)
     return causes
 

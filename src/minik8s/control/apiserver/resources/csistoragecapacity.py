@@ -4,7 +4,7 @@ from minik8s.api import storage_v1
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.api.syntax.quantity import parse
-from minik8s.control.apiserver.bodies.validation_causes import invalid, invalid_for_each_error, validate_immutable
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, invalid, validate_immutable
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
 from minik8s.control.apiserver.rules.nodelabels import selector_warnings
@@ -13,7 +13,7 @@ from minik8s.control.apiserver.rules.nodelabels import selector_warnings
 def _validate(capacity: Document) -> list[Cause]:
     name = capacity.get("storageClassName", "")
     causes = validate_label_selector(capacity["nodeTopology"], "nodeTopology") if "nodeTopology" in capacity else []
-    causes += invalid_for_each_error("storageClassName", name, dns_subdomain_errors(name))
+    causes += errors_to_invalid_causes("storageClassName", name, dns_subdomain_errors(name))
     if parse(capacity.get("capacity", "0")) < 0:
         causes.append(invalid("capacity", capacity["capacity"], "must be greater than or equal to 0"))
     return causes

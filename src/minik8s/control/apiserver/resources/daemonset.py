@@ -11,12 +11,12 @@ from minik8s.control.apiserver.rules.int_or_percent import is_zero, validate_int
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
 from minik8s.control.apiserver.rules.podtemplate import (
     default_template,
-    validate_always_restarts,
-    validate_same_selector,
+    validate_restart_policy_always,
     validate_selector_matches,
+    validate_selector_unchanged,
     validate_template,
 )
-from minik8s.control.apiserver.rules.podwarnings import warning_of_template
+from minik8s.control.apiserver.rules.podwarnings import make_template_warnings_hook
 from minik8s.control.apiserver.rules.replicastatus import validate_collision_count, validate_counts
 from minik8s.control.apiserver.table_columns import AGE, NAME, SELECTOR, Column, template_columns
 
@@ -74,7 +74,7 @@ def _validate(daemonset: Document) -> list[Cause]:
     if selector is not None and not selector.get("matchLabels") and not selector.get("matchExpressions"):
         causes.append(invalid("spec.selector", selector, "empty selector is invalid for daemonset"))
     causes += validate_template(template, "spec.template")
-    causes += validate_always_restarts(template["spec"], "spec.template.spec", owner="DaemonSet")
+    causes += validate_restart_policy_always(template["spec"], "spec.template.spec", owner="DaemonSet")
     causes += validate_non_negative("spec.minReadySeconds", spec.get("minReadySeconds", 0))
     causes += _validate_strategy(spec["updateStrategy"], "spec.updateStrategy")
     return causes + validate_non_negative("spec.revisionHistoryLimit", spec["revisionHistoryLimit"])
@@ -136,8 +136,8 @@ DAEMONSETS = Resource(
     on_create=_prepare_for_create,
     on_update=_prepare_for_update,
     validate=_validate,
-    validate_update=validate_same_selector,
-    warn=warning_of_template("spec", "template"),
+    validate_update=validate_selector_unchanged,
+    warn=make_template_warnings_hook("spec", "template"),
     validate_status=_validate_status,
     field_annotations=frozenset({_TEMPLATE_GENERATION}),
 )

@@ -10,8 +10,8 @@ from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, not_supported, validate_non_negative
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.rules.int_or_percent import is_zero, validate_int_or_percent
-from minik8s.control.apiserver.rules.podtemplate import default_template, validate_same_selector, validate_workload
-from minik8s.control.apiserver.rules.podwarnings import warning_of_template
+from minik8s.control.apiserver.rules.podtemplate import default_template, validate_selector_unchanged, validate_workload
+from minik8s.control.apiserver.rules.podwarnings import make_template_warnings_hook
 from minik8s.control.apiserver.rules.replicastatus import replica_status_validator
 from minik8s.control.apiserver.table_columns import AGE, NAME, SELECTOR, Column, template_columns
 
@@ -106,7 +106,7 @@ DEPLOYMENTS = Resource(
     default=_set_defaults,
     on_update=_prepare_for_update,
     validate=_validate,
-    validate_update=validate_same_selector,
-    warn=warning_of_template("spec", "template"),
+    validate_update=validate_selector_unchanged,
+    warn=make_template_warnings_hook("spec", "template"),
     validate_status=_validate_status,
 )

@@ -7,8 +7,8 @@ from minik8s.api import core_v1
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors, label_key_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
+    errors_to_invalid_causes,
     invalid,
-    invalid_for_each_error,
     required,
     validate_one_of,
     validate_port_number,
@@ -46,26 +46,26 @@ def _validate(endpoints: Document) -> list[Cause]:
 
 def _validate_address(address: Document, path: str) -> list[Cause]:
     text = address.get("ip", "")
-    causes = invalid_for_each_error(f"{path}.ip", text, address_errors(text))
+    causes = errors_to_invalid_causes(f"{path}.ip", text, address_errors(text))
     if name := address.get("hostname"):
-        causes += invalid_for_each_error(f"{path}.hostname", name, dns_label_errors(name))
+        causes += errors_to_invalid_causes(f"{path}.hostname", name, dns_label_errors(name))
     if "nodeName" in address:
-        causes += invalid_for_each_error(
+        causes += errors_to_invalid_causes(
             f"{path}.nodeName", address["nodeName"], dns_subdomain_errors(address["nodeName"])
         )
     if parse_address(text) is None:  # As upstream, reported twice.
         return [*causes, invalid(f"{path}.ip", text, "must be a valid IP address")]
-    return causes + invalid_for_each_error(f"{path}.ip", text, special_ip_errors(text))
+    return causes + errors_to_invalid_causes(f"{path}.ip", text, special_ip_errors(text))
 
 
 def _validate_port(port: Document, path: str, *, needs_name: bool) -> list[Cause]:
     name = port.get("name", "")
     causes = [required(f"{path}.name")] if needs_name and not name else []
-    causes += invalid_for_each_error(f"{path}.name", name, dns_label_errors(name)) if name else []
+    causes += errors_to_invalid_causes(f"{path}.name", name, dns_label_errors(name)) if name else []
     causes += validate_port_number(f"{path}.port", port.get("port", 0))
     causes += validate_one_of(f"{path}.protocol", port.get("protocol", ""), PROTOCOLS)
     if "appProtocol" in port:
-        causes += invalid_for_each_error(
+        causes += errors_to_invalid_causes(
             f"{path}.appProtocol", port["appProtocol"], label_key_errors(port["appProtocol"])
         )
     return causes

@@ -9,8 +9,8 @@ from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors, label_key_errors, label_value_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
+    errors_to_invalid_causes,
     invalid,
-    invalid_for_each_error,
     required,
     too_many,
     validate_immutable,
@@ -73,11 +73,11 @@ def _validate_endpoint(endpoint: Document, kind: str, path: str) -> list[Cause]:
     for index, address in enumerate(addresses):
         causes += _validate_address(address, kind, here, index)
     if "nodeName" in endpoint:
-        causes += invalid_for_each_error(
+        causes += errors_to_invalid_causes(
             f"{path}.nodeName", endpoint["nodeName"], dns_subdomain_errors(endpoint["nodeName"])
         )
     if "hostname" in endpoint:
-        causes += invalid_for_each_error(
+        causes += errors_to_invalid_causes(
             f"{path}.hostname", endpoint["hostname"], dns_label_errors(endpoint["hostname"])
         )
     for field, errors_of in (("forZones", label_value_errors), ("forNodes", dns_subdomain_errors)):
@@ -93,15 +93,15 @@ def _validate_address(address: str, kind: str, path: str, index: int) -> list[Ca
         errors = dns_subdomain_errors(name)
         if not errors and "." not in name:
             errors = ["should be a domain with at least two segments separated by dots"]
-        return invalid_for_each_error(here, name, errors) if address else [required(here)]
+        return errors_to_invalid_causes(here, name, errors) if address else [required(here)]
     if kind not in ADDRESS_TYPES:
         return []
     errors_of = strict_address_errors if kind == "IPv6" else address_errors  # As upstream.
     if errors := errors_of(address):
-        return invalid_for_each_error(here, address, errors)
+        return errors_to_invalid_causes(here, address, errors)
     is_other = ip_address(address).version != int(kind[-1])
     causes = [invalid(path, address, f"must be an {kind} address")] if is_other else []
-    return causes + invalid_for_each_error(here, address, special_ip_errors(address))
+    return causes + errors_to_invalid_causes(here, address, special_ip_errors(address))
 
 
 def _validate_hints(hints: list[Document], path: str, errors_of: Callable[[str], list[str]]) -> list[Cause]:
@@ -111,7 +111,7 @@ def _validate_hints(hints: list[Document], path: str, errors_of: Callable[[str],
     for index, hint in enumerate(hints):
         here, name = f"{path}[{index}].name", hint.get("name", "")
         causes += [duplicate(here, name)] if name in names else []
-        causes += invalid_for_each_error(here, name, errors_of(name))
+        causes += errors_to_invalid_causes(here, name, errors_of(name))
         names.add(name)
     return causes
 
@@ -123,13 +123,13 @@ def _validate_ports(ports: list[Document], path: str) -> list[Cause]:
     for index, port in enumerate(ports):
         here, name = f"{path}[{index}]", port.get("name", "")
         if name:
-            causes += invalid_for_each_error(f"{here}.name", name, dns_label_errors(name))
+            causes += errors_to_invalid_causes(f"{here}.name", name, dns_label_errors(name))
         if name in names:
             causes.append(duplicate(f"{here}.name", name))
         names.add(name)
         causes += validate_one_of(f"{here}.protocol", port.get("protocol", ""), PROTOCOLS)
         if "appProtocol" in port:
-            causes += invalid_for_each_error(
+            causes += errors_to_invalid_causes(
                 f"{here}.appProtocol", port["appProtocol"], label_key_errors(port["appProtocol"])
             )
     return causes

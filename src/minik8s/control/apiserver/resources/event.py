@@ -11,7 +11,7 @@ from minik8s.api import core_v1
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.duration import format_time_since
 from minik8s.api.syntax.names import label_key_errors
-from minik8s.control.apiserver.bodies.validation_causes import invalid, invalid_for_each_error, required
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, invalid, required
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.table_columns import NAME, Column
 
@@ -57,7 +57,7 @@ def validate_event(event: Document, *, reporter: str) -> list[Cause]:
     component = event.get("reportingComponent", "")
     if not component:
         causes.append(required(reporter))
-    causes += invalid_for_each_error(reporter, component, label_key_errors(component))
+    causes += errors_to_invalid_causes(reporter, component, label_key_errors(component))
     for name in ("reportingInstance", "action", "reason"):
         if not event.get(name):
             causes.append(required(name))

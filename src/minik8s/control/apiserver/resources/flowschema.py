@@ -9,9 +9,9 @@ from minik8s.api import flowcontrol_v1
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
+    errors_to_invalid_causes,
     forbidden,
     invalid,
-    invalid_for_each_error,
     not_supported,
     required,
     validate_one_of,
@@ -46,7 +46,9 @@ def _validate(schema: Document) -> list[Cause]:
         method = spec["distinguisherMethod"].get("type", "")
         causes += validate_one_of("spec.distinguisherMethod.type", method, ("ByNamespace", "ByUser"))
     level, path = spec.get("priorityLevelConfiguration", {}).get("name", ""), "spec.priorityLevelConfiguration.name"
-    causes += invalid_for_each_error(path, level, dns_subdomain_errors(level)) if level else [required(path, _NO_LEVEL)]
+    causes += (
+        errors_to_invalid_causes(path, level, dns_subdomain_errors(level)) if level else [required(path, _NO_LEVEL)]
+    )
     return causes + [
         cause
         for index, rule in enumerate(spec.get("rules", ()))
@@ -81,9 +83,9 @@ def _validate_subject(subject: Document, path: str) -> list[Cause]:
         causes = [] if name else [required(f"{here}.name")]
         if kind == "ServiceAccount":
             if name and name != "*":
-                causes += invalid_for_each_error(f"{here}.name", name, dns_subdomain_errors(name))
+                causes += errors_to_invalid_causes(f"{here}.name", name, dns_subdomain_errors(name))
             if namespace := details.get("namespace", ""):
-                causes += invalid_for_each_error(f"{here}.namespace", namespace, dns_label_errors(namespace))
+                causes += errors_to_invalid_causes(f"{here}.namespace", namespace, dns_label_errors(namespace))
             else:
                 causes.append(required(f"{here}.namespace", "must specify namespace for service account"))
     return causes + [
@@ -114,7 +116,7 @@ def _validate_resource_rule(rule: Document, path: str) -> list[Cause]:
         return causes + _validate_wildcard_alone(namespaces, here, "namespaces")
     for index, name in enumerate(namespaces):
         why = "each member of this list must be '*' or a DNS-1123 label; "
-        causes += invalid_for_each_error(f"{here}[{index}]", name, [why + error for error in dns_label_errors(name)])
+        causes += errors_to_invalid_causes(f"{here}[{index}]", name, [why + error for error in dns_label_errors(name)])
     return causes
 
 

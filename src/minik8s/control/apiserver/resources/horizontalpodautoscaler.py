@@ -11,10 +11,10 @@ from minik8s.api.syntax.quantity import parse
 from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, required, validate_one_of
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.rules.autoscalermetrics import (
-    has_wrong_version,
+    has_invalid_object_api_version,
     targets_cell,
+    validate_cross_version_reference,
     validate_metrics,
-    validate_reference,
 )
 from minik8s.control.apiserver.rules.replicastatus import validate_counts
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column
@@ -69,8 +69,8 @@ def _validate_against_old_spec(spec: Document, before: Document | None) -> list[
     old = before.get("scaleTargetRef", {}) if before else {}
     is_old = bool(before) and all(target.get(name) == old.get(name) for name in ("apiVersion", "kind"))
     needs_group = target.get("kind") != "ReplicationController"
-    causes = validate_reference(target, "spec.scaleTargetRef", needs_group=needs_group, is_old=is_old)
-    had_wrong = before is not None and has_wrong_version(before.get("metrics", ()))
+    causes = validate_cross_version_reference(target, "spec.scaleTargetRef", needs_group=needs_group, is_old=is_old)
+    had_wrong = before is not None and has_invalid_object_api_version(before.get("metrics", ()))
     causes += validate_metrics(spec["metrics"], "spec.metrics", is_old=had_wrong)
     if spec["minReplicas"] == 0 and not any(each.get("type") in ("Object", "External") for each in spec["metrics"]):
         why = "must specify at least one Object or External metric to support scaling to zero replicas"

@@ -9,8 +9,8 @@ from minik8s.api import networking_v1
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors, port_name_errors, wildcard_dns_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
+    errors_to_invalid_causes,
     invalid,
-    invalid_for_each_error,
     not_supported,
     required,
     validate_port_number,
@@ -46,10 +46,10 @@ def _validate(ingress: Document) -> list[Cause]:
         for place, host in enumerate(tls.get("hosts", ())):
             causes += _validate_host(host, f"spec.tls[{index}].hosts[{place}]")
         if name := tls.get("secretName"):
-            causes += invalid_for_each_error(f"spec.tls[{index}].secretName", name, dns_subdomain_errors(name))
+            causes += errors_to_invalid_causes(f"spec.tls[{index}].secretName", name, dns_subdomain_errors(name))
     if "ingressClassName" in spec:
         name = spec["ingressClassName"]
-        causes += invalid_for_each_error("spec.ingressClassName", name, dns_subdomain_errors(name))
+        causes += errors_to_invalid_causes("spec.ingressClassName", name, dns_subdomain_errors(name))
     return causes
 
 
@@ -70,7 +70,9 @@ def _validate_rule(rule: Document, path: str) -> list[Cause]:
 
 
 def _validate_host(host: str, path: str) -> list[Cause]:
-    return invalid_for_each_error(path, host, wildcard_dns_errors(host) if "*" in host else dns_subdomain_errors(host))
+    return errors_to_invalid_causes(
+        path, host, wildcard_dns_errors(host) if "*" in host else dns_subdomain_errors(host)
+    )
 
 
 def _validate_path(item: Document, path: str) -> list[Cause]:
@@ -105,12 +107,12 @@ def _validate_backend(backend: Document, path: str) -> list[Cause]:
     name, port = service.get("name", ""), service.get("port", {})
     here = f"{path}.service"
     causes = (
-        invalid_for_each_error(f"{here}.name", name, dns_label_errors(name)) if name else [required(f"{here}.name")]
+        errors_to_invalid_causes(f"{here}.name", name, dns_label_errors(name)) if name else [required(f"{here}.name")]
     )
     if port.get("name") and port.get("number"):
         causes.append(invalid(path, "", "cannot set both port name & port number"))
     elif port.get("name"):
-        causes += invalid_for_each_error(f"{here}.port.name", port["name"], port_name_errors(port["name"]))
+        causes += errors_to_invalid_causes(f"{here}.port.name", port["name"], port_name_errors(port["name"]))
     elif port.get("number"):
         causes += validate_port_number(f"{here}.port.number", port["number"])
     else:

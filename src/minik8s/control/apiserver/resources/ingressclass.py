@@ -9,8 +9,8 @@ from minik8s.api import networking_v1
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
+    errors_to_invalid_causes,
     forbidden,
-    invalid_for_each_error,
     required,
     too_long,
     validate_immutable,
@@ -49,7 +49,7 @@ def _validate_scope(parameters: Document, path: str) -> list[Cause]:
     if scope == "Namespace" and namespace is None:
         causes.append(required(f"{path}.namespace", "`parameters.scope` is set to 'Namespace'"))
     elif scope == "Namespace":
-        causes += invalid_for_each_error(f"{path}.namespace", namespace, dns_label_errors(namespace or ""))
+        causes += errors_to_invalid_causes(f"{path}.namespace", namespace, dns_label_errors(namespace or ""))
     elif scope == "Cluster" and namespace is not None:
         causes.append(forbidden(f"{path}.namespace", "`parameters.scope` is set to 'Cluster'"))
     return causes

@@ -8,10 +8,10 @@ from typing import Any
 from minik8s.api import networking_v1
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.duration import format_object_age
-from minik8s.api.syntax.names import dns_subdomain_errors, path_segment_name
+from minik8s.api.syntax.names import dns_subdomain_errors, path_segment_name_error
 from minik8s.control.apiserver.bodies.validation_causes import (
+    errors_to_invalid_causes,
     invalid,
-    invalid_for_each_error,
     required,
     validate_immutable,
 )
@@ -49,12 +49,12 @@ def _validate(address: Document) -> list[Cause]:
     if parent is None:
         return [required(path)]
     group = parent.get("group", "")
-    causes = invalid_for_each_error(f"{path}.group", group, dns_subdomain_errors(group)) if group else []
+    causes = errors_to_invalid_causes(f"{path}.group", group, dns_subdomain_errors(group)) if group else []
     for field in ("resource", "name", "namespace"):
         text = parent.get(field, "")
         if not text and field != "namespace":
             causes.append(required(f"{path}.{field}"))
-        elif text and (why := path_segment_name(text)):
+        elif text and (why := path_segment_name_error(text)):
             causes.append(invalid(f"{path}.{field}", text, why))
     return causes
 

@@ -13,7 +13,7 @@ from minik8s.control.apiserver.rules.jobspec import validate_job_spec
 from minik8s.control.apiserver.rules.jobstatus import validate_job_status
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
 from minik8s.control.apiserver.rules.podtemplate import default_template, is_valid_selector, validate_selector_matches
-from minik8s.control.apiserver.rules.podwarnings import warning_of_template
+from minik8s.control.apiserver.rules.podwarnings import make_template_warnings_hook
 from minik8s.control.apiserver.table_columns import AGE, NAME, SELECTOR, Column, template_columns
 
 UID_LABEL = "batch.kubernetes.io/controller-uid"
@@ -21,7 +21,7 @@ NAME_LABEL = "batch.kubernetes.io/job-name"
 _BACKOFF_LIMIT = 6
 _INT32_MAX = 2**31 - 1
 _MANY = 100_000
-_warn_of_template = warning_of_template("spec", "template")
+_warn_of_template = make_template_warnings_hook("spec", "template")
 # Scheduling fields of the template, which can change while a Job is suspended.
 _SCHEDULING = ("nodeSelector", "tolerations", "schedulingGates")
 
@@ -71,7 +71,7 @@ def _validate(job: Document) -> list[Cause]:
     spec = job["spec"]
     causes = _validate_generated_selector(job) + _validate_spec(spec)
     if spec["completionMode"] == "Indexed" and spec.get("completions", 0) > 0:
-        causes += _validate_last_pod(job["metadata"].get("name", ""), spec["completions"])
+        causes += _validate_indexed_pod_hostname(job["metadata"].get("name", ""), spec["completions"])
     return causes
 
 
@@ -104,7 +104,7 @@ def _validate_generated_selector(job: Document) -> list[Cause]:
     return causes
 
 
-def _validate_last_pod(name: str, completions: int) -> list[Cause]:
+def _validate_indexed_pod_hostname(name: str, completions: int) -> list[Cause]:
     """Returns an error if the hostnames of an Indexed Job's pods would be too long."""
     hostname = f"{name}-{completions - 1}"
     if not dns_label_errors(hostname):

@@ -9,13 +9,17 @@ from minik8s.api.syntax.names import label_key_errors
 from minik8s.api.syntax.quantity import parse
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
+    errors_to_invalid_causes,
     forbidden,
     invalid,
-    invalid_for_each_error,
     required,
 )
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.rules.resourcenames import is_overcommit_allowed, validate_container_name, validate_name
+from minik8s.control.apiserver.rules.resourcenames import (
+    is_overcommit_allowed,
+    validate_container_resource_name,
+    validate_resource_name,
+)
 
 _PARTS = ("max", "min", "default", "defaultRequest", "maxLimitRequestRatio")
 _TYPES = ("Container", "PersistentVolumeClaim", "Pod")
@@ -60,7 +64,7 @@ def _validate(limits: Document) -> list[Cause]:
     seen = set()
     for index, item in enumerate(limits["spec"]["limits"]):
         path, kind = f"spec.limits[{index}]", item.get("type", "")
-        errors = invalid_for_each_error(f"{path}.type", kind, label_key_errors(kind))
+        errors = errors_to_invalid_causes(f"{path}.type", kind, label_key_errors(kind))
         if not errors and "/" not in kind and kind not in _TYPES:
             errors.append(invalid(f"{path}.type", kind, "must be a standard limit type or fully qualified"))
         causes += errors
@@ -72,7 +76,7 @@ def _validate(limits: Document) -> list[Cause]:
 
 
 def _validate_item(item: Document, kind: str, path: str) -> list[Cause]:
-    validate = validate_container_name if kind in ("Container", "Pod") else validate_name
+    validate = validate_container_resource_name if kind in ("Container", "Pod") else validate_resource_name
     parts: dict[str, dict[str, str]] = {part: item.get(part, {}) for part in _PARTS}
     causes = []
     if kind == "Pod":

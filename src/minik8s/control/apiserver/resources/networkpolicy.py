@@ -9,9 +9,9 @@ from minik8s.api import networking_v1
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.selectors import format_label_selector
 from minik8s.control.apiserver.bodies.validation_causes import (
+    errors_to_invalid_causes,
     forbidden,
     invalid,
-    invalid_for_each_error,
     required,
     validate_one_of,
     validate_port_number,
@@ -89,11 +89,11 @@ def _validate_ip_block(block: Document, path: str) -> list[Cause]:
     if not text:
         return [required(f"{path}.cidr")]
     network = parse_network(text)
-    causes = invalid_for_each_error(f"{path}.cidr", text, network_errors(text))
+    causes = errors_to_invalid_causes(f"{path}.cidr", text, network_errors(text))
     for index, excepted in enumerate(block.get("except", ())):
         here, inner = f"{path}.except[{index}]", parse_network(excepted)
         if errors := network_errors(excepted):
-            causes += invalid_for_each_error(here, excepted, errors)
+            causes += errors_to_invalid_causes(here, excepted, errors)
         elif network and inner and (inner.version != network.version or not _is_strict_subnet(inner, network)):
             causes.append(invalid(here, excepted, "must be a strict subset of `cidr`"))
     return causes

@@ -8,9 +8,9 @@ from minik8s.api.syntax.duration import UNKNOWN
 from minik8s.api.syntax.names import label_key_errors, label_value_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
+    errors_to_invalid_causes,
     forbidden,
     invalid,
-    invalid_for_each_error,
     required,
     validate_one_of,
 )
@@ -131,7 +131,7 @@ def _validate(node: Document) -> list[Cause]:
     causes += _validate_quantities(node)
     ranges = spec.get("podCIDRs", [])
     for index, text in enumerate(ranges):
-        causes += invalid_for_each_error(f"{path}[{index}]", text, network_errors(text))
+        causes += errors_to_invalid_causes(f"{path}[{index}]", text, network_errors(text))
     families = {network.version for network in map(parse_network, ranges) if network}
     if len(ranges) > 2 or len(ranges) > len(families) > 0:
         causes.append(invalid(path, ranges, "may specify no more than one CIDR for each IP family"))
@@ -143,8 +143,8 @@ def _validate_taints(taints: list[Document], path: str) -> list[Cause]:
     for index, taint in enumerate(taints):
         here = f"{path}[{index}]"
         key, value, effect = (taint.get(name, "") for name in ("key", "value", "effect"))
-        causes += invalid_for_each_error(f"{here}.key", key, label_key_errors(key))
-        causes += invalid_for_each_error(f"{here}.value", value, label_value_errors(value))
+        causes += errors_to_invalid_causes(f"{here}.key", key, label_key_errors(key))
+        causes += errors_to_invalid_causes(f"{here}.value", value, label_value_errors(value))
         causes += validate_one_of(f"{here}.effect", effect, EFFECTS) if effect else [required(f"{here}.effect")]
         if (key, effect) in seen:
             causes.append(duplicate(here, taint))

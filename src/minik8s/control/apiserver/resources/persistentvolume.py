@@ -11,9 +11,9 @@ from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.api.syntax.quantity import parse
 from minik8s.control.apiserver.bodies.validation_causes import (
+    errors_to_invalid_causes,
     forbidden,
     invalid,
-    invalid_for_each_error,
     not_supported,
     required,
     validate_immutable,
@@ -26,7 +26,7 @@ from minik8s.control.apiserver.rules.nodelabels import RENAMED, expression_warni
 from minik8s.control.apiserver.rules.persistent_volume_source import SOURCES, WITHOUT_MOUNT_OPTIONS, validate_sources
 from minik8s.control.apiserver.rules.status import accept_any_status
 from minik8s.control.apiserver.rules.storageclassname import CLASS_ANNOTATION, CLASS_DEPRECATED
-from minik8s.control.apiserver.rules.storagesource import default_source
+from minik8s.control.apiserver.rules.storagesource import set_storage_source_defaults
 from minik8s.control.apiserver.rules.volumecolumns import ATTRIBUTES_CLASS, MODE, STORAGE_CLASS
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 from minik8s.kit.data.json_tree import deep_copy
@@ -53,7 +53,7 @@ def _set_defaults(volume: Document) -> None:
     spec = volume.setdefault("spec", {})
     spec["persistentVolumeReclaimPolicy"] = spec.get("persistentVolumeReclaimPolicy") or "Retain"
     spec.setdefault("volumeMode", "Filesystem")
-    default_source(spec)
+    set_storage_source_defaults(spec)
 
 
 def _prepare_for_create(volume: Document) -> None:
@@ -97,7 +97,7 @@ def _validate(volume: Document) -> list[Cause]:
         why = "may not be 'recycle' for a hostPath mount of '/'"
         causes.append(forbidden("spec.persistentVolumeReclaimPolicy", why))
     if name := spec.get("storageClassName"):
-        causes += invalid_for_each_error("spec.storageClassName", name, dns_subdomain_errors(name))
+        causes += errors_to_invalid_causes("spec.storageClassName", name, dns_subdomain_errors(name))
     causes += validate_one_of("spec.volumeMode", spec["volumeMode"], VOLUME_MODES)
     if "volumeAttributesClassName" in spec:
         causes += _validate_attributes_class(spec, "spec.volumeAttributesClassName")
@@ -119,7 +119,7 @@ def _is_root_path(path: str) -> bool:
 
 def _validate_attributes_class(spec: Document, path: str) -> list[Cause]:
     name = spec["volumeAttributesClassName"]
-    causes = invalid_for_each_error(path, name, dns_subdomain_errors(name)) if name else []
+    causes = errors_to_invalid_causes(path, name, dns_subdomain_errors(name)) if name else []
     if not name:
         causes.append(required(path, "an empty string is disallowed"))
     if "csi" not in spec:

@@ -12,17 +12,21 @@ from minik8s.control.apiserver.rules.ephemeralcontainers import validate_ephemer
 from minik8s.control.apiserver.rules.podannotations import (
     copy_apparmor_to_fields,
     validate_pod_annotations,
-    validate_profiles_agree,
+    validate_profiles_match_fields,
 )
 from minik8s.control.apiserver.rules.podcontext import MIRROR
 from minik8s.control.apiserver.rules.poddefaults import default_pod
 from minik8s.control.apiserver.rules.podspec import validate_pod_spec
-from minik8s.control.apiserver.rules.podstatus import complete_status, validate_pod_status, warn_of_pod_status
+from minik8s.control.apiserver.rules.podstatus import (
+    fill_omitted_status_fields,
+    pod_status_ip_warnings,
+    validate_pod_status,
+)
 from minik8s.control.apiserver.rules.podsummary import summarize
 from minik8s.control.apiserver.rules.podupdate import validate_pod_update
-from minik8s.control.apiserver.rules.podwarnings import warn_of_pod
+from minik8s.control.apiserver.rules.podwarnings import new_pod_warnings
 from minik8s.control.apiserver.rules.qos import qos_class
-from minik8s.control.apiserver.rules.volume import validate_claims_of_pod
+from minik8s.control.apiserver.rules.volume import validate_ephemeral_claim_names
 from minik8s.control.apiserver.table_columns import AGE, NAME, NONE, Column
 
 _ENDS = {"Succeeded": "The pod has completed successfully.", "Failed": "The pod failed."}
@@ -50,7 +54,7 @@ def _prepare_for_create(pod: Document) -> None:
         pod["status"]["conditions"] = [gated]
 
 
-def _complete_after_admission(pod: Document) -> Sequence[str]:
+def _apply_post_admission_defaults(pod: Document) -> Sequence[str]:
     spec = pod["spec"]
     if "affinity" in spec or "topologySpreadConstraints" in spec:
         merge_label_keys(spec, pod["metadata"].get("labels", {}))
@@ -60,7 +64,7 @@ def _complete_after_admission(pod: Document) -> Sequence[str]:
 def _validate(pod: Document) -> list[Cause]:
     annotations, spec = pod["metadata"].get("annotations"), pod["spec"]
     causes = validate_pod_annotations(annotations, spec, "metadata.annotations") if annotations else []
-    return causes + validate_pod_spec(spec, "spec", is_pod=True) + validate_claims_of_pod(pod)
+    return causes + validate_pod_spec(spec, "spec", is_pod=True) + validate_ephemeral_claim_names(pod)
 
 
 def _validate_create(pod: Document) -> list[Cause]:
@@ -71,7 +75,7 @@ def _validate_create(pod: Document) -> list[Cause]:
     causes += validate_ephemeral_create(pod)
     if spec.get("nodeName") and spec.get("schedulingGates"):
         causes.append(forbidden("spec.nodeName", "cannot be set until all schedulingGates have been cleared"))
-    return causes + validate_profiles_agree(annotations, spec, "spec")
+    return causes + validate_profiles_match_fields(annotations, spec, "spec")
 
 
 def _readiness_gates_cell(pod: Document) -> str:
@@ -141,13 +145,13 @@ PODS = Resource(
     row_conditions=_row_conditions,
     default=default_pod,
     on_create=_prepare_for_create,
-    prepare_status=complete_status,
-    settle=_complete_after_admission,
+    prepare_status=fill_omitted_status_fields,
+    settle=_apply_post_admission_defaults,
     validate=_validate,
     validate_create=_validate_create,
     validate_update=validate_pod_update,
     validate_status=validate_pod_status,
-    warn=warn_of_pod,
-    warn_status=warn_of_pod_status,
+    warn=new_pod_warnings,
+    warn_status=pod_status_ip_warnings,
     fields=_selectable_fields,
 )

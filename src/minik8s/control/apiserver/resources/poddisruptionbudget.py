@@ -13,7 +13,7 @@ from minik8s.control.apiserver.rules.conditions import validate_conditions
 from minik8s.control.apiserver.rules.int_or_percent import validate_int_or_percent
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
 from minik8s.control.apiserver.rules.replicastatus import validate_counts
-from minik8s.control.apiserver.rules.status import make_zero_counts_hook
+from minik8s.control.apiserver.rules.status import make_count_defaulting_hook
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 _COUNTS = ("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods")
@@ -69,6 +69,6 @@ PODDISRUPTIONBUDGETS = Resource(
     default=_set_defaults,
     first_status=dict.fromkeys(_COUNTS, 0),
     validate=_validate,
-    prepare_status=make_zero_counts_hook(*_COUNTS),
+    prepare_status=make_count_defaulting_hook(*_COUNTS),
     validate_status=_validate_status,
 )

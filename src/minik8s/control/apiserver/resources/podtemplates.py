@@ -7,7 +7,7 @@ from minik8s.api.errors import Cause
 from minik8s.api.syntax.selectors import format_labels
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.rules.podtemplate import default_template, validate_template
-from minik8s.control.apiserver.rules.podwarnings import warning_of_template
+from minik8s.control.apiserver.rules.podwarnings import make_template_warnings_hook
 from minik8s.control.apiserver.table_columns import NAME, Column, template_columns
 
 
@@ -30,5 +30,5 @@ PODTEMPLATES = Resource(
     cells=_table_cells,
     default=default_template,
     validate=_validate,
-    warn=warning_of_template("template"),
+    warn=make_template_warnings_hook("template"),
 )

@@ -8,8 +8,8 @@ from typing import Any
 from minik8s.api import apps_v1
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.rules.podtemplate import default_template, validate_same_selector, validate_workload
-from minik8s.control.apiserver.rules.podwarnings import warning_of_template
+from minik8s.control.apiserver.rules.podtemplate import default_template, validate_selector_unchanged, validate_workload
+from minik8s.control.apiserver.rules.podwarnings import make_template_warnings_hook
 from minik8s.control.apiserver.rules.replicastatus import replica_status_validator
 from minik8s.control.apiserver.table_columns import AGE, NAME, SELECTOR, Column, template_columns
 
@@ -60,7 +60,7 @@ REPLICASETS = Resource(
     default=_set_defaults,
     first_status={"replicas": 0},
     validate=_validate,
-    validate_update=validate_same_selector,
-    warn=warning_of_template("spec", "template"),
+    validate_update=validate_selector_unchanged,
+    warn=make_template_warnings_hook("spec", "template"),
     validate_status=_validate_status,
 )

@@ -7,10 +7,10 @@ from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.resources.replicaset import COLUMNS, PARTS, replica_table_cells
 from minik8s.control.apiserver.rules.podtemplate import (
     default_template,
-    validate_always_restarts,
+    validate_restart_policy_always,
     validate_template,
 )
-from minik8s.control.apiserver.rules.podwarnings import warning_of_template
+from minik8s.control.apiserver.rules.podwarnings import make_template_warnings_hook
 from minik8s.control.apiserver.rules.replicastatus import replica_status_validator
 from minik8s.control.apiserver.table_columns import LABELS_SELECTOR
 
@@ -43,7 +43,9 @@ def _validate(controller: Document) -> list[Cause]:
         why = "`selector` does not match template `labels`"
         causes.append(invalid("spec.template.metadata.labels", labels or None, why))
     causes += validate_template(template, "spec.template")
-    return causes + validate_always_restarts(template["spec"], "spec.template.spec", owner="ReplicationController")
+    return causes + validate_restart_policy_always(
+        template["spec"], "spec.template.spec", owner="ReplicationController"
+    )
 
 
 def _selectable_fields(controller: Document) -> dict[str, str]:
@@ -64,7 +66,7 @@ REPLICATIONCONTROLLERS = Resource(
     default=_set_defaults,
     first_status={"replicas": 0},
     validate=_validate,
-    warn=warning_of_template("spec", "template"),
+    warn=make_template_warnings_hook("spec", "template"),
     validate_status=_validate_status,
     fields=_selectable_fields,
 )

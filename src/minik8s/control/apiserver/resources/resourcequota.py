@@ -9,7 +9,11 @@ from minik8s.api import core_v1
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import invalid, required
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.rules.resourcenames import is_quota_resource, validate_quantity, validate_quota_name
+from minik8s.control.apiserver.rules.resourcenames import (
+    is_quota_resource,
+    validate_quantity,
+    validate_quota_resource_name,
+)
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 _COMPUTE = frozenset({"cpu", "memory", "limits.cpu", "limits.memory", "requests.cpu", "requests.memory"})
@@ -57,7 +61,7 @@ def _validate_quantities(amounts: dict[str, str], path: str) -> list[Cause]:
     causes = []
     for name, amount in amounts.items():
         here = f"{path}[{name}]"
-        causes += validate_quota_name(name, here) + validate_quantity(name, amount, here)
+        causes += validate_quota_resource_name(name, here) + validate_quantity(name, amount, here)
     return causes
 
 

@@ -51,12 +51,12 @@ def _validate(slice_: Document) -> list[Cause]:
     if "sharedCounters" in spec and "devices" in spec:
         causes.append(invalid("spec", "", "only one of `sharedCounters` or `devices` is allowed"))
     validate = partial(validate_device, places_itself=spec.get("perDeviceNodeSelection", False))
-    count_max = _DEVICES_MAX_IF_INTRICATE if any(map(_uses_advanced_features, devices)) else _DEVICES_MAX
+    count_max = _DEVICES_MAX_IF_INTRICATE if any(map(_has_taints_counters_or_lists, devices)) else _DEVICES_MAX
     causes += validate_unique_items(devices, count_max, validate, "spec.devices", lambda device: device.get("name", ""))
     return causes + validate_counter_sets(spec.get("sharedCounters", []), "spec.sharedCounters")
 
 
-def _uses_advanced_features(device: Document) -> bool:
+def _has_taints_counters_or_lists(device: Document) -> bool:
     values = [value for attribute in device.get("attributes", {}).values() for value in attribute.values()]
     return bool(device.get("taints") or device.get("consumesCounters") or any(isinstance(v, list) for v in values))
 

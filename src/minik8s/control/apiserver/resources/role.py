@@ -2,9 +2,9 @@
 
 from minik8s.api import rbac_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import path_segment_name
+from minik8s.api.syntax.names import path_segment_name_error
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.rules.policyrule import keep_emptied_rules, validate_rules
+from minik8s.control.apiserver.rules.policyrule import keep_empty_rules_list_on_update, validate_rules
 
 
 def _validate(role: Document) -> list[Cause]:
@@ -13,7 +13,7 @@ def _validate(role: Document) -> list[Cause]:
 
 ROLES = Resource(
     rbac_v1.ROLES,
-    on_update=keep_emptied_rules,
+    on_update=keep_empty_rules_list_on_update,
     validate=_validate,
-    validate_name=path_segment_name,
+    validate_name=path_segment_name_error,
 )

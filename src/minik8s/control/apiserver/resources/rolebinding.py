@@ -5,7 +5,7 @@ Defines its defaults, validation and table columns.
 
 from minik8s.api import rbac_v1
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import path_segment_name
+from minik8s.api.syntax.names import path_segment_name_error
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.rules.policyrule import (
     BINDING_COLUMNS,
@@ -25,5 +25,5 @@ ROLEBINDINGS = Resource(
     default=default_binding,
     validate=_validate,
     validate_update=validate_binding_update,
-    validate_name=path_segment_name,
+    validate_name=path_segment_name_error,
 )

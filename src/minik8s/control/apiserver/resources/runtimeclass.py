@@ -5,7 +5,7 @@ from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
-    invalid_for_each_error,
+    errors_to_invalid_causes,
     required,
     validate_immutable,
 )
@@ -19,7 +19,9 @@ from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 def _validate(runtimeclass: Document) -> list[Cause]:
     handler = runtimeclass.get("handler", "")
-    causes = invalid_for_each_error("handler", handler, dns_label_errors(handler)) if handler else [required("handler")]
+    causes = (
+        errors_to_invalid_causes("handler", handler, dns_label_errors(handler)) if handler else [required("handler")]
+    )
     if "overhead" in runtimeclass:
         causes += validate_resources({"limits": runtimeclass["overhead"].get("podFixed", {})}, "overhead")
     scheduling = runtimeclass.get("scheduling", {})

@@ -9,9 +9,9 @@ from minik8s.api import core_v1
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import config_key_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
+    errors_to_invalid_causes,
     forbidden,
     invalid,
-    invalid_for_each_error,
     required,
     too_long,
     validate_immutable,
@@ -43,7 +43,7 @@ def _validate(secret: Document) -> list[Cause]:
     causes = []
     data = secret.get("data", {})
     for key in data:
-        causes += invalid_for_each_error(f"data[{key}]", key, config_key_errors(key))
+        causes += errors_to_invalid_causes(f"data[{key}]", key, config_key_errors(key))
     if sum(len(value) * 3 // 4 for value in data.values()) > SIZE_BYTES_MAX:
         causes.append(too_long("data", SIZE_BYTES_MAX))
     return causes + _validate_type(secret, data)

@@ -26,13 +26,13 @@ from minik8s.control.apiserver.rules.servicestatus import (
     default_service_status,
     validate_service_status,
 )
-from minik8s.control.apiserver.rules.serviceupdate import complete_cluster_ips, keep_allocated_values
+from minik8s.control.apiserver.rules.serviceupdate import fill_cluster_ips_from_cluster_ip, keep_allocated_values
 from minik8s.control.apiserver.table_columns import AGE, LABELS_SELECTOR, NAME, NONE, Column
 
 _HINTS, _MODE = "service.kubernetes.io/topology-aware-hints", "service.kubernetes.io/topology-mode"
 
 
-def unique_values(service: Document) -> list[ClusterUniqueValue]:
+def unique_ips_and_node_ports(service: Document) -> list[ClusterUniqueValue]:
     """Returns the cluster IPs and node ports of a Service, which must be unique in the cluster."""
     spec = service.get("spec", {})
     held = []
@@ -57,17 +57,17 @@ def _collect_warnings(service: Document, old: Document | None) -> list[str]:
     spec, annotations = service["spec"], service["metadata"].get("annotations", {})
     warnings = [f"annotation {_HINTS} is deprecated, please use {_MODE} instead"] if _HINTS in annotations else []
     if has_cluster_ip(service):
-        warnings += _non_canonical_warnings("clusterIPs", spec, address_warnings)
+        warnings += _non_canonical_ip_warnings("clusterIPs", spec, address_warnings)
     addresses, kind, is_addressed = spec.get("externalIPs"), spec["type"], spec.get("clusterIP") != "None"
     if not is_addressed and kind == "ClusterIP":
         ignored = {"loadBalancerIP": spec.get("loadBalancerIP"), "externalIPs": addresses}
         ignored["SessionAffinity"] = spec.get("sessionAffinity") != "None"
         warnings += [f"spec.{name} is ignored for headless services" for name, is_set in ignored.items() if is_set]
-    warnings += _non_canonical_warnings("externalIPs", spec, address_warnings)
+    warnings += _non_canonical_ip_warnings("externalIPs", spec, address_warnings)
     if addresses and is_addressed and kind != "ExternalName":
         warnings.append("spec.externalIPs is deprecated and may no longer be implemented in some clusters")
     warnings += address_warnings("spec.loadBalancerIP", spec.get("loadBalancerIP", ""))
-    warnings += _non_canonical_warnings("loadBalancerSourceRanges", spec, network_warnings)
+    warnings += _non_canonical_ip_warnings("loadBalancerSourceRanges", spec, network_warnings)
     if kind == "ExternalName" and addresses:
         warnings.append('spec.externalIPs is ignored when spec.type is "ExternalName"')
     if kind != "ExternalName" and spec.get("externalName"):
@@ -77,7 +77,7 @@ def _collect_warnings(service: Document, old: Document | None) -> list[str]:
     return warnings
 
 
-def _non_canonical_warnings(field: str, spec: Document, warnings: Callable[[str, str], list[str]]) -> list[str]:
+def _non_canonical_ip_warnings(field: str, spec: Document, warnings: Callable[[str, str], list[str]]) -> list[str]:
     """Returns warnings for addresses or CIDRs in a field that are not in canonical form."""
     return [
         warning
@@ -138,7 +138,7 @@ SERVICES = Resource(
     cells=_table_cells,
     default=default_service,
     first_status={"loadBalancer": {}},
-    on_create=complete_cluster_ips,
+    on_create=fill_cluster_ips_from_cluster_ip,
     on_update=keep_allocated_values,
     prepare_status=default_service_status,
     validate=validate_service,
@@ -147,6 +147,6 @@ SERVICES = Resource(
     warn_status=balancer_warnings,
     validate_update=validate_service_update,
     validate_name=dns_label_name_error,
-    claims=unique_values,
+    claims=unique_ips_and_node_ports,
     fields=_selectable_fields,
 )

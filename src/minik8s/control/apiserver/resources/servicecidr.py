@@ -8,8 +8,8 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_net
 from minik8s.api import networking_v1
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import (
+    errors_to_invalid_causes,
     invalid,
-    invalid_for_each_error,
     required,
     validate_immutable,
 )
@@ -59,7 +59,7 @@ def _validate(cidr: Document) -> list[Cause]:
     causes = [
         cause
         for index, text in enumerate(cidrs)
-        for cause in invalid_for_each_error(f"{path}[{index}]", text, strict_network_errors(text))
+        for cause in errors_to_invalid_causes(f"{path}[{index}]", text, strict_network_errors(text))
     ]
     families = [network.version for network in map(parse_network, cidrs) if network]
     if len(families) == 2 and families[0] == families[1]:

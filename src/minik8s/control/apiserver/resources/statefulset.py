@@ -10,9 +10,9 @@ from minik8s.api import apps_v1
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_label_name_error
 from minik8s.control.apiserver.bodies.validation_causes import (
+    errors_to_invalid_causes,
     forbidden,
     invalid,
-    invalid_for_each_error,
     validate_non_negative,
     validate_one_of,
 )
@@ -22,14 +22,14 @@ from minik8s.control.apiserver.rules.int_or_percent import is_zero, validate_int
 from minik8s.control.apiserver.rules.podtemplate import (
     default_template,
     is_valid_selector,
-    validate_always_restarts,
+    validate_restart_policy_always,
     validate_selector,
     validate_selector_matches,
     validate_template,
 )
-from minik8s.control.apiserver.rules.podwarnings import fractional_byte_warnings, warning_of_template
+from minik8s.control.apiserver.rules.podwarnings import fractional_byte_warnings, make_template_warnings_hook
 from minik8s.control.apiserver.rules.replicastatus import replica_status_validator
-from minik8s.control.apiserver.rules.status import make_zero_counts_hook
+from minik8s.control.apiserver.rules.status import make_count_defaulting_hook
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column, template_columns
 
 _MAY_CHANGE = frozenset(
@@ -48,7 +48,7 @@ _ONLY = (
     "'revisionHistoryLimit', 'persistentVolumeClaimRetentionPolicy' and 'minReadySeconds' are forbidden"
 )
 _RETENTION = ("whenDeleted", "whenScaled")
-_warn_of_template = warning_of_template("spec", "template")
+_warn_of_template = make_template_warnings_hook("spec", "template")
 _PARTS = ("readyReplicas", "currentReplicas", "updatedReplicas", "availableReplicas")
 _validate_status = replica_status_validator(
     counts=("replicas", *_PARTS, "observedGeneration", "collisionCount"), within=_PARTS, ready="status.readyReplicas"
@@ -130,7 +130,7 @@ def _validate(statefulset: Document) -> list[Cause]:
         causes += validate_template(template | {"spec": _template_with_claim_volumes(spec)}, "spec.template")
     else:
         causes.append(invalid("spec.selector", selector, ""))
-    return causes + validate_always_restarts(template["spec"], "spec.template.spec", owner="StatefulSet")
+    return causes + validate_restart_policy_always(template["spec"], "spec.template.spec", owner="StatefulSet")
 
 
 def _template_with_claim_volumes(spec: Document) -> Document:
@@ -151,7 +151,7 @@ def _validate_create(statefulset: Document) -> list[Cause]:
     for index, claim in enumerate(spec.get("volumeClaimTemplates", ())):
         causes += validate_claim_spec(claim["spec"], f"spec.volumeClaimTemplates[{index}].spec")
     if name := spec["serviceName"]:
-        causes += invalid_for_each_error("spec.serviceName", name, dns_label_errors(name))
+        causes += errors_to_invalid_causes("spec.serviceName", name, dns_label_errors(name))
     return causes
 
 
@@ -207,7 +207,7 @@ STATEFULSETS = Resource(
     validate_create=_validate_create,
     validate_update=_validate_update,
     warn=_collect_warnings,
-    prepare_status=make_zero_counts_hook("availableReplicas"),
+    prepare_status=make_count_defaulting_hook("availableReplicas"),
     validate_status=_validate_status,
     validate_name=dns_label_name_error,
 )

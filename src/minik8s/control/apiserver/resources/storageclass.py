@@ -9,8 +9,8 @@ from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import label_key_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
+    errors_to_invalid_causes,
     invalid,
-    invalid_for_each_error,
     required,
     too_long,
     validate_immutable,
@@ -33,7 +33,9 @@ def _set_defaults(storageclass: Document) -> None:
 def _validate(storageclass: Document) -> list[Cause]:
     provisioner = storageclass.get("provisioner", "")
     causes = (
-        invalid_for_each_error("provisioner", provisioner, label_key_errors(provisioner.lower())) if provisioner else []
+        errors_to_invalid_causes("provisioner", provisioner, label_key_errors(provisioner.lower()))
+        if provisioner
+        else []
     )
     if not provisioner:
         causes.append(required("provisioner"))
@@ -73,7 +75,7 @@ def _validate_topology_terms(expressions: list[Document], path: str) -> list[Cau
             if value in seen:
                 causes.append(duplicate(f"{here}.values[{place}]", value))
             seen.add(value)
-        causes += invalid_for_each_error(f"{here}.key", key, label_key_errors(key))
+        causes += errors_to_invalid_causes(f"{here}.key", key, label_key_errors(key))
         if key in keys:
             causes.append(duplicate(f"{here}.key", key))
         keys.add(key)

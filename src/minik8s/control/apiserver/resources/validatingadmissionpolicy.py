@@ -11,8 +11,8 @@ from minik8s.api.syntax.names import label_key_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
     duplicate_indices,
+    errors_to_invalid_causes,
     invalid,
-    invalid_for_each_error,
     required,
     validate_one_of,
 )
@@ -105,7 +105,7 @@ def _validate_audit_annotation(
 ) -> list[Cause]:
     key = f"{policy}/{audit.get('key', '')}"
     expression = audit.get("valueExpression", "").strip()
-    causes = invalid_for_each_error(f"{path}.key", key, label_key_errors(key))
+    causes = errors_to_invalid_causes(f"{path}.key", key, label_key_errors(key))
     if not expression:
         return [*causes, required(f"{path}.valueExpression", "valueExpression is not specified")]
     if len(expression.encode()) > _AUDIT_BYTES_MAX:

@@ -6,8 +6,8 @@ from minik8s.api import storage_v1
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
+    errors_to_invalid_causes,
     forbidden,
-    invalid_for_each_error,
     required,
     too_long,
     validate_immutable,
@@ -31,7 +31,7 @@ def _validate(attachment: Document) -> list[Cause]:
     attacher, node = spec.get("attacher", ""), spec.get("nodeName", "")
     causes = driver_name_errors(attacher, "spec.attacher") if attacher else [required("spec.attacher")]
     causes += _validate_source(spec["source"], "spec.source")
-    causes += invalid_for_each_error("spec.nodeName", node, dns_subdomain_errors(node))
+    causes += errors_to_invalid_causes("spec.nodeName", node, dns_subdomain_errors(node))
     if sum(len(name) + len(value) for name, value in status.get("attachmentMetadata", {}).items()) > _BYTES_MAX:
         causes.append(too_long("status.attachmentMetadata", _BYTES_MAX))
     for field in ("attachError", "detachError"):
@@ -49,7 +49,7 @@ def _validate_source(source: Document, path: str) -> list[Cause]:
         return _validate_inline_volume(volume, f"{path}.inlineVolumeSpec")
     here = f"{path}.persistentVolumeName"
     causes = [] if name else [required(here, "must specify non empty persistentVolumeName")]
-    return causes + invalid_for_each_error(here, name, dns_subdomain_errors(name or ""))
+    return causes + errors_to_invalid_causes(here, name, dns_subdomain_errors(name or ""))
 
 
 def _validate_inline_volume(volume: Document, path: str) -> list[Cause]:

@@ -6,7 +6,7 @@ Defines its validation and table columns.
 from minik8s.api import storage_v1
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import label_key_errors
-from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid_for_each_error, required
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, forbidden, required
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.resources.storageclass import validate_parameters
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column
@@ -15,7 +15,7 @@ from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 def _validate(attributes: Document) -> list[Cause]:
     driver, parameters = attributes.get("driverName", ""), attributes.get("parameters", {})
     causes = (
-        invalid_for_each_error("driverName", driver, label_key_errors(driver.lower()))
+        errors_to_invalid_causes("driverName", driver, label_key_errors(driver.lower()))
         if driver
         else [required("driverName")]
     )

@@ -51,7 +51,7 @@ class ResponseFormat(msgspec.Struct, frozen=True):
 
 
 @functools.lru_cache(256)
-def check_acceptable(accept: str) -> None:
+def check_accept_header(accept: str) -> None:
     """Raises StatusError NotAcceptable if a client accepts none of the formats of built-in kinds.
 
     As upstream's router, which checks this first, and treats `application/*` as a format of its own.
@@ -84,7 +84,7 @@ def negotiate(accept: str, *, is_watch: bool = False, has_table: bool = True) ->
     raise StatusError("NotAcceptable", f"only the following media types are accepted: {accepted}")
 
 
-def check_include_object(shape: ResponseFormat, request: Request) -> None:
+def check_include_object_parameter(shape: ResponseFormat, request: Request) -> None:
     """Raises StatusError InvalidCsr for a table request with an invalid `includeObject` parameter."""
     include = request.query.get("includeObject", "")
     if shape.form == TABLE and include not in ("", "Metadata", "Object", "None"):
@@ -125,7 +125,7 @@ def to_yaml(body: bytes) -> bytes:
     return yaml.dump(_decode(body), Dumper=yaml.CSafeDumper, default_flow_style=False, allow_unicode=True).encode()
 
 
-def accepts_parameters(accept: str, *parameters: str) -> bool:
+def accept_header_has_parameters(accept: str, *parameters: str) -> bool:
     """Whether one clause of a header has all `parameters`, such as `("g=apidiscovery.k8s.io", "v=v2")`."""
     clauses = [{part.strip() for part in clause.split(";")} for clause in accept.split(",")]
     return any(clause.issuperset(parameters) for clause in clauses)

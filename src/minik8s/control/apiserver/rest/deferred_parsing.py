@@ -90,7 +90,7 @@ class DeferredParsingProtocol(asyncio.Protocol):
         if is_long_running(request) and intent.verb != "watch":
             return False
         self._buffer_data(data)
-        self._ticket = self._gate.enqueue_unparsed(
+        self._ticket = self._gate.enqueue_unparsed_request(
             self._gate.flow_for_request(intent), intent, request, self._forward_buffered_data
         )
         self._timer = asyncio.get_running_loop().call_later(self._gate.wait_s, self._on_queue_timeout)
@@ -137,7 +137,7 @@ class DeferredParsingProtocol(asyncio.Protocol):
             self._timer = None
 
 
-def deferred_connection_of(http: web.Request) -> DeferredParsingProtocol | None:
+def deferred_protocol_of_request(http: web.Request) -> DeferredParsingProtocol | None:
     """Returns the DeferredParsingProtocol of a request, or None if requests are not delayed."""
     deferred = http.transport.get_protocol() if http.transport else None
     return deferred if isinstance(deferred, DeferredParsingProtocol) else None

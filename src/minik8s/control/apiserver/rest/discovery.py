@@ -29,7 +29,7 @@ def aggregated_discovery(resources: Sequence[Resource], path: str, version: str)
     }
 
 
-def legacy_documents(resources: Sequence[Resource]) -> dict[str, Document]:
+def unaggregated_discovery_documents(resources: Sequence[Resource]) -> dict[str, Document]:
     """Returns the documents of the older format by path: `/api`, `/apis`, `/api/v1`, `/apis/apps`, …"""
     by_path: dict[str, Document] = {
         "/api": {"kind": "APIVersions", "versions": _group_versions(resources, ""), "serverAddressByClientCIDRs": []},

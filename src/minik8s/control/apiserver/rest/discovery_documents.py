@@ -127,7 +127,7 @@ class DiscoveryDocuments:
             return self._more_documents[path]
         if path in ("/api", "/apis"):
             for version in ("v2", "v2beta1"):  # Clients fail if they get another version than requested.
-                if content_negotiation.accepts_parameters(
+                if content_negotiation.accept_header_has_parameters(
                     accept, "g=apidiscovery.k8s.io", f"v={version}", "as=APIGroupDiscoveryList"
                 ):
                     return self._aggregated_discovery(path, version)
@@ -143,9 +143,9 @@ class DiscoveryDocuments:
         if path == "/openapi/v2":
             return self._openapi_v2_document(_SWAGGER_ANSWER_TYPE if _SWAGGER_TYPE in accept else JSON)
         if not self._plain:
-            documents: dict[str, Document] = {"/": {"paths": self._root_paths()}} | discovery.legacy_documents(
-                self._resources
-            )
+            documents: dict[str, Document] = {
+                "/": {"paths": self._root_paths()}
+            } | discovery.unaggregated_discovery_documents(self._resources)
             merge_legacy_discovery(documents, self._remotes.group_versions)
             documents["/version"] = version_info(self._release)
             self._plain = {
@@ -190,7 +190,7 @@ class DiscoveryDocuments:
             "/version",
             *self._more_documents,
         ]
-        return sorted([*discovery.legacy_documents(self._resources), *other_paths])
+        return sorted([*discovery.unaggregated_discovery_documents(self._resources), *other_paths])
 
 
 def _with_etag(body: bytes, content_type: str = JSON) -> ServedDocument:

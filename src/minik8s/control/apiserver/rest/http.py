@@ -54,7 +54,7 @@ from minik8s.control.apiserver.rest import (
     watch_over_websocket,
     zpages,
 )
-from minik8s.control.apiserver.rest.deferred_parsing import deferred_connection_of
+from minik8s.control.apiserver.rest.deferred_parsing import deferred_protocol_of_request
 from minik8s.control.apiserver.rest.discovery_documents import DiscoveryDocuments
 from minik8s.control.apiserver.rest.logs import check_log_options, open_log
 from minik8s.control.apiserver.rest.non_resource_paths import NonResourceHandler
@@ -104,7 +104,7 @@ class RestDependencies(msgspec.Struct, frozen=True):
 def make_application(parts: RestDependencies, *, clock: Clock, rng: random.Random) -> web.Application:
     """Returns the aiohttp application of the REST API."""
     face = _RestHandlers(parts, clock, rng)
-    app = web.Application(client_max_size=BODY_BYTES_MAX, middlewares=[face.response_middleware])
+    app = web.Application(client_max_size=BODY_BYTES_MAX, middlewares=[face.render_errors_and_add_headers])
     app.on_response_prepare.append(_record_response_start)
     app.router.add_route("*", "/{path:.*}", face.serve)
     return app
@@ -123,7 +123,7 @@ class _RestHandlers:
         self._lines = WatchEventCache()
 
     @web.middleware
-    async def response_middleware(
+    async def render_errors_and_add_headers(
         self, request: web.Request, handler: Callable[[web.Request], Awaitable[web.StreamResponse]]
     ) -> web.StreamResponse:
         """Converts errors to Status responses, and adds the headers that every response has."""
@@ -131,11 +131,11 @@ class _RestHandlers:
         # As upstream: clients may set the audit ID of a request.
         chosen = http.headers.get("Audit-ID", "")
         http[_AUDIT_ID] = chosen if _IS_AUDIT_ID.fullmatch(chosen) else ids.new_uuid(self._rng)
-        deferred = deferred_connection_of(http)
+        deferred = deferred_protocol_of_request(http)
         try:
             response = await handler(http)
         except StatusError as error:
-            response = responses.error_response(http, self._error_for_path(error, http.path))
+            response = responses.error_response(http, self._adapt_not_found_error_to_path(error, http.path))
         except web.HTTPRequestEntityTooLarge:
             message = f"Request entity too large: limit is {BODY_BYTES_MAX}"
             response = responses.error_response(http, StatusError("RequestEntityTooLarge", message))
@@ -176,7 +176,7 @@ class _RestHandlers:
         calls = self._parts.calls
         if flow := calls.flow_for_request(intent, request):
             http[_FLOW] = flow
-        deferred = deferred_connection_of(http)
+        deferred = deferred_protocol_of_request(http)
         ticket = deferred.on_request_parsed(user) if deferred else None
         async with calls.serving(
             intent,
@@ -315,10 +315,10 @@ class _RestHandlers:
         if resource and not resource.custom:
             if http.method == "HEAD":
                 raise errors.method_not_allowed()
-            content_negotiation.check_acceptable(accept)
+            content_negotiation.check_accept_header(accept)
         has_table = resource is None or resource.is_stored or "list" in resource.verbs
         shape = content_negotiation.negotiate(accept, is_watch=request.verb == "watch", has_table=has_table)
-        content_negotiation.check_include_object(shape, request)
+        content_negotiation.check_include_object_parameter(shape, request)
         return shape
 
     async def _serve_watch(
@@ -392,7 +392,7 @@ class _RestHandlers:
         if self._parts.calls.is_draining:
             answer.force_close()  # The server stops: the client must connect to another one.
 
-    def _error_for_path(self, error: StatusError, path: str) -> StatusError:
+    def _adapt_not_found_error_to_path(self, error: StatusError, path: str) -> StatusError:
         """Returns the error for a path. As upstream, an unknown path outside the built-in groups is a plain 404."""
         if error.reason == "NotFound" and not error.name and (group_version := routes.group_version(path)):
             if not routes.is_builtin_group_path(path):

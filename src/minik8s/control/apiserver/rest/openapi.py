@@ -162,8 +162,8 @@ def render_group_version(members: Sequence[Resource], version: str = VERSION) ->
             components[name] = _model_schema(resource.model)
         components[name] = components[name] | {"x-kubernetes-group-version-kind": [_gvk(resource)]}
         if _has_list_kind(resource):
-            components[_list_name_of(resource)] = _list_schema(resource)
-    _collect_other_kinds(members, components)
+            components[_list_kind_component_name(resource)] = _list_kind_schema(resource)
+    _add_non_resource_components(members, components)
     return {
         "openapi": "3.0.0",
         "info": {"title": "Kubernetes", "version": version},
@@ -172,7 +172,7 @@ def render_group_version(members: Sequence[Resource], version: str = VERSION) ->
     }
 
 
-def _collect_other_kinds(members: Sequence[Resource], components: dict[str, Document]) -> None:
+def _add_non_resource_components(members: Sequence[Resource], components: dict[str, Document]) -> None:
     """Adds the components of the requests and responses of these resources that are no resources themselves."""
     subresources = {name for resource in members for name in resource.subresources}
     kinds = [kind for name, kind in _OF_SUBRESOURCES.items() if name in subresources]
@@ -191,15 +191,15 @@ def _has_list_kind(resource: Resource) -> bool:
     return resource.is_stored or "list" in resource.verbs
 
 
-def _list_kind(resource: Resource) -> str:
+def _list_kind_name(resource: Resource) -> str:
     return (resource.custom and resource.custom.list_kind) or f"{resource.kind}List"
 
 
-def _list_name_of(resource: Resource) -> str:
-    return f"{_resource_component_name(resource).rpartition('.')[0]}.{_list_kind(resource)}"
+def _list_kind_component_name(resource: Resource) -> str:
+    return f"{_resource_component_name(resource).rpartition('.')[0]}.{_list_kind_name(resource)}"
 
 
-def _list_schema(resource: Resource) -> Document:
+def _list_kind_schema(resource: Resource) -> Document:
     items = {
         "description": "The objects.",
         "type": "array",
@@ -210,7 +210,7 @@ def _list_schema(resource: Resource) -> Document:
         "type": "object",
         "required": ["items"],
         "properties": _model_schema(core_v1.PodList)["properties"] | {"items": items},
-        "x-kubernetes-group-version-kind": [_gvk(resource) | {"kind": _list_kind(resource)}],
+        "x-kubernetes-group-version-kind": [_gvk(resource) | {"kind": _list_kind_name(resource)}],
     }
 
 
@@ -245,7 +245,8 @@ def _resource_paths(resource: Resource) -> Document:
 
 def _build_operation(resource: Resource, action: str, accepts: Sequence[str] = ()) -> Document:
     schema = {
-        "$ref": _REFERENCE + (_list_name_of(resource) if action == "list" else _resource_component_name(resource))
+        "$ref": _REFERENCE
+        + (_list_kind_component_name(resource) if action == "list" else _resource_component_name(resource))
     }
     operation: Document = {
         "tags": [resource.api_version.replace("/", "_")],
@@ -344,7 +345,7 @@ def _property_schema(model: type[msgspec.Struct], field: Field, description: str
         elif place == "JSONSchemaProps.dependencies":
             schema = {"type": "object", "additionalProperties": schema}
     else:
-        schema = _shape_schema(field.shape)
+        schema = _schema_of_field_type(field.shape)
     if "$ref" in schema:
         schema = {"allOf": [schema]}  # Keywords next to a `$ref` are ignored, so it is wrapped.
     rule = field_merge_rule(model, field.name)
@@ -362,11 +363,11 @@ def _property_schema(model: type[msgspec.Struct], field: Field, description: str
     return {"description": description, **schema}
 
 
-def _shape_schema(shape: FieldType) -> Document:
+def _schema_of_field_type(shape: FieldType) -> Document:
     if shape.form == "list" and shape.item:
-        return {"type": "array", "items": _shape_schema(shape.item)}
+        return {"type": "array", "items": _schema_of_field_type(shape.item)}
     if shape.form == "map" and shape.item:
-        return {"type": "object", "additionalProperties": _shape_schema(shape.item)}
+        return {"type": "object", "additionalProperties": _schema_of_field_type(shape.item)}
     if shape.model:
         return {"$ref": _REFERENCE + _model_component_name(shape.model)}
     if shape.form in _NAMED:

@@ -22,7 +22,7 @@ from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.control.apiserver.handler import UserRequestHandler
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.rules.clusterips import in_primary_family
+from minik8s.control.apiserver.rules.clusterips import endpoints_in_primary_ip_family
 from minik8s.control.apiserver.streams.forwarded_headers import UNSAID, forwarded_request_headers
 from minik8s.control.apiserver.streams.kubelet_lookup import (
     CONNECT_TIMEOUT_S,
@@ -33,7 +33,7 @@ from minik8s.control.apiserver.streams.kubelet_lookup import (
 from minik8s.kit.crypto.tls import unverified_context
 from minik8s.kit.net import upgrade
 from minik8s.kit.net.bytestream import SocketStream
-from minik8s.kit.net.http_client import open_session, send_writes_once
+from minik8s.kit.net.http_client import no_write_retry_middleware, open_session
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
 
 _SERVICE_LABEL = "kubernetes.io/service-name"
@@ -178,7 +178,7 @@ class ProxyBackends:
         ]
         if not addresses:
             raise errors.service_unavailable(f'no endpoints available for service "{target.name}"', retry_after_s=0)
-        address, number = self._rng.choice(in_primary_family(addresses, service))
+        address, number = self._rng.choice(endpoints_in_primary_ip_family(addresses, service))
         return self._require_allowed_address(address), number
 
     async def _kubelet_address(self, handler: UserRequestHandler, target: ProxyTarget) -> tuple[str, int]:
@@ -206,7 +206,7 @@ class ProxyBackends:
         if self._session is None:
             # No limits: each proxied request belongs to a client connection, and may last as long as that.
             self._session = open_session(
-                aiohttp.TCPConnector(limit=0), auto_decompress=False, middlewares=(send_writes_once,)
+                aiohttp.TCPConnector(limit=0), auto_decompress=False, middlewares=(no_write_retry_middleware,)
             )
         return self._session
 

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 
 from minik8s.api import errors
 from minik8s.api.request import JSON, Request
-from minik8s.control.apiserver.reads.list_options import is_true
+from minik8s.control.apiserver.reads.list_options import parse_boolean_parameter
 from minik8s.control.apiserver.resources import is_builtin_group
 
 _VERBS = {"GET": "get", "HEAD": "get", "POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
@@ -26,7 +26,7 @@ def parse(method: str, path: str, query: Mapping[str, str]) -> Request | None:
     if place is None:
         return None
     group, version, steps = place
-    is_watch = "watch" in query and is_true(query["watch"])
+    is_watch = "watch" in query and parse_boolean_parameter(query["watch"])
     is_old = steps[0] == "watch"
     if is_old:
         is_watch, steps = True, steps[1:]

@@ -5,13 +5,18 @@ from collections.abc import Sequence
 from typing import Any
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_1035_label_errors, dns_subdomain_errors, parse_api_group, path_segment_name
+from minik8s.api.syntax.names import (
+    dns_1035_label_errors,
+    dns_subdomain_errors,
+    parse_api_group,
+    path_segment_name_error,
+)
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
     duplicate_indices,
+    errors_to_invalid_causes,
     forbidden,
     invalid,
-    invalid_for_each_error,
     required,
     validate_one_of,
 )
@@ -47,7 +52,7 @@ def validate_match_resources(match: Document, path: str) -> list[Cause]:
             here, names = f"{path}.{name}[{index}]", rule.get("resourceNames", [])
             again = duplicate_indices(names)
             for number, each in enumerate(names):
-                if error := path_segment_name(each):
+                if error := path_segment_name_error(each):
                     causes.append(invalid(f"{here}.resourceNames[{number}]", each, error))
                 if number in again:
                     causes.append(duplicate(f"{here}.resourceNames[{number}]", each))
@@ -143,7 +148,7 @@ class PolicyExpressionValidator:
         if not expression.strip():
             self._variables[name] = environments.DYN
             return [required(path, "expression is not specified")]
-        self._variables[name], causes = environments.type_and_errors(expression, path, self._declared)
+        self._variables[name], causes = environments.result_type_and_compile_errors(expression, path, self._declared)
         return causes
 
     def expression_errors(
@@ -168,7 +173,7 @@ def validate_binding(spec: Document) -> list[Cause]:
     """Returns errors for the fields that both kinds of bindings have."""
     name, causes = spec.get("policyName", ""), []
     causes += (
-        invalid_for_each_error("spec.policyName", name, dns_subdomain_errors(name))
+        errors_to_invalid_causes("spec.policyName", name, dns_subdomain_errors(name))
         if name
         else [required("spec.policyName")]
     )
@@ -183,7 +188,7 @@ def validate_param_ref(reference: Document) -> list[Cause]:
     """Returns errors for the paramRef of a binding."""
     path, name, selector = "spec.paramRef", reference.get("name", ""), reference.get("selector")
     causes = []
-    if name and (error := path_segment_name(name)):
+    if name and (error := path_segment_name_error(name)):
         causes.append(invalid(f"{path}.name", name, error))
     if selector is not None:
         causes += validate_label_selector(selector, f"{path}.selector")

@@ -4,9 +4,9 @@ from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors, label_key_errors, label_value_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
+    errors_to_invalid_causes,
     forbidden,
     invalid,
-    invalid_for_each_error,
     required,
     validate_one_of,
 )
@@ -27,15 +27,17 @@ def validate_affinity(affinity: Document, path: str) -> list[Cause]:
     for index, preferred in enumerate(nodes.get(_PREFERRED, ())):
         place = f"{here}.{_PREFERRED}[{index}]"
         causes += _validate_weight(preferred, place)
-        causes += _validate_term(preferred.get("preference", {}), f"{place}.preference", is_required=False)
+        causes += _validate_node_selector_term(
+            preferred.get("preference", {}), f"{place}.preference", is_required=False
+        )
     for name in ("podAffinity", "podAntiAffinity"):
         pods, here = affinity.get(name, {}), f"{path}.{name}"
         for index, term in enumerate(pods.get(_REQUIRED, ())):
-            causes += _validate_pod_term(term, f"{here}.{_REQUIRED}[{index}]")
+            causes += _validate_pod_affinity_term(term, f"{here}.{_REQUIRED}[{index}]")
         for index, weighted in enumerate(pods.get(_PREFERRED, ())):
             place = f"{here}.{_PREFERRED}[{index}]"
             causes += _validate_weight(weighted, place)
-            causes += _validate_pod_term(weighted.get("podAffinityTerm", {}), f"{place}.podAffinityTerm")
+            causes += _validate_pod_affinity_term(weighted.get("podAffinityTerm", {}), f"{place}.podAffinityTerm")
     return causes
 
 
@@ -44,18 +46,18 @@ def _validate_weight(term: Document, path: str) -> list[Cause]:
     return [] if 1 <= weight <= 100 else [invalid(f"{path}.weight", weight, "must be in the range 1-100")]
 
 
-def _validate_pod_term(term: Document, path: str) -> list[Cause]:
+def _validate_pod_affinity_term(term: Document, path: str) -> list[Cause]:
     causes = []
     for name in ("labelSelector", "namespaceSelector"):
         if name in term:
             causes += validate_label_selector(term[name], f"{path}.{name}")
     for name in term.get("namespaces", ()):
-        causes += invalid_for_each_error(f"{path}.namespace", name, dns_label_errors(name))
+        causes += errors_to_invalid_causes(f"{path}.namespace", name, dns_label_errors(name))
     causes += _validate_label_keys(term, path)
     key, here = term.get("topologyKey", ""), f"{path}.topologyKey"
     if not key:
         causes.append(required(here, "can not be empty"))
-    return causes + invalid_for_each_error(here, key, label_key_errors(key))
+    return causes + errors_to_invalid_causes(here, key, label_key_errors(key))
 
 
 def validate_node_selector(selector: Document, path: str) -> list[Cause]:
@@ -67,18 +69,18 @@ def validate_node_selector(selector: Document, path: str) -> list[Cause]:
         cause
         for index, term in enumerate(terms)
         if term
-        for cause in _validate_term(term, f"{here}[{index}]", is_required=True)
+        for cause in _validate_node_selector_term(term, f"{here}[{index}]", is_required=True)
     ]
 
 
-def _validate_term(term: Document, path: str, *, is_required: bool) -> list[Cause]:
+def _validate_node_selector_term(term: Document, path: str, *, is_required: bool) -> list[Cause]:
     causes = []
     for index, requirement in enumerate(term.get("matchExpressions", ())):
         here = f"{path}.matchExpressions[{index}]"
         causes += _validate_requirement(requirement, here)
         if is_required:  # As upstream, values are not checked in preferred terms.
             for place, value in enumerate(requirement.get("values", ())):
-                causes += invalid_for_each_error(f"{here}.values[{place}]", value, label_value_errors(value))
+                causes += errors_to_invalid_causes(f"{here}.values[{place}]", value, label_value_errors(value))
     for index, requirement in enumerate(term.get("matchFields", ())):
         causes += _validate_field_requirement(requirement, f"{path}.matchFields[{index}]")
     return causes
@@ -99,7 +101,7 @@ def _validate_requirement(requirement: Document, path: str) -> list[Cause]:
                 causes.append(required(here, "must be specified single value when `operator` is 'Lt' or 'Gt'"))
         case _:
             causes.append(invalid(f"{path}.operator", operator, "not a valid selector operator"))
-    return causes + invalid_for_each_error(f"{path}.key", key, label_key_errors(key))
+    return causes + errors_to_invalid_causes(f"{path}.key", key, label_key_errors(key))
 
 
 def _validate_field_requirement(requirement: Document, path: str) -> list[Cause]:
@@ -112,7 +114,7 @@ def _validate_field_requirement(requirement: Document, path: str) -> list[Cause]
     if key != "metadata.name":
         return [*causes, invalid(f"{path}.key", key, "not a valid field selector key")]
     for index, value in enumerate(requirement.get("values", ())):
-        causes += invalid_for_each_error(f"{path}.values[{index}]", value, dns_subdomain_errors(value))
+        causes += errors_to_invalid_causes(f"{path}.values[{index}]", value, dns_subdomain_errors(value))
     return causes
 
 
@@ -164,7 +166,7 @@ def _validate_label_keys(term: Document, path: str) -> list[Cause]:
             causes.append(forbidden(f"{path}.{name}", "must not be specified when labelSelector is not set"))
         elif keys:
             for index, key in enumerate(keys):
-                causes += invalid_for_each_error(f"{path}.{name}[{index}]", key, label_key_errors(key))
+                causes += errors_to_invalid_causes(f"{path}.{name}[{index}]", key, label_key_errors(key))
     last, mismatches = {key: index for index, key in enumerate(same)}, set(mismatch_keys)
     seen = set((selector or {}).get("matchLabels", ()))
     for expression in (selector or {}).get("matchExpressions", ()):

@@ -7,17 +7,17 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_label_errors, parse_api_group, path_segment_name
+from minik8s.api.syntax.names import dns_label_errors, parse_api_group, path_segment_name_error
 from minik8s.api.syntax.quantity import parse
 from minik8s.control.apiserver.bodies.validation_causes import (
+    errors_to_invalid_causes,
     forbidden,
     invalid,
-    invalid_for_each_error,
     not_supported,
     required,
 )
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.rules.resourcenames import validate_container_name
+from minik8s.control.apiserver.rules.resourcenames import validate_container_resource_name
 
 # Metric type → its field.
 SOURCES = {
@@ -56,13 +56,13 @@ def _validate_metric(metric: Document, path: str, is_old: bool) -> list[Cause]:
     return causes
 
 
-def validate_reference(target: Document, path: str, *, needs_group: bool, is_old: bool) -> list[Cause]:
+def validate_cross_version_reference(target: Document, path: str, *, needs_group: bool, is_old: bool) -> list[Cause]:
     """Returns errors for the reference to an object. `is_old`: its apiVersion is not checked."""
     causes = []
     for field in ("kind", "name"):
         if not (text := target.get(field, "")):
             causes.append(required(f"{path}.{field}"))
-        elif error := path_segment_name(text):
+        elif error := path_segment_name_error(text):
             causes.append(invalid(f"{path}.{field}", text, error))
     version = target.get("apiVersion", "")
     if not is_old and (error := _api_version_error(version, needs_group)):
@@ -77,7 +77,7 @@ def _api_version_error(version: str, needs_group: bool) -> str:
         return str(error)
 
 
-def has_wrong_version(metrics: Sequence[Document]) -> bool:
+def has_invalid_object_api_version(metrics: Sequence[Document]) -> bool:
     """Whether a metric refers to an object with an invalid apiVersion."""
     objects = (each["object"] for each in metrics if "object" in each and each.get("type") == "Object")
     return any(_api_version_error(each.get("describedObject", {}).get("apiVersion", ""), False) for each in objects)
@@ -85,7 +85,7 @@ def has_wrong_version(metrics: Sequence[Document]) -> bool:
 
 def _validate_object_metric(source: Document, path: str, is_old: bool) -> list[Cause]:
     described = source.get("describedObject", {})
-    causes = validate_reference(described, f"{path}.describedObject", needs_group=False, is_old=is_old)
+    causes = validate_cross_version_reference(described, f"{path}.describedObject", needs_group=False, is_old=is_old)
     causes += _validate_metric_identifier(source, path) + _validate_metric_target(source, path)
     if not {"value", "averageValue"} & source.get("target", {}).keys():
         causes.append(required(f"{path}.target.averageValue", "must set either a target value or averageValue"))
@@ -121,11 +121,11 @@ def _validate_resource_metric(source: Document, path: str, is_old: bool) -> list
 def _validate_container_metric(source: Document, path: str, is_old: bool) -> list[Cause]:
     causes = []
     if name := source.get("name"):
-        causes += validate_container_name(name, f"{path}.name")
+        causes += validate_container_resource_name(name, f"{path}.name")
     else:
         causes.append(required(f"{path}.name", "must specify a resource name"))
     if container := source.get("container"):
-        causes += invalid_for_each_error(f"{path}.container", container, dns_label_errors(container))
+        causes += errors_to_invalid_causes(f"{path}.container", container, dns_label_errors(container))
     else:
         causes.append(required(f"{path}.container", "must specify a container"))
     return causes + _validate_metric_target(source, path) + _validate_resource_target(source, path)
@@ -148,7 +148,7 @@ def _validate_metric_identifier(source: Document, path: str) -> list[Cause]:
     name = source.get("metric", {}).get("name", "")
     if not name:
         return [required(f"{path}.metric.name", "must specify a metric name")]
-    error = path_segment_name(name)
+    error = path_segment_name_error(name)
     return [invalid(f"{path}.metric.name", name, error)] if error else []
 
 

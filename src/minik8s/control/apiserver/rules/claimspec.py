@@ -4,8 +4,8 @@ from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.api.syntax.quantity import parse
 from minik8s.control.apiserver.bodies.validation_causes import (
+    errors_to_invalid_causes,
     invalid,
-    invalid_for_each_error,
     required,
     validate_one_of,
 )
@@ -46,13 +46,13 @@ def validate_claim_spec(spec: Document, path: str) -> list[Cause]:
 
 def _validate_class_name(spec: Document, path: str, field: str) -> list[Cause]:
     name = spec.get(field)
-    return invalid_for_each_error(f"{path}.{field}", name, dns_subdomain_errors(name)) if name else []
+    return errors_to_invalid_causes(f"{path}.{field}", name, dns_subdomain_errors(name)) if name else []
 
 
 def _validate_data_source(source: Document, path: str) -> list[Cause]:
     causes = [required(f"{path}.{part}") for part in ("name", "kind") if not source.get(part)]
     if group := source.get("apiGroup"):
-        return causes + invalid_for_each_error(f"{path}.apiGroup", group, dns_subdomain_errors(group))
+        return causes + errors_to_invalid_causes(f"{path}.apiGroup", group, dns_subdomain_errors(group))
     if source.get("kind") != "PersistentVolumeClaim":
         why = "must be 'PersistentVolumeClaim' when referencing the default apiGroup"
         causes.append(invalid(path, source.get("kind", ""), why))

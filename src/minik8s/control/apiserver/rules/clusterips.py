@@ -10,8 +10,8 @@ from collections.abc import Sequence
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
+    errors_to_invalid_causes,
     invalid,
-    invalid_for_each_error,
     required,
     validate_one_of,
 )
@@ -44,7 +44,7 @@ def cluster_ips(service: Document) -> list[str]:
     return [address for address in spec.get("clusterIPs") or [spec.get("clusterIP")] if address]
 
 
-def in_primary_family(endpoints: list[tuple[str, int]], service: Document) -> list[tuple[str, int]]:
+def endpoints_in_primary_ip_family(endpoints: list[tuple[str, int]], service: Document) -> list[tuple[str, int]]:
     """Returns the endpoints, addresses with ports, in the primary IP family of the Service; all if it has none there.
 
     As upstream, the API server connects to a dual-stack Service in that family.
@@ -180,7 +180,7 @@ def _validate_addresses(addresses: list[str], families: list[str]) -> list[Cause
         wrong.append(invalid(_ADDRESSES, addresses, "'None' must be the first and only value"))
     for index, address in enumerate(addresses):
         if index or address != HEADLESS:
-            wrong += invalid_for_each_error(f"{_ADDRESSES}[{index}]", address, address_errors(address))
+            wrong += errors_to_invalid_causes(f"{_ADDRESSES}[{index}]", address, address_errors(address))
     causes = [invalid(_ADDRESSES, addresses, "may only hold up to 2 values")] if len(addresses) > 2 else []
     if wrong or addresses == [HEADLESS]:
         return wrong + causes
@@ -198,17 +198,19 @@ def validate_cluster_ips_update(new: Document, old: Document) -> list[Cause]:
     spec, before = new["spec"], old.get("spec", {})
     if "ExternalName" in (spec["type"], before.get("type")) or (is_headless(new) and is_headless(old)):
         return []
-    causes = _validate_list_update(
+    causes = _validate_ips_or_families_update(
         _ADDRESSES, "clusterIP", spec.get("clusterIPs", []), before.get("clusterIPs", []), spec
     )
     if is_headless(new) == is_headless(old):
-        causes += _validate_list_update(
+        causes += _validate_ips_or_families_update(
             _FAMILIES, "ipFamily", spec.get("ipFamilies", []), before.get("ipFamilies", []), spec
         )
     return causes
 
 
-def _validate_list_update(path: str, name: str, values: list[str], had: list[str], spec: Document) -> list[Cause]:
+def _validate_ips_or_families_update(
+    path: str, name: str, values: list[str], had: list[str], spec: Document
+) -> list[Cause]:
     if len(values) == len(had):
         changed = [index for index in range(len(had)) if values[index] != had[index]]
         # As upstream, the message about an IP family always names the first one.

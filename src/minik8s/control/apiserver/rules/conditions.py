@@ -7,8 +7,8 @@ from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import label_key_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
+    errors_to_invalid_causes,
     invalid,
-    invalid_for_each_error,
     required,
     too_long,
     validate_one_of,
@@ -34,7 +34,7 @@ def validate_conditions(conditions: Sequence[Document], path: str) -> list[Cause
         if kind in seen:
             causes.append(duplicate(f"{here}.type", kind))
         seen.add(kind)
-        causes += invalid_for_each_error(f"{here}.type", kind, label_key_errors(kind))
+        causes += errors_to_invalid_causes(f"{here}.type", kind, label_key_errors(kind))
         causes += validate_one_of(f"{here}.status", condition.get("status", ""), STATUSES)
         if condition.get("observedGeneration", 0) < 0:
             why = "must be greater than or equal to zero"

@@ -9,9 +9,9 @@ from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
+    errors_to_invalid_causes,
     forbidden,
     invalid,
-    invalid_for_each_error,
     required,
     validate_one_of,
 )
@@ -24,15 +24,15 @@ from minik8s.control.apiserver.rules.podcontext import ContainerValidationContex
 from minik8s.control.apiserver.rules.probe import (
     HOOKS,
     PROBES,
-    default_handler,
     default_probe,
+    set_probe_handler_defaults,
     validate_lifecycle,
     validate_probe,
 )
 from minik8s.control.apiserver.rules.resource_requirements import validate_resources
 from minik8s.control.apiserver.rules.restartpolicy import (
     validate_container_restart,
-    validate_no_restart_by_resize,
+    validate_init_resize_policy,
     validate_resize_policy,
 )
 from minik8s.control.apiserver.rules.securitycontext import validate_container_security
@@ -58,7 +58,7 @@ def default_container(container: Document) -> None:
     if lifecycle := container.get("lifecycle"):
         for name in HOOKS:
             if hook := lifecycle.get(name):
-                default_handler(hook)
+                set_probe_handler_defaults(hook)
         if lifecycle.pop("stopSignal", None) is not None and not lifecycle:
             del container["lifecycle"]
 
@@ -101,7 +101,7 @@ def validate_init_containers(
             causes += [
                 forbidden(f"{here}.{name}", _NOT_FOR_INIT) for name in ("lifecycle", *PROBES) if name in container
             ]
-        causes += validate_no_restart_by_resize(container, here)
+        causes += validate_init_resize_policy(container, here)
     return causes
 
 
@@ -109,7 +109,7 @@ def validate_container(container: Document, path: str, context: ContainerValidat
     """Returns errors for fields that all types of containers have."""
     name = container.get("name", "")
     causes = (
-        invalid_for_each_error(f"{path}.name", name, dns_label_errors(name)) if name else [required(f"{path}.name")]
+        errors_to_invalid_causes(f"{path}.name", name, dns_label_errors(name)) if name else [required(f"{path}.name")]
     )
     if not container.get("image"):
         causes.append(required(f"{path}.image"))

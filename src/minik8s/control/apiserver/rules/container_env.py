@@ -11,15 +11,15 @@ from minik8s.api.syntax.names import (
     label_key_errors,
 )
 from minik8s.control.apiserver.bodies.validation_causes import (
+    errors_to_invalid_causes,
     invalid,
-    invalid_for_each_error,
     not_found,
     not_supported,
     required,
 )
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.podcontext import each_container
-from minik8s.control.apiserver.rules.relative_paths import validate_no_steps_back
+from minik8s.control.apiserver.rules.relative_paths import validate_no_dot_dot_segment
 from minik8s.control.apiserver.rules.resourcenames import HUGE_PAGES
 
 _SOURCES = ("fieldRef", "resourceFieldRef", "configMapKeyRef", "secretKeyRef", "fileKeyRef")
@@ -68,12 +68,12 @@ def default_env(variables: Iterable[Document]) -> None:
     """Fills in the defaults of references in variables, as kube-apiserver."""
     for variable in variables:
         if source := variable.get("valueFrom"):
-            default_references(source)
+            default_downward_api_refs(source)
             if "fileKeyRef" in source:
                 source["fileKeyRef"].setdefault("optional", False)
 
 
-def default_references(source: Document) -> None:
+def default_downward_api_refs(source: Document) -> None:
     """Fills in the defaults of fieldRef and resourceFieldRef, in a variable or a downward API file."""
     if reference := source.get("fieldRef"):
         reference["apiVersion"] = reference.get("apiVersion") or "v1"
@@ -88,7 +88,9 @@ def validate_env(variables: Sequence[Document], path: str) -> list[Cause]:
         here = f"{path}[{index}]"
         name = variable.get("name", "")
         causes += (
-            invalid_for_each_error(f"{here}.name", name, env_name_errors(name)) if name else [required(f"{here}.name")]
+            errors_to_invalid_causes(f"{here}.name", name, env_name_errors(name))
+            if name
+            else [required(f"{here}.name")]
         )
         source = variable.get("valueFrom")
         if source is not None:
@@ -102,11 +104,11 @@ def validate_env_from(sources: Sequence[Document], path: str) -> list[Cause]:
     for index, source in enumerate(sources):
         here = f"{path}[{index}]"
         if prefix := source.get("prefix"):
-            causes += invalid_for_each_error(f"{here}.prefix", prefix, env_name_errors(prefix))
+            causes += errors_to_invalid_causes(f"{here}.prefix", prefix, env_name_errors(prefix))
         present = [name for name in ("configMapRef", "secretRef") if name in source]
         for kind in present:
             name, place = source[kind].get("name", ""), f"{here}.{kind}.name"
-            causes += invalid_for_each_error(place, name, dns_subdomain_errors(name)) if name else [required(place)]
+            causes += errors_to_invalid_causes(place, name, dns_subdomain_errors(name)) if name else [required(place)]
         if not present:
             causes.append(invalid(path, "", "must specify one of: `configMapRef` or `secretRef`"))
         elif len(present) > 1:
@@ -136,7 +138,7 @@ def _validate_value_from(source: Document, path: str, *, has_value: bool) -> lis
     if not present:
         why = "must specify one of: `fieldRef`, `resourceFieldRef`, `configMapKeyRef`, `secretKeyRef` or `fileKeyRef`"
         return [invalid(path, "", why)]
-    causes = [cause for name in present for cause in _validate_reference(name, source[name], f"{path}.{name}")]
+    causes = [cause for name in present for cause in _validate_env_source_ref(name, source[name], f"{path}.{name}")]
     if has_value:
         causes.append(invalid(path, "", "may not be specified when `value` is not empty"))
     elif len(present) > 1:
@@ -144,28 +146,28 @@ def _validate_value_from(source: Document, path: str, *, has_value: bool) -> lis
     return causes
 
 
-def _validate_reference(kind: str, reference: Document, path: str) -> list[Cause]:
+def _validate_env_source_ref(kind: str, reference: Document, path: str) -> list[Cause]:
     match kind:
         case "fieldRef":
             return validate_field_ref(reference, path, _FIELDS)
         case "resourceFieldRef":
-            return validate_amount_of(reference, path)
+            return validate_resource_field_ref(reference, path)
         case "fileKeyRef":
             return _validate_file_key_ref(reference, path)
     name, key = reference.get("name", ""), reference.get("key", "")
-    causes = invalid_for_each_error(f"{path}.name", name, dns_subdomain_errors(name))
+    causes = errors_to_invalid_causes(f"{path}.name", name, dns_subdomain_errors(name))
     return [
         *causes,
-        *(invalid_for_each_error(f"{path}.key", key, config_key_errors(key)) if key else [required(f"{path}.key")]),
+        *(errors_to_invalid_causes(f"{path}.key", key, config_key_errors(key)) if key else [required(f"{path}.key")]),
     ]
 
 
 def _validate_file_key_ref(reference: Document, path: str) -> list[Cause]:
     key, volume, place = (reference.get(field, "") for field in ("key", "volumeName", "path"))
-    causes = invalid_for_each_error(f"{path}.key", key, env_name_errors(key)) if key else [required(f"{path}.key")]
+    causes = errors_to_invalid_causes(f"{path}.key", key, env_name_errors(key)) if key else [required(f"{path}.key")]
     here = f"{path}.volumeName"
-    causes += invalid_for_each_error(here, volume, dns_label_errors(volume)) if volume else [required(here)]
-    return causes + (validate_no_steps_back(place, f"{path}.path") if place else [required(f"{path}.path")])
+    causes += errors_to_invalid_causes(here, volume, dns_label_errors(volume)) if volume else [required(here)]
+    return causes + (validate_no_dot_dot_segment(place, f"{path}.path") if place else [required(f"{path}.path")])
 
 
 def validate_field_ref(reference: Document, path: str, supported: Sequence[str]) -> list[Cause]:
@@ -183,14 +185,14 @@ def validate_field_ref(reference: Document, path: str, supported: Sequence[str])
             why = f"error converting fieldPath: field label does not support subscript: {field}"
             return [invalid(here, field, why)]
         key = key.lower() if owner == "metadata.annotations" else key
-        return invalid_for_each_error(path, key, label_key_errors(key))
+        return errors_to_invalid_causes(path, key, label_key_errors(key))
     field = "spec.nodeName" if field == "spec.host" else field
     if field not in _KNOWN_FIELDS:
         return [invalid(here, field, f"error converting fieldPath: field label not supported: {field}")]
     return [] if field in supported else [not_supported(here, field, supported)]
 
 
-def validate_amount_of(reference: Document, path: str, *, is_file: bool = False) -> list[Cause]:
+def validate_resource_field_ref(reference: Document, path: str, *, is_file: bool = False) -> list[Cause]:
     """Returns errors for a resourceFieldRef. In a volume it must name a container."""
     resource = reference.get("resource", "")
     causes = []

@@ -6,8 +6,8 @@ from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import port_name_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
+    errors_to_invalid_causes,
     invalid,
-    invalid_for_each_error,
     required,
     validate_one_of,
     validate_port_number,
@@ -25,7 +25,7 @@ def validate_ports(ports: Sequence[Document], path: str) -> list[Cause]:
         here = f"{path}[{index}]"
         if name := port.get("name", ""):
             if errors := port_name_errors(name):
-                causes += invalid_for_each_error(f"{here}.name", name, errors)
+                causes += errors_to_invalid_causes(f"{here}.name", name, errors)
             elif name in names:
                 causes.append(duplicate(f"{here}.name", name))
             names.add(name)
@@ -54,7 +54,7 @@ def validate_host_ports(containers: Sequence[Document], path: str) -> list[Cause
     return causes
 
 
-def validate_network_of_host(containers: Sequence[Document], path: str, *, is_pod: bool) -> list[Cause]:
+def validate_host_network_ports(containers: Sequence[Document], path: str, *, is_pod: bool) -> list[Cause]:
     """Returns errors for ports of a pod with hostNetwork, where hostPort must equal containerPort.
 
     In templates hostPort may be missing, because pods get it by default.

@@ -5,8 +5,8 @@ import json
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors, label_key_errors, label_value_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
+    errors_to_invalid_causes,
     invalid,
-    invalid_for_each_error,
     required,
     too_long,
     validate_one_of,
@@ -17,7 +17,7 @@ from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.devicenames import (
     validate_dns_label_name,
     validate_driver_name,
-    validate_fully_qualified,
+    validate_fully_qualified_name,
     validate_unique_items,
 )
 
@@ -52,7 +52,7 @@ def validate_device_requests(spec: Document, path: str) -> list[Cause]:
         causes = validate_request_references(constraint.get("requests", []), names, f"{path}.requests")
         for field in ("matchAttribute", "distinctAttribute"):  # as upstream, only the first one is checked
             if field in constraint:
-                return causes + validate_fully_qualified(constraint[field], f"{path}.{field}")
+                return causes + validate_fully_qualified_name(constraint[field], f"{path}.{field}")
         why = 'exactly one of "matchAttribute" or "distinctAttribute" is required, but multiple fields are set'
         return [*causes, required(path, why)]
 
@@ -129,10 +129,12 @@ def _validate_selector(selector: Document, path: str) -> list[Cause]:
     expression, here = selector["cel"].get("expression", ""), f"{path}.cel.expression"
     if len(expression.encode()) > _EXPRESSION_BYTES_MAX:
         return [too_long(here, _EXPRESSION_BYTES_MAX)]
-    from minik8s.control.apiserver.cel.device_selectors import selector_type  # Imported late, because it is slow.
+    from minik8s.control.apiserver.cel.device_selectors import (
+        selector_result_type,  # Imported late, because it is slow.
+    )
 
     try:
-        result = selector_type(expression)
+        result = selector_result_type(expression)
     except CelError as error:
         return [invalid(here, expression, f"compilation failed: {error.message}")]
     if result in (BOOL, DYN):
@@ -162,7 +164,7 @@ def _validate_subrequest(request: Document, path: str) -> list[Cause]:
 
 def _validate_request_fields(request: Document, path: str) -> list[Cause]:
     name, here = request.get("deviceClassName", ""), f"{path}.deviceClassName"
-    causes = invalid_for_each_error(here, name, dns_subdomain_errors(name)) if name else [required(here)]
+    causes = errors_to_invalid_causes(here, name, dns_subdomain_errors(name)) if name else [required(here)]
     causes += validate_selectors(request.get("selectors", []), f"{path}.selectors")
     mode, count = request["allocationMode"], request.get("count", 0)
     causes += validate_one_of(f"{path}.allocationMode", mode, ("All", "ExactCount"))
@@ -177,9 +179,9 @@ def _validate_request_fields(request: Document, path: str) -> list[Cause]:
 
 def _validate_toleration(toleration: Document, path: str) -> list[Cause]:
     key, operator, value, effect = (toleration.get(name, "") for name in ("key", "operator", "value", "effect"))
-    causes = invalid_for_each_error(f"{path}.key", key, label_key_errors(key)) if key else []
+    causes = errors_to_invalid_causes(f"{path}.key", key, label_key_errors(key)) if key else []
     if operator == "Equal":
-        causes += invalid_for_each_error(f"{path}.value", value, label_value_errors(value))
+        causes += errors_to_invalid_causes(f"{path}.value", value, label_value_errors(value))
     elif operator == "Exists" and value:
         causes.append(invalid(f"{path}.value", value, "must be empty for operator `Exists`"))
     else:

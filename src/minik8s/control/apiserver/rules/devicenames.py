@@ -8,8 +8,8 @@ from minik8s.api.syntax.names import c_identifier_errors, dns_label_errors, dns_
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
     duplicate_indices,
+    errors_to_invalid_causes,
     invalid,
-    invalid_for_each_error,
     required,
     too_long,
     too_many,
@@ -39,10 +39,10 @@ def validate_unique_items(
 
 def validate_dns_label_name(name: str, path: str) -> list[Cause]:
     """Returns errors for the name of a device, a device request or a counter set."""
-    return invalid_for_each_error(path, name, dns_label_errors(name))
+    return errors_to_invalid_causes(path, name, dns_label_errors(name))
 
 
-def validate_given_label(name: str, path: str) -> list[Cause]:
+def validate_required_dns_label(name: str, path: str) -> list[Cause]:
     """Does the same, but a missing name is reported as required."""
     return validate_dns_label_name(name, path) if name else [required(path)]
 
@@ -58,7 +58,7 @@ def validate_pool_name(name: str, path: str) -> list[Cause]:
         return [required(path)]
     causes = [too_long(path, _POOL_BYTES_MAX)] if len(name) > _POOL_BYTES_MAX else []
     return causes + [
-        cause for part in name.split("/") for cause in invalid_for_each_error(path, part, dns_subdomain_errors(part))
+        cause for part in name.split("/") for cause in errors_to_invalid_causes(path, part, dns_subdomain_errors(part))
     ]
 
 
@@ -77,10 +77,10 @@ def validate_qualified_name(name: str, path: str) -> list[Cause]:
             return [*causes, invalid(path, "", "the name must not be empty")]
     if len(identifier) > _IDENTIFIER_BYTES_MAX:
         causes.append(too_long(path, _IDENTIFIER_BYTES_MAX))
-    return causes + invalid_for_each_error(path, identifier, c_identifier_errors(identifier))
+    return causes + errors_to_invalid_causes(path, identifier, c_identifier_errors(identifier))
 
 
-def validate_fully_qualified(name: str, path: str) -> list[Cause]:
+def validate_fully_qualified_name(name: str, path: str) -> list[Cause]:
     """Does the same, but the domain is required."""
     causes = validate_qualified_name(name, path)
     if "/" not in name:
@@ -93,7 +93,7 @@ def validate_binding_conditions(conditions: list[str], failures: list[str], path
     """Returns errors for the bindingConditions and bindingFailureConditions of a device."""
 
     def validate(condition: str, here: str) -> list[Cause]:
-        return invalid_for_each_error(here, condition, label_key_errors(condition))
+        return errors_to_invalid_causes(here, condition, label_key_errors(condition))
 
     here, failures_path = f"{path}.bindingConditions", f"{path}.bindingFailureConditions"
     causes = validate_unique_items(conditions, _CONDITIONS_MAX, validate, here, str)

@@ -3,9 +3,9 @@
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors, search_domain_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
+    errors_to_invalid_causes,
     forbidden,
     invalid,
-    invalid_for_each_error,
     required,
     too_long,
 )
@@ -34,7 +34,7 @@ def validate_dns(spec: Document, path: str) -> list[Cause]:
         why = f"must not have more than {_NAMESERVERS_MAX} nameservers"
         causes.append(invalid(f"{path}.nameservers", servers, why))
     for index, server in enumerate(servers):
-        causes += invalid_for_each_error(f"{path}.nameservers[{index}]", server, address_errors(server))
+        causes += errors_to_invalid_causes(f"{path}.nameservers[{index}]", server, address_errors(server))
     if len(searches) > _SEARCHES_MAX:
         causes.append(invalid(f"{path}.searches", searches, f"must not have more than {_SEARCHES_MAX} search paths"))
     if len(" ".join(searches)) > _SEARCH_CHARS_MAX:
@@ -43,7 +43,7 @@ def validate_dns(spec: Document, path: str) -> list[Cause]:
     for index, search in enumerate(searches):
         if search != ".":
             domain = search.removesuffix(".")
-            causes += invalid_for_each_error(f"{path}.searches[{index}]", domain, search_domain_errors(domain))
+            causes += errors_to_invalid_causes(f"{path}.searches[{index}]", domain, search_domain_errors(domain))
     for index, option in enumerate(config.get("options", ())):
         if not option.get("name"):
             causes.append(required(f"{path}.options[{index}]", "must not be empty"))
@@ -55,9 +55,9 @@ def validate_host_aliases(aliases: list[Document], path: str) -> list[Cause]:
     causes = []
     for index, alias in enumerate(aliases):
         address = alias.get("ip", "")
-        causes += invalid_for_each_error(f"{path}[{index}].ip", address, address_errors(address))
+        causes += errors_to_invalid_causes(f"{path}[{index}].ip", address, address_errors(address))
         for place, name in enumerate(alias.get("hostnames", ())):
-            causes += invalid_for_each_error(f"{path}[{index}].hostnames[{place}]", name, dns_subdomain_errors(name))
+            causes += errors_to_invalid_causes(f"{path}[{index}].hostnames[{place}]", name, dns_subdomain_errors(name))
     return causes
 
 
@@ -74,4 +74,4 @@ def validate_hostname_override(spec: Document, path: str) -> list[Cause]:
     ]
     if len(name.encode()) > _HOSTNAME_BYTES_MAX:
         causes.append(too_long(here, _HOSTNAME_BYTES_MAX))
-    return causes + invalid_for_each_error(here, name, dns_subdomain_errors(name))
+    return causes + errors_to_invalid_causes(here, name, dns_subdomain_errors(name))

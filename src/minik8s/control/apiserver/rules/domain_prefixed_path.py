@@ -4,7 +4,7 @@ import re
 
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors
-from minik8s.control.apiserver.bodies.validation_causes import invalid, invalid_for_each_error
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, invalid
 
 _PATH = r"[A-Za-z0-9/\-._~%!$&'()*+,;=:]+"
 
@@ -14,7 +14,7 @@ def validate_domain_path(text: str, path: str) -> list[Cause]:
     domain, _, rest = text.partition("/")
     if not domain or not rest:
         return [invalid(path, text, 'must be a domain-prefixed path (such as "acme.io/foo")')]
-    causes = invalid_for_each_error(path, domain, dns_subdomain_errors(domain))
+    causes = errors_to_invalid_causes(path, domain, dns_subdomain_errors(domain))
     if not re.fullmatch(_PATH, rest, re.ASCII):
         causes.append(invalid(path, rest, f"Invalid path (regex used for validation is '{_PATH}')"))
     return causes

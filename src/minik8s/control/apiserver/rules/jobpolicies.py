@@ -4,9 +4,9 @@ from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import label_key_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
+    errors_to_invalid_causes,
     inconsistent_field,
     invalid,
-    invalid_for_each_error,
     required,
     too_long,
     too_many,
@@ -46,7 +46,7 @@ def _validate_failure_rule(rule: Document, path: str, spec: Document, containers
         causes.append(too_many(f"{path}.onPodConditions", len(patterns), _PATTERNS_MAX))
     for index, pattern in enumerate(patterns):
         here, kind = f"{path}.onPodConditions[{index}]", pattern.get("type", "")
-        causes += invalid_for_each_error(f"{here}.type", kind, label_key_errors(kind))
+        causes += errors_to_invalid_causes(f"{here}.type", kind, label_key_errors(kind))
         causes += _validate_required_enum(pattern.get("status", ""), f"{here}.status", STATUSES)
     if codes is not None and patterns:
         causes.append(inconsistent_field(path, "specifying both OnExitCodes and OnPodConditions is not supported"))

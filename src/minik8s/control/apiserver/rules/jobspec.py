@@ -95,7 +95,7 @@ def _validate_restart_policy(spec: Document, path: str) -> list[Cause]:
     return []
 
 
-def validate_no_selector(spec: Document, path: str) -> list[Cause]:
+def forbid_job_template_selector(spec: Document, path: str) -> list[Cause]:
     """Returns errors for a jobTemplate with a selector, which CronJobs do not support."""
     causes = []
     if "selector" in spec:

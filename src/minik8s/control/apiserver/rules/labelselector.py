@@ -2,7 +2,7 @@
 
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import label_key_errors, label_value_errors
-from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, invalid_for_each_error, required
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, forbidden, invalid, required
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.objectmeta import validate_labels
 
@@ -24,7 +24,7 @@ def validate_label_selector(selector: Document, path: str) -> list[Cause]:
             case _:
                 causes.append(invalid(f"{here}.operator", operator, "not a valid selector operator"))
         key = expression.get("key", "")
-        causes += invalid_for_each_error(f"{here}.key", key, label_key_errors(key))
+        causes += errors_to_invalid_causes(f"{here}.key", key, label_key_errors(key))
         for place, value in enumerate(values):
-            causes += invalid_for_each_error(f"{here}.values[{place}]", value, label_value_errors(value))
+            causes += errors_to_invalid_causes(f"{here}.values[{place}]", value, label_value_errors(value))
     return causes

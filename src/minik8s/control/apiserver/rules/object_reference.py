@@ -1,8 +1,8 @@
 """Validation of object references: group, kind and name."""
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_subdomain_errors, path_segment_name
-from minik8s.control.apiserver.bodies.validation_causes import invalid, invalid_for_each_error, required
+from minik8s.api.syntax.names import dns_subdomain_errors, path_segment_name_error
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, invalid, required
 from minik8s.control.apiserver.resource import Document
 
 
@@ -10,13 +10,13 @@ def validate_reference(reference: Document, path: str) -> list[Cause]:
     """Returns errors for a reference to an object of any kind."""
     causes = []
     if "apiGroup" in reference:
-        causes += invalid_for_each_error(
+        causes += errors_to_invalid_causes(
             f"{path}.apiGroup", reference["apiGroup"], dns_subdomain_errors(reference["apiGroup"])
         )
     for field in ("kind", "name"):
         text, here = reference.get(field, ""), f"{path}.{field}"
         if not text:
             causes.append(required(here))
-        elif why := path_segment_name(text):
+        elif why := path_segment_name_error(text):
             causes.append(invalid(here, text, why))
     return causes

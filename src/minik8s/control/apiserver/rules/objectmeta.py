@@ -5,7 +5,7 @@ Labels and annotations of pod templates follow the same rules, so functions take
 
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import label_key_errors, label_value_errors
-from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, invalid_for_each_error, too_long
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, forbidden, invalid, too_long
 from minik8s.control.apiserver.resource import Document
 
 ANNOTATIONS_BYTES_MAX = 256 * 1024
@@ -39,8 +39,8 @@ def validate_labels(labels: dict[str, str], path: str) -> list[Cause]:
     """Returns errors for labels, or for a selector that is a map of labels."""
     causes = []
     for key, value in labels.items():
-        causes += invalid_for_each_error(path, key, label_key_errors(key))
-        causes += invalid_for_each_error(path, value, label_value_errors(value))
+        causes += errors_to_invalid_causes(path, key, label_key_errors(key))
+        causes += errors_to_invalid_causes(path, value, label_value_errors(value))
     return causes
 
 
@@ -48,7 +48,7 @@ def validate_annotations(annotations: dict[str, str], path: str) -> list[Cause]:
     """Returns errors for annotations: invalid keys, or too large in total."""
     causes = []
     for key in annotations:
-        causes += invalid_for_each_error(path, key, label_key_errors(key.lower()))
+        causes += errors_to_invalid_causes(path, key, label_key_errors(key.lower()))
     size_bytes = sum(len(key.encode()) + len(value.encode()) for key, value in annotations.items())
     if size_bytes > ANNOTATIONS_BYTES_MAX:
         causes.append(too_long(path, ANNOTATIONS_BYTES_MAX))
@@ -76,7 +76,7 @@ def _validate_owner_references(owners: list[Document], path: str) -> list[Cause]
 def _validate_finalizers(finalizers: list[str], path: str, *, is_builtin: bool) -> list[Cause]:
     causes = []
     for finalizer in finalizers:
-        causes += invalid_for_each_error(path, finalizer, label_key_errors(finalizer))
+        causes += errors_to_invalid_causes(path, finalizer, label_key_errors(finalizer))
     if {"orphan", "foregroundDeletion"} <= set(finalizers):
         causes.append(invalid(path, finalizers, "finalizer orphan and foregroundDeletion cannot be both set"))
     if is_builtin:  # As upstream, checked twice.
@@ -90,4 +90,4 @@ def validate_finalizer(finalizer: str, path: str) -> list[Cause]:
     errors = label_key_errors(finalizer)
     if "/" not in finalizer and finalizer not in STANDARD_FINALIZERS:
         errors = [*errors, "name is neither a standard finalizer name nor is it fully qualified"]
-    return invalid_for_each_error(path, finalizer, errors)
+    return errors_to_invalid_causes(path, finalizer, errors)

@@ -8,9 +8,9 @@ from collections.abc import Callable
 
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors
-from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, invalid_for_each_error, required
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, forbidden, invalid, required
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.rules.storagesource import validate_driver
+from minik8s.control.apiserver.rules.storagesource import validate_csi_driver_name
 from minik8s.control.apiserver.rules.volumesource import validate_source
 
 # In upstream's order: the first source is validated, any further one is an error.
@@ -66,14 +66,14 @@ def validate_sources(spec: Document, path: str) -> list[Cause]:
 
 
 def _validate_csi(source: Document, path: str) -> list[Cause]:
-    causes = validate_driver(source.get("driver", ""), f"{path}.driver")
+    causes = validate_csi_driver_name(source.get("driver", ""), f"{path}.driver")
     if not source.get("volumeHandle"):
         causes.append(required(f"{path}.volumeHandle"))
     for field in _CSI_SECRETS:
         if field in source:
             for part, errors_of in (("name", dns_subdomain_errors), ("namespace", dns_label_errors)):
                 text, here = source[field].get(part, ""), f"{path}.{field}.{part}"
-                causes += invalid_for_each_error(here, text, errors_of(text)) if text else [required(here)]
+                causes += errors_to_invalid_causes(here, text, errors_of(text)) if text else [required(here)]
     return causes
 
 
@@ -88,7 +88,7 @@ def _validate_gluster_endpoints(source: Document, path: str) -> list[Cause]:
     namespace, here = source.get("endpointsNamespace"), f"{path}.endpointsNamespace"
     if namespace == "":
         return [invalid(here, "", "if the endpointnamespace is set, it must be a valid namespace name")]
-    return invalid_for_each_error(here, namespace, dns_label_errors(namespace)) if namespace else []
+    return errors_to_invalid_causes(here, namespace, dns_label_errors(namespace)) if namespace else []
 
 
 def _validate_secret_ref(source: Document, path: str) -> list[Cause]:

@@ -107,7 +107,7 @@ def validate_annotation_changes(new: Document, old: Document) -> list[Cause]:
     return causes + validate_pod_annotations(after, new["spec"], "metadata.annotations")
 
 
-def validate_profiles_agree(annotations: Mapping[str, str], spec: Document, path: str) -> list[Cause]:
+def validate_profiles_match_fields(annotations: Mapping[str, str], spec: Document, path: str) -> list[Cause]:
     """Returns errors for profiles that differ between annotation and field."""
     if not has_profile_annotations(annotations):
         return []
@@ -115,7 +115,7 @@ def validate_profiles_agree(annotations: Mapping[str, str], spec: Document, path
     causes = []
     if SECCOMP_OF_POD in annotations and "seccompProfile" in context:
         here = f"{path}.securityContext.seccompProfile"
-        causes += _validate_profile_matches(annotations[SECCOMP_OF_POD], context["seccompProfile"], here, "seccomp")
+        causes += _profile_mismatch_errors(annotations[SECCOMP_OF_POD], context["seccompProfile"], here, "seccomp")
     containers = list(each_container(spec, path))
     for prefix, field, what in ((SECCOMP, "seccompProfile", "seccomp"), (APPARMOR, "appArmorProfile", "apparmor")):
         if what == "apparmor" and spec.get("os", {}).get("name") == "windows":
@@ -126,11 +126,11 @@ def validate_profiles_agree(annotations: Mapping[str, str], spec: Document, path
             if what == "apparmor":
                 profile = profile or context.get(field)
             if value is not None and profile is not None:
-                causes += _validate_profile_matches(value, profile, f"{place}.securityContext.{field}", what)
+                causes += _profile_mismatch_errors(value, profile, f"{place}.securityContext.{field}", what)
     return causes
 
 
-def _validate_profile_matches(value: str, profile: Document, path: str, what: str) -> list[Cause]:
+def _profile_mismatch_errors(value: str, profile: Document, path: str, what: str) -> list[Cause]:
     kind = profile.get("type", "")
     if kind == "Localhost" and value.startswith(_LOCALHOST):
         if value.removeprefix(_LOCALHOST) == profile.get("localhostProfile"):

@@ -16,7 +16,7 @@ _AMOUNTS = ("limits", "requests")
 _ONLY = "only cpu and memory resources are mutable"
 
 
-def write_resize(old: Document, update: Document) -> Document:
+def apply_resize_to_pod(old: Document, update: Document) -> Document:
     """Returns the old pod with the given resources and resize policies.
 
     Renamed, added or removed containers are kept, so that validation reports them.
@@ -59,7 +59,7 @@ def validate_resize(new: Document, old: Document) -> list[Cause]:
     running = [each for each in status.get("containerStatuses", ()) if "running" in each.get("state", {})]
     if running and "resources" not in running[0]:
         causes.append(forbidden("spec", "Pod running on node without support for resize"))
-    causes += _pod_level_errors(new["spec"].get("resources"), old["spec"].get("resources"))
+    causes += _pod_level_resource_errors(new["spec"].get("resources"), old["spec"].get("resources"))
     if renamed := list(_container_order_errors(new["spec"], old["spec"])):
         return causes + renamed
     for part in reversed(_PARTS):
@@ -69,7 +69,7 @@ def validate_resize(new: Document, old: Document) -> list[Cause]:
     return causes
 
 
-def _pod_level_errors(after: Document | None, before: Document | None) -> Iterator[Cause]:
+def _pod_level_resource_errors(after: Document | None, before: Document | None) -> Iterator[Cause]:
     """Returns errors for changes of pod-level resources."""
     if after is None and before is None:
         return

@@ -12,9 +12,9 @@ from minik8s.api.syntax.quantity import parse
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
     duplicate_indices,
+    errors_to_invalid_causes,
     forbidden,
     invalid,
-    invalid_for_each_error,
     required,
     validate_one_of,
 )
@@ -27,14 +27,14 @@ from minik8s.control.apiserver.rules.container import (
     validate_init_containers,
 )
 from minik8s.control.apiserver.rules.container_env import validate_env_file_volumes
-from minik8s.control.apiserver.rules.containerport import validate_network_of_host
+from minik8s.control.apiserver.rules.containerport import validate_host_network_ports
 from minik8s.control.apiserver.rules.dns import validate_dns, validate_host_aliases, validate_hostname_override
 from minik8s.control.apiserver.rules.ephemeralcontainers import validate_ephemeral_containers
 from minik8s.control.apiserver.rules.objectmeta import validate_labels
 from minik8s.control.apiserver.rules.podcontext import ContainerValidationContext
 from minik8s.control.apiserver.rules.resource_requirements import validate_pod_level_resources, validate_resources
 from minik8s.control.apiserver.rules.resourcenames import HUGE_PAGES
-from minik8s.control.apiserver.rules.securitycontext import validate_own_users, validate_pod_security
+from minik8s.control.apiserver.rules.securitycontext import validate_host_users_conflicts, validate_pod_security
 from minik8s.control.apiserver.rules.toleration import EFFECTS as EFFECTS
 from minik8s.control.apiserver.rules.toleration import validate_tolerations as validate_tolerations
 from minik8s.control.apiserver.rules.volume import default_volume, validate_volumes
@@ -99,9 +99,9 @@ def _pod_spec_errors(spec: Document, path: str, *, is_pod: bool) -> list[Cause]:
     causes += validate_pod_claims(claims, f"{path}.resourceClaims")
     causes += _container_errors(spec, path, context)
     if "resources" in spec:
-        causes += _validate_whole_resources(spec, f"{path}.resources", context.claims)
+        causes += _validate_pod_spec_resources(spec, f"{path}.resources", context.claims)
     if spec.get("hostNetwork"):
-        causes += validate_network_of_host(spec.get("containers", ()), f"{path}.containers", is_pod=is_pod)
+        causes += validate_host_network_ports(spec.get("containers", ()), f"{path}.containers", is_pod=is_pod)
     causes += validate_one_of(f"{path}.restartPolicy", spec.get("restartPolicy"), RESTART_POLICIES)
     causes += validate_one_of(f"{path}.dnsPolicy", spec.get("dnsPolicy"), DNS_POLICIES)
     causes += validate_labels(spec.get("nodeSelector", {}), f"{path}.nodeSelector")
@@ -110,11 +110,11 @@ def _pod_spec_errors(spec: Document, path: str, *, is_pod: bool) -> list[Cause]:
         causes += validate_affinity(spec["affinity"], f"{path}.affinity")
     if "dnsConfig" in spec or spec.get("dnsPolicy") == "None":
         causes += validate_dns(spec, f"{path}.dnsConfig")
-    causes += _validate_gates(spec, path)
+    causes += _validate_pod_gates(spec, path)
     if "topologySpreadConstraints" in spec:
         causes += validate_topology_spread(spec["topologySpreadConstraints"], f"{path}.topologySpreadConstraints")
     causes += validate_host_processes(spec, path)
-    causes += validate_own_users(spec, path)
+    causes += validate_host_users_conflicts(spec, path)
     causes += validate_hostname_override(spec, path)
     causes += _validate_remaining_fields(spec, path)
     causes += validate_env_file_volumes(spec, path)
@@ -137,7 +137,7 @@ def _image_errors(spec: Document, path: str) -> Iterator[Cause]:
             yield from validate_image(container, f"{path}.{part}[{index}]")
 
 
-def _validate_whole_resources(spec: Document, path: str, claims: frozenset[str]) -> list[Cause]:
+def _validate_pod_spec_resources(spec: Document, path: str, claims: frozenset[str]) -> list[Cause]:
     """Returns errors for pod-level resources, which the containers share."""
     if spec.get("os", {}).get("name") == "windows":
         return [forbidden(path, "may not be set for a windows pod")]
@@ -158,16 +158,18 @@ def _validate_whole_resources(spec: Document, path: str, claims: frozenset[str])
     return causes
 
 
-def _validate_gates(spec: Document, path: str) -> list[Cause]:
+def _validate_pod_gates(spec: Document, path: str) -> list[Cause]:
     """Returns errors for schedulingGates and readinessGates."""
     causes = []
     for index, gate in enumerate(spec.get("readinessGates", ())):
         name = gate.get("conditionType", "")
-        causes += invalid_for_each_error(f"{path}.readinessGates[{index}].conditionType", name, label_key_errors(name))
+        causes += errors_to_invalid_causes(
+            f"{path}.readinessGates[{index}].conditionType", name, label_key_errors(name)
+        )
     gates = [gate.get("name", "") for gate in spec.get("schedulingGates", ())]
     again = duplicate_indices(gates)
     for index, name in enumerate(gates):
-        causes += invalid_for_each_error(f"{path}.schedulingGates[{index}]", name, label_key_errors(name))
+        causes += errors_to_invalid_causes(f"{path}.schedulingGates[{index}]", name, label_key_errors(name))
         if index in again:
             causes.append(duplicate(f"{path}.schedulingGates[{index}]", name))
     return causes
@@ -175,18 +177,20 @@ def _validate_gates(spec: Document, path: str) -> list[Cause]:
 
 def _validate_remaining_fields(spec: Document, path: str) -> list[Cause]:
     """Returns errors for the remaining fields, mostly names."""
-    causes = _validate_names(spec, path, {"serviceAccountName": dns_subdomain_errors, "nodeName": dns_subdomain_errors})
+    causes = _validate_name_fields(
+        spec, path, {"serviceAccountName": dns_subdomain_errors, "nodeName": dns_subdomain_errors}
+    )
     deadline = spec.get("activeDeadlineSeconds", 1)
     if not 1 <= deadline <= _INT32_MAX:
         why = f"must be between 1 and {_INT32_MAX}, inclusive"
         causes.append(invalid(f"{path}.activeDeadlineSeconds", deadline, why))
-    causes += _validate_names(spec, path, {"hostname": dns_label_errors, "subdomain": dns_label_errors})
+    causes += _validate_name_fields(spec, path, {"hostname": dns_label_errors, "subdomain": dns_label_errors})
     causes += validate_tolerations(spec.get("tolerations", ()), f"{path}.tolerations")
     if "hostAliases" in spec:
         causes += validate_host_aliases(spec["hostAliases"], f"{path}.hostAliases")
-    causes += _validate_names(spec, path, {"priorityClassName": dns_subdomain_errors})
+    causes += _validate_name_fields(spec, path, {"priorityClassName": dns_subdomain_errors})
     if (name := spec.get("runtimeClassName")) is not None:
-        causes += invalid_for_each_error(f"{path}.runtimeClassName", name, dns_subdomain_errors(name))
+        causes += errors_to_invalid_causes(f"{path}.runtimeClassName", name, dns_subdomain_errors(name))
     if "preemptionPolicy" in spec:
         causes += validate_one_of(
             f"{path}.preemptionPolicy", spec["preemptionPolicy"], ("PreemptLowerPriority", "Never")
@@ -196,12 +200,12 @@ def _validate_remaining_fields(spec: Document, path: str) -> list[Cause]:
     return causes + (validate_os(spec, path) if "os" in spec else [])
 
 
-def _validate_names(spec: Document, path: str, rules: Mapping[str, Callable[[str], list[str]]]) -> list[Cause]:
+def _validate_name_fields(spec: Document, path: str, rules: Mapping[str, Callable[[str], list[str]]]) -> list[Cause]:
     return [
         cause
         for field, errors_of in rules.items()
         if (value := spec.get(field))
-        for cause in invalid_for_each_error(f"{path}.{field}", value, errors_of(value))
+        for cause in errors_to_invalid_causes(f"{path}.{field}", value, errors_of(value))
     ]
 
 
@@ -216,7 +220,7 @@ def validate_pod_claims(claims: Sequence[Document], path: str) -> list[Cause]:
         elif name in names:
             causes.append(duplicate(f"{here}.name", name))
         else:
-            causes += invalid_for_each_error(f"{here}.name", name, dns_label_errors(name))
+            causes += errors_to_invalid_causes(f"{here}.name", name, dns_label_errors(name))
             names.add(name)
         present = [source for source in _CLAIM_SOURCES if source in claim]
         if len(present) > 1:
@@ -226,5 +230,5 @@ def validate_pod_claims(claims: Sequence[Document], path: str) -> list[Cause]:
             why = "must specify one of: `resourceClaimName`, `resourceClaimTemplateName`"
             causes.append(invalid(here, claim, why))
         for source in present:
-            causes += invalid_for_each_error(f"{here}.{source}", claim[source], dns_subdomain_errors(claim[source]))
+            causes += errors_to_invalid_causes(f"{here}.{source}", claim[source], dns_subdomain_errors(claim[source]))
     return causes

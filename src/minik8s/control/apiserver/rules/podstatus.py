@@ -7,9 +7,9 @@ from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors, label_key_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
+    errors_to_invalid_causes,
     forbidden,
     invalid,
-    invalid_for_each_error,
     required,
     too_long,
     validate_immutable,
@@ -18,7 +18,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.ip_addresses import address_errors, address_warnings
 from minik8s.control.apiserver.rules.podannotations import validate_annotation_changes
-from minik8s.control.apiserver.rules.restartpolicy import all_may_restart, may_restart
+from minik8s.control.apiserver.rules.restartpolicy import has_restart_all_containers_rule, may_restart
 from minik8s.control.apiserver.rules.securitycontext import validate_user_and_group_ids
 
 # Field of container statuses → field of the containers in the spec.
@@ -33,7 +33,7 @@ _MESSAGE_BYTES_MAX = 1024
 _NOT_NEGATIVE = "must be a non-negative integer"
 
 
-def complete_status(new: Document, old: Document) -> None:
+def fill_omitted_status_fields(new: Document, old: Document) -> None:
     """Keeps fields that a status update omits, and fills in duplicate fields, as kube-apiserver."""
     status, before = new.get("status"), old.get("status", {})
     if status is None:
@@ -82,11 +82,11 @@ def validate_pod_status(new: Document, old: Document) -> list[Cause]:
         causes.append(invalid("status.observedGeneration", status["observedGeneration"], _NOT_NEGATIVE))
     causes += validate_immutable("status.qosClass", status.get("qosClass", ""), before.get("qosClass", ""))
     for name, part in _STATUSES.items():
-        if not all_may_restart(spec) or name == "ephemeralContainerStatuses":
+        if not has_restart_all_containers_rule(spec) or name == "ephemeralContainerStatuses":
             causes += _illegal_restart_errors(status.get(name, ()), before.get(name, ()), spec, f"status.{name}", part)
     causes += _claim_status_errors(status.get("resourceClaimStatuses", ()), spec, "status.resourceClaimStatuses")
     if (extended := status.get("extendedResourceClaimStatus")) is not None:
-        causes += _extended_claim_errors(extended, spec, "status.extendedResourceClaimStatus")
+        causes += _extended_resource_claim_errors(extended, spec, "status.extendedResourceClaimStatus")
     causes += _address_errors(status, before, "podIPs")
     if hosts := status.get("hostIPs"):
         if status.get("hostIP", "") != hosts[0].get("ip", ""):
@@ -103,7 +103,7 @@ def validate_pod_status(new: Document, old: Document) -> list[Cause]:
     return causes
 
 
-def warn_of_pod_status(pod: Document, old: Document | None) -> list[str]:
+def pod_status_ip_warnings(pod: Document, old: Document | None) -> list[str]:
     """Returns warnings for addresses that are not in canonical form."""
     return [
         warning
@@ -119,14 +119,14 @@ def _condition_errors(conditions: Sequence[Document]) -> Iterator[Cause]:
         if condition.get("observedGeneration", 0) < 0:
             yield invalid(f"{here}.observedGeneration", condition["observedGeneration"], _NOT_NEGATIVE)
         if kind not in _SYSTEM_CONDITIONS:
-            yield from invalid_for_each_error(f"{here}.Type", kind, label_key_errors(kind))
+            yield from errors_to_invalid_causes(f"{here}.Type", kind, label_key_errors(kind))
 
 
 def _validate_nominated_node(status: Document, before: Document, spec: Document) -> list[Cause]:
     name, path = status.get("nominatedNodeName", ""), "status.nominatedNodeName"
     if not name or name == before.get("nominatedNodeName"):
         return []
-    causes = invalid_for_each_error(path, name, dns_subdomain_errors(name))
+    causes = errors_to_invalid_causes(path, name, dns_subdomain_errors(name))
     if spec.get("nodeName"):
         causes.append(forbidden(path, "may not be set on pods that are already bound to a node"))
     return causes
@@ -165,11 +165,11 @@ def _claim_status_errors(statuses: Sequence[Document], spec: Document, path: str
         seen.add(name)
         if "resourceClaimName" in status:
             claim = status["resourceClaimName"]
-            causes += invalid_for_each_error(f"{here}.resourceClaimName", claim, dns_subdomain_errors(claim))
+            causes += errors_to_invalid_causes(f"{here}.resourceClaimName", claim, dns_subdomain_errors(claim))
     return causes
 
 
-def _extended_claim_errors(status: Document, spec: Document, path: str) -> list[Cause]:
+def _extended_resource_claim_errors(status: Document, spec: Document, path: str) -> list[Cause]:
     """Returns errors for the ResourceClaim that was created for extended resources of containers."""
     containers = {
         each.get("name", ""): each.get("resources", {}).get("requests", {})
@@ -191,13 +191,15 @@ def _extended_claim_errors(status: Document, spec: Document, path: str) -> list[
                 "spec.containers.resources.requests"
             )
             causes.append(invalid(f"{here}[{index}].resourceName", resource, why))
-        causes += invalid_for_each_error(f"{path}.requestName", request, dns_label_errors(request))
+        causes += errors_to_invalid_causes(f"{path}.requestName", request, dns_label_errors(request))
         if key in seen:
             causes += [duplicate(f"{here}[{index}].{field}", mapping.get(field, "")) for field in fields]
         seen.add(key)
     claim = status.get("resourceClaimName", "")
     place = f"{path}.resourceClaimName"
-    return causes + (invalid_for_each_error(place, claim, dns_subdomain_errors(claim)) if claim else [required(place)])
+    return causes + (
+        errors_to_invalid_causes(place, claim, dns_subdomain_errors(claim)) if claim else [required(place)]
+    )
 
 
 def _address_errors(status: Document, before: Document, name: str) -> list[Cause]:
@@ -207,7 +209,7 @@ def _address_errors(status: Document, before: Document, name: str) -> list[Cause
     causes = []
     for index, address in enumerate(addresses):
         if address not in old_addresses:
-            causes += invalid_for_each_error(f"{path}[{index}]", address, address_errors(address))
+            causes += errors_to_invalid_causes(f"{path}[{index}]", address, address_errors(address))
     if len(addresses) > 1 and not causes and len({ip_address(each).version for each in addresses}) != len(addresses):
         why = "may specify no more than one IP for each IP family"
         causes.append(invalid(path, status[name], why))

@@ -4,7 +4,7 @@ from functools import partial
 
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.selectors import label_selector_matches
-from minik8s.api.validation_causes import stop_when_full
+from minik8s.api.validation_causes import validate_until_cause_limit
 from minik8s.control.apiserver.bodies.validation_causes import (
     forbidden,
     invalid,
@@ -19,7 +19,7 @@ from minik8s.control.apiserver.rules.objectmeta import validate_annotations, val
 from minik8s.control.apiserver.rules.podannotations import (
     drop_obsolete_annotations,
     validate_pod_annotations,
-    validate_profiles_agree,
+    validate_profiles_match_fields,
 )
 from minik8s.control.apiserver.rules.podspec import default_pod_spec, validate_pod_spec
 
@@ -42,7 +42,7 @@ def validate_workload(spec: Document, path: str = "spec", *, owner: str = "Repli
         return [*causes, invalid(f"{path}.selector", selector, "invalid label selector")]
     causes += validate_selector_matches(template, selector, f"{path}.template")
     causes += validate_template(template, f"{path}.template")
-    return causes + validate_always_restarts(template.get("spec", {}), f"{path}.template.spec", owner=owner)
+    return causes + validate_restart_policy_always(template.get("spec", {}), f"{path}.template.spec", owner=owner)
 
 
 def validate_selector(selector: Document | None, path: str, *, noun: str) -> list[Cause]:
@@ -58,14 +58,14 @@ def validate_selector(selector: Document | None, path: str, *, noun: str) -> lis
     return causes
 
 
-def validate_same_selector(new: Document, old: Document) -> list[Cause]:
+def validate_selector_unchanged(new: Document, old: Document) -> list[Cause]:
     """Returns an error if the selector of a workload changes."""
     return validate_immutable("spec.selector", new["spec"].get("selector"), old["spec"].get("selector"))
 
 
 def is_valid_selector(selector: Document | None) -> bool:
     """Whether a selector is valid."""
-    return selector is None or not stop_when_full(partial(validate_label_selector, selector, ""))
+    return selector is None or not validate_until_cause_limit(partial(validate_label_selector, selector, ""))
 
 
 def validate_selector_matches(template: Document, selector: Document | None, path: str) -> list[Cause]:
@@ -87,14 +87,14 @@ def validate_template(template: Document, path: str) -> list[Cause]:
         causes += validate_annotations(annotations, f"{path}.annotations")
         causes += validate_pod_annotations(annotations, spec, f"{path}.annotations")
     causes += validate_pod_spec(spec, f"{path}.spec")
-    causes += validate_profiles_agree(annotations, spec, f"{path}.spec")
+    causes += validate_profiles_match_fields(annotations, spec, f"{path}.spec")
     if spec.get("ephemeralContainers"):
         why = "ephemeral containers not allowed in pod template"
         causes.append(forbidden(f"{path}.spec.ephemeralContainers", why))
     return causes
 
 
-def validate_always_restarts(spec: Document, path: str, *, owner: str) -> list[Cause]:
+def validate_restart_policy_always(spec: Document, path: str, *, owner: str) -> list[Cause]:
     """Returns errors for a template whose restartPolicy is not Always."""
     causes = []
     if spec.get("restartPolicy") in ("Never", "OnFailure"):

@@ -49,8 +49,8 @@ def _spec_update_errors(spec: Document, before: Document) -> Iterator[Cause]:
     yield from _toleration_errors(spec.get("tolerations", ()), before.get("tolerations", ()))
     yield from _scheduling_gate_errors(spec.get("schedulingGates", ()), before.get("schedulingGates", ()))
     if before.get("schedulingGates"):
-        yield from _placement_errors(spec, before)
-        spec = _with_old_place(spec, before)
+        yield from _node_placement_change_errors(spec, before)
+        spec = _with_old_selector_and_affinity(spec, before)
     fixed = _reset_mutable_fields(spec, before)
     old_fields = _without_dropped_fields(before)
     if changed := sorted(key for key in fixed.keys() | old_fields.keys() if fixed.get(key) != old_fields.get(key)):
@@ -68,7 +68,7 @@ def _without_dropped_fields(before: Document) -> Document:
     return before
 
 
-def _placement_errors(spec: Document, before: Document) -> Iterator[Cause]:
+def _node_placement_change_errors(spec: Document, before: Document) -> Iterator[Cause]:
     """Returns errors for changes of node selector and affinity. While a pod is gated, they may become stricter."""
     selector, old_selector = spec.get("nodeSelector", {}), before.get("nodeSelector", {})
     if not old_selector.items() <= selector.items():
@@ -97,7 +97,7 @@ def _node_selector_terms(spec: Document) -> Sequence[Document]:
     return terms
 
 
-def _with_old_place(spec: Document, before: Document) -> Document:
+def _with_old_selector_and_affinity(spec: Document, before: Document) -> Document:
     """Returns the spec with the nodeSelector and node affinity of the old one."""
     fixed = {key: value for key, value in spec.items() if key not in ("nodeSelector", "affinity")}
     affinity = {key: value for key, value in spec.get("affinity", {}).items() if key != "nodeAffinity"}

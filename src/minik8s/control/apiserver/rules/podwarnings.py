@@ -49,14 +49,14 @@ _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 _PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
 
 
-def warn_of_pod(pod: Document, old: Document | None) -> Iterator[str]:
+def new_pod_warnings(pod: Document, old: Document | None) -> Iterator[str]:
     """Returns the warnings for a new pod."""
     if old is None:
         yield from _name_warnings(pod, "the Pod's hostname")
         yield from _pod_template_warnings(pod, "")
 
 
-def warning_of_template(*steps: str) -> Callable[[Document, Document | None], Iterator[str]]:
+def make_template_warnings_hook(*steps: str) -> Callable[[Document, Document | None], Iterator[str]]:
     """Returns the `warn` hook for a kind whose pod template is at this path."""
     path = ".".join(steps) + "."
 
@@ -88,15 +88,15 @@ def _pod_template_warnings(template: Document, path: str) -> Iterator[str]:
         yield f"{path}metadata.annotations[{key}]: {_ANNOTATIONS[key]}"
     if volumes := spec.get("volumes"):
         yield from _volume_warnings(volumes, f"{here}.volumes")
-    yield from _duplicate_warnings(spec.get("hostAliases", ()), "ip", f"{here}.hostAliases")
-    yield from _duplicate_warnings(spec.get("imagePullSecrets", ()), "name", f"{here}.imagePullSecrets")
+    yield from _duplicate_item_warnings(spec.get("hostAliases", ()), "ip", f"{here}.hostAliases")
+    yield from _duplicate_item_warnings(spec.get("imagePullSecrets", ()), "name", f"{here}.imagePullSecrets")
     for index, secret in enumerate(spec.get("imagePullSecrets", ())):
         if not secret.get("name"):
             yield f'{here}.imagePullSecrets[{index}].name: invalid empty name ""'
     if overhead := spec.get("overhead"):
-        yield from _fraction_warnings(overhead, f"{here}.overhead", _BYTES)
+        yield from _fractional_quantity_warnings(overhead, f"{here}.overhead", _BYTES)
     if has_profile_annotations(annotations):
-        yield from _profile_warnings(spec, annotations, f"{path}metadata.annotations", is_pod=not path)
+        yield from _security_annotation_warnings(spec, annotations, f"{path}metadata.annotations", is_pod=not path)
     containers = list(each_container(spec, here))
     for container, place in containers:
         if resources := container.get("resources"):
@@ -175,7 +175,7 @@ def _volume_warnings(volumes: Sequence[Document], path: str) -> Iterator[str]:
     yield from overlap_warnings(volumes)
 
 
-def _profile_warnings(spec: Document, annotations: Document, path: str, *, is_pod: bool) -> Iterator[str]:
+def _security_annotation_warnings(spec: Document, annotations: Document, path: str, *, is_pod: bool) -> Iterator[str]:
     """Returns warnings for AppArmor and seccomp profiles that are set only by annotations."""
     context = spec.get("securityContext", {})
     if SECCOMP_OF_POD in annotations and "seccompProfile" not in context:
@@ -192,7 +192,7 @@ def _profile_warnings(spec: Document, annotations: Document, path: str, *, is_po
             yield f"{path}[{key}]: {APPARMOR_IS_OLD}"
 
 
-def _duplicate_warnings(items: Sequence[Document], field: str, path: str) -> Iterator[str]:
+def _duplicate_item_warnings(items: Sequence[Document], field: str, path: str) -> Iterator[str]:
     seen = set()
     for index, item in enumerate(items):
         value = item.get(field, "")
@@ -205,10 +205,10 @@ def fractional_byte_warnings(resources: Document, path: str, names: Sequence[str
     """Returns warnings for limits and requests with fractions of a byte."""
     for part in ("limits", "requests"):
         if amounts := resources.get(part):
-            yield from _fraction_warnings(amounts, f"{path}.{part}", names)
+            yield from _fractional_quantity_warnings(amounts, f"{path}.{part}", names)
 
 
-def _fraction_warnings(amounts: Document, path: str, names: Sequence[str]) -> Iterator[str]:
+def _fractional_quantity_warnings(amounts: Document, path: str, names: Sequence[str]) -> Iterator[str]:
     for name in names:
         value = amounts.get(name, "0")
         if value[-1] in "mun":  # A canonical quantity with a fraction has one of these suffixes.

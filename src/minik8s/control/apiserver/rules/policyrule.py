@@ -3,8 +3,13 @@
 from collections.abc import Callable
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_subdomain_errors, path_segment_name
-from minik8s.control.apiserver.bodies.validation_causes import invalid, invalid_for_each_error, not_supported, required
+from minik8s.api.syntax.names import dns_subdomain_errors, path_segment_name_error
+from minik8s.control.apiserver.bodies.validation_causes import (
+    errors_to_invalid_causes,
+    invalid,
+    not_supported,
+    required,
+)
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
@@ -21,7 +26,7 @@ def validate_rules(role: Document, *, namespaced: bool) -> list[Cause]:
     ]
 
 
-def keep_emptied_rules(new: Document, old: Document) -> None:
+def keep_empty_rules_list_on_update(new: Document, old: Document) -> None:
     """Leaves an empty list when an update removes all rules. As upstream, the client then owns the field."""
     if "rules" in old:
         new.setdefault("rules", [])
@@ -68,7 +73,7 @@ def validate_binding(binding: Document, *, roles: tuple[str, ...], namespaced: b
     name = role.get("name", "")
     if not name:
         causes.append(required("roleRef.name"))
-    elif error := path_segment_name(name):
+    elif error := path_segment_name_error(name):
         causes.append(invalid("roleRef.name", name, error))
     for index, subject in enumerate(binding.get("subjects", ())):
         causes += _validate_subject(subject, f"subjects[{index}]", namespaced=namespaced)
@@ -84,7 +89,7 @@ def _validate_subject(subject: Document, path: str, *, namespaced: bool) -> list
         causes.append(not_supported(f"{path}.apiGroup", group, [_SUBJECT_GROUPS[kind]]))
     if kind == "ServiceAccount":
         if name:
-            causes += invalid_for_each_error(f"{path}.name", name, dns_subdomain_errors(name))
+            causes += errors_to_invalid_causes(f"{path}.name", name, dns_subdomain_errors(name))
         if not namespaced and not subject.get("namespace"):
             causes.append(required(f"{path}.namespace"))
     return causes

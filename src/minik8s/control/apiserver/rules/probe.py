@@ -6,9 +6,9 @@ from typing import Any
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import port_name_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
+    errors_to_invalid_causes,
     forbidden,
     invalid,
-    invalid_for_each_error,
     required,
     validate_non_negative,
     validate_one_of,
@@ -32,10 +32,10 @@ def default_probe(probe: Document) -> None:
     for name, value in (("timeoutSeconds", 1), ("periodSeconds", 10), ("successThreshold", 1), ("failureThreshold", 3)):
         if not probe.get(name):
             probe[name] = value
-    default_handler(probe)
+    set_probe_handler_defaults(probe)
 
 
-def default_handler(handler: Document) -> None:
+def set_probe_handler_defaults(handler: Document) -> None:
     """Fills in the path and scheme of an httpGet action."""
     if (request := handler.get("httpGet")) is not None:
         request["path"] = request.get("path") or "/"
@@ -107,4 +107,4 @@ def validate_port_reference(port: Any, path: str) -> list[Cause]:
     """Returns errors for a port given by number or by name."""
     if isinstance(port, int):
         return validate_port_number(path, port)
-    return invalid_for_each_error(path, port, port_name_errors(port))
+    return errors_to_invalid_causes(path, port, port_name_errors(port))

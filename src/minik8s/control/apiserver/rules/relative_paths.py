@@ -4,20 +4,20 @@ from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import invalid
 
 
-def has_steps_back(text: str) -> bool:
+def has_dot_dot_segment(text: str) -> bool:
     """Whether a path contains `..`."""
     return ".." in text.split("/")
 
 
-def validate_no_steps_back(text: str, path: str) -> list[Cause]:
+def validate_no_dot_dot_segment(text: str, path: str) -> list[Cause]:
     """Returns an error for a path that contains `..`."""
-    return [invalid(path, text, "must not contain '..'")] if has_steps_back(text) else []
+    return [invalid(path, text, "must not contain '..'")] if has_dot_dot_segment(text) else []
 
 
 def validate_descending_path(text: str, path: str) -> list[Cause]:
     """Returns errors for a path that is absolute or contains `..`."""
     causes = [invalid(path, text, "must be a relative path")] if text.startswith("/") else []
-    return causes + validate_no_steps_back(text, path)
+    return causes + validate_no_dot_dot_segment(text, path)
 
 
 def validate_volume_file_path(text: str, path: str) -> list[Cause]:

@@ -8,9 +8,9 @@ from minik8s.api.syntax.names import dns_label_errors
 from minik8s.api.syntax.quantity import integer_value, parse
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
+    errors_to_invalid_causes,
     forbidden,
     invalid,
-    invalid_for_each_error,
     not_found,
     required,
 )
@@ -19,8 +19,8 @@ from minik8s.control.apiserver.rules.resourcenames import (
     COMPUTE,
     HUGE_PAGES,
     is_overcommit_allowed,
-    validate_container_name,
-    validate_pod_name,
+    validate_container_resource_name,
+    validate_pod_level_resource_name,
     validate_quantity,
 )
 
@@ -32,7 +32,9 @@ def validate_resources(resources: Document, path: str, claims: frozenset[str] = 
     """Returns errors for the resources of a container. `claims` are the names of the pod's resourceClaims."""
     if not resources:
         return []
-    return _validate_requirements(resources, path, validate_container_name) + _validate_claims(resources, path, claims)
+    return _validate_requirements(resources, path, validate_container_resource_name) + _validate_claims(
+        resources, path, claims
+    )
 
 
 def validate_pod_level_resources(resources: Document, path: str, claims: frozenset[str]) -> list[Cause]:
@@ -40,7 +42,7 @@ def validate_pod_level_resources(resources: Document, path: str, claims: frozens
     why = "claims may not be set for Resources at pod-level"
     return [
         *([forbidden(f"{path}.claims", why)] if "claims" in resources else ()),
-        *_validate_requirements(resources, path, validate_pod_name),
+        *_validate_requirements(resources, path, validate_pod_level_resource_name),
         *_validate_claims(resources, path, claims),
     ]
 
@@ -114,7 +116,7 @@ def _validate_claims(resources: Document, path: str, claims: frozenset[str]) -> 
         else:
             key = f"{name}/{request}" if request else name
             if request:
-                causes += invalid_for_each_error(f"{here}.request", request, dns_label_errors(request))
+                causes += errors_to_invalid_causes(f"{here}.request", request, dns_label_errors(request))
             if key in seen:
                 causes.append(duplicate(here, key))
             elif not request:

@@ -8,9 +8,9 @@ from typing import Any
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors, label_key_errors, label_value_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
+    errors_to_invalid_causes,
     forbidden,
     invalid,
-    invalid_for_each_error,
     required,
     too_long,
     too_many,
@@ -23,8 +23,8 @@ from minik8s.control.apiserver.rules.deviceclaim import EFFECTS
 from minik8s.control.apiserver.rules.devicenames import (
     validate_binding_conditions,
     validate_dns_label_name,
-    validate_given_label,
     validate_qualified_name,
+    validate_required_dns_label,
     validate_unique_items,
 )
 
@@ -84,7 +84,9 @@ def validate_counter_sets(sets: list[Document], path: str) -> list[Cause]:
 
 def validate_node_name(name: str, path: str, why_given: str) -> list[Cause]:
     """Returns errors for a nodeName, which may be absent but not empty."""
-    return invalid_for_each_error(path, name, dns_subdomain_errors(name)) if name else [invalid(path, name, why_given)]
+    return (
+        errors_to_invalid_causes(path, name, dns_subdomain_errors(name)) if name else [invalid(path, name, why_given)]
+    )
 
 
 def _validate_attribute(attribute: Mapping[str, Any], path: str) -> list[Cause]:
@@ -117,14 +119,14 @@ def _validate_attribute_value(value: Any, path: str, *, is_version: bool) -> lis
 def _validate_taint(taint: Document, path: str) -> list[Cause]:
     key, value, effect = (taint.get(name, "") for name in ("key", "value", "effect"))
     return [
-        *invalid_for_each_error(f"{path}.key", key, label_key_errors(key)),
-        *invalid_for_each_error(f"{path}.value", value, label_value_errors(value)),
+        *errors_to_invalid_causes(f"{path}.key", key, label_key_errors(key)),
+        *errors_to_invalid_causes(f"{path}.value", value, label_value_errors(value)),
         *(validate_one_of(f"{path}.effect", effect, EFFECTS) if effect else [required(f"{path}.effect")]),
     ]
 
 
 def _validate_counters(counted: Document, path: str, *, key: str) -> list[Cause]:
-    causes, here = validate_given_label(counted.get(key, ""), f"{path}.{key}"), f"{path}.counters"
+    causes, here = validate_required_dns_label(counted.get(key, ""), f"{path}.{key}"), f"{path}.counters"
     counters = counted.get("counters", {})
     if not counters:
         return [*causes, required(here)]

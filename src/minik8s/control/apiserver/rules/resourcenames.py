@@ -6,7 +6,7 @@ A name without a domain must be a standard resource. One with a domain is an ext
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import label_key_errors
 from minik8s.api.syntax.quantity import parse
-from minik8s.control.apiserver.bodies.validation_causes import invalid, invalid_for_each_error, not_supported
+from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, invalid, not_supported
 
 HUGE_PAGES = "hugepages-"
 COMPUTE = ("cpu", "memory")
@@ -29,28 +29,28 @@ _QUOTAS |= {"requests.storage"}
 _REQUESTS = "requests."
 
 
-def validate_name(name: str, path: str) -> list[Cause]:
+def validate_resource_name(name: str, path: str) -> list[Cause]:
     """Returns errors for the name of any resource."""
-    if causes := invalid_for_each_error(path, name, label_key_errors(name)):
+    if causes := errors_to_invalid_causes(path, name, label_key_errors(name)):
         return causes
     if "/" in name or name == "storage" or is_quota_resource(name):
         return []
     return [invalid(path, name, "must be a standard resource type or fully qualified")]
 
 
-def validate_quota_name(name: str, path: str) -> list[Cause]:
+def validate_quota_resource_name(name: str, path: str) -> list[Cause]:
     """Returns errors for a resource name in a ResourceQuota."""
-    causes = validate_name(name, path)
+    causes = validate_resource_name(name, path)
     if "/" not in name and not is_quota_resource(name):
         causes.append(invalid(path, name, "must be a standard resource for quota"))
     return causes
 
 
-def validate_container_name(name: str, path: str) -> list[Cause]:
+def validate_container_resource_name(name: str, path: str) -> list[Cause]:
     """Returns errors for a resource name in a container."""
     if name in _FOR_CONTAINERS:
         return []
-    causes = validate_name(name, path)
+    causes = validate_resource_name(name, path)
     if "/" not in name:
         if not name.startswith(HUGE_PAGES):
             causes.append(invalid(path, name, "must be a standard resource for containers"))
@@ -59,11 +59,11 @@ def validate_container_name(name: str, path: str) -> list[Cause]:
     return causes
 
 
-def validate_pod_name(name: str, path: str) -> list[Cause]:
+def validate_pod_level_resource_name(name: str, path: str) -> list[Cause]:
     """Returns errors for a resource name in pod-level resources."""
     if name in COMPUTE:
         return []
-    if causes := validate_name(name, path):
+    if causes := validate_resource_name(name, path):
         return causes
     return [] if name.startswith(HUGE_PAGES) else [not_supported(path, name, ("cpu", HUGE_PAGES, "memory"))]
 

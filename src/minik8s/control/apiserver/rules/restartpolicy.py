@@ -68,7 +68,7 @@ def validate_resize_policy(policies: list[Document], path: str, *, pod_restarts:
     return causes
 
 
-def validate_no_restart_by_resize(container: Document, path: str) -> list[Cause]:
+def validate_init_resize_policy(container: Document, path: str) -> list[Cause]:
     """Returns errors for an init container (no sidecar) that a resize would restart."""
     if is_sidecar(container):
         return []
@@ -80,7 +80,7 @@ def validate_no_restart_by_resize(container: Document, path: str) -> list[Cause]
     ]
 
 
-def all_may_restart(spec: Document) -> bool:
+def has_restart_all_containers_rule(spec: Document) -> bool:
     """Whether a rule of any container can restart all containers of the pod."""
     return any(
         rule.get("action") == "RestartAllContainers"
@@ -98,13 +98,13 @@ def may_restart(container: Document, spec: Document, exit_code: int) -> bool:
         ):
             return True
         if container["restartPolicy"] in _POLICIES:
-            return _policy_restarts(container["restartPolicy"], exit_code)
-    return _policy_restarts(spec.get("restartPolicy", "Always"), exit_code)
+            return _policy_restarts_on_exit_code(container["restartPolicy"], exit_code)
+    return _policy_restarts_on_exit_code(spec.get("restartPolicy", "Always"), exit_code)
 
 
 def _matches_exit_code(codes: Any, exit_code: int) -> bool:
     return codes is not None and (exit_code in codes.get("values", ())) == (codes.get("operator") == "In")
 
 
-def _policy_restarts(policy: str, exit_code: int) -> bool:
+def _policy_restarts_on_exit_code(policy: str, exit_code: int) -> bool:
     return policy == "Always" or (policy == "OnFailure" and exit_code != 0)

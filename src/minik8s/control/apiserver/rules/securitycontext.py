@@ -55,7 +55,7 @@ def validate_pod_security(spec: Document, path: str) -> list[Cause]:
     return causes
 
 
-def validate_own_users(spec: Document, path: str) -> list[Cause]:
+def validate_host_users_conflicts(spec: Document, path: str) -> list[Cause]:
     """Returns errors for fields that cannot be combined with `hostUsers: false`."""
     if spec.get("hostUsers", True):
         return []

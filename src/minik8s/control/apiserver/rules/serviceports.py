@@ -6,8 +6,8 @@ from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, label_key_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
+    errors_to_invalid_causes,
     forbidden,
-    invalid_for_each_error,
     required,
     validate_one_of,
     validate_port_number,
@@ -23,7 +23,7 @@ def validate_ports(ports: list[Document], path: str) -> list[Cause]:
     for index, port in enumerate(ports):
         here, name = f"{path}[{index}]", port.get("name", "")
         if name:
-            causes += invalid_for_each_error(f"{here}.name", name, dns_label_errors(name))
+            causes += errors_to_invalid_causes(f"{here}.name", name, dns_label_errors(name))
             if name in names:
                 causes.append(duplicate(f"{here}.name", name))
             names.add(name)
@@ -33,7 +33,7 @@ def validate_ports(ports: list[Document], path: str) -> list[Cause]:
         causes += validate_one_of(f"{here}.protocol", port["protocol"], PROTOCOLS)
         causes += validate_port_reference(port["targetPort"], f"{here}.targetPort")
         if "appProtocol" in port:
-            causes += invalid_for_each_error(
+            causes += errors_to_invalid_causes(
                 f"{here}.appProtocol", port["appProtocol"], label_key_errors(port["appProtocol"])
             )
     return causes
@@ -54,7 +54,7 @@ def validate_port_conflicts(ports: list[Document], path: str, kind: str) -> list
     ]
     places = [(port["protocol"], port.get("port", 0)) for port in ports]
     return causes + [
-        duplicate(f"{path}[{index}]", _as_go_shows(*places[index])) for index in _duplicate_indexes(places)
+        duplicate(f"{path}[{index}]", _port_as_go_struct(*places[index])) for index in _duplicate_indexes(places)
     ]
 
 
@@ -64,6 +64,6 @@ def _duplicate_indexes(places: list[tuple[str, int]]) -> list[int]:
     return [index for index, place in enumerate(places) if first[place] != index]
 
 
-def _as_go_shows(protocol: str, port: int) -> dict[str, Any]:
+def _port_as_go_struct(protocol: str, port: int) -> dict[str, Any]:
     """Returns a duplicate port as upstream's message shows it: a Go struct with empty fields."""
     return {"Name": "", "Protocol": protocol, "AppProtocol": None, "Port": port, "TargetPort": 0, "NodePort": 0}

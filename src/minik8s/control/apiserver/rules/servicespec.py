@@ -6,9 +6,9 @@
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors, label_key_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
+    errors_to_invalid_causes,
     forbidden,
     invalid,
-    invalid_for_each_error,
     required,
     validate_one_of,
     validate_port_number,
@@ -49,7 +49,7 @@ def wants_node_ports(service: Document) -> bool:
     return spec.get("type") == "NodePort"
 
 
-def needs_health_check(service: Document) -> bool:
+def needs_health_check_node_port(service: Document) -> bool:
     """Whether the Service needs a healthCheckNodePort, at which load balancers check nodes for endpoints."""
     return is_load_balancer(service) and service["spec"].get("externalTrafficPolicy") == "Local"
 
@@ -110,7 +110,7 @@ def validate_service(service: Document) -> list[Cause]:
     causes += validate_cluster_ips(service)
     for index, external in enumerate(spec.get("externalIPs", ())):
         errors = address_errors(external) or endpoint_ip_errors(external)
-        causes += invalid_for_each_error(f"spec.externalIPs[{index}]", external, errors)
+        causes += errors_to_invalid_causes(f"spec.externalIPs[{index}]", external, errors)
     causes += validate_one_of("spec.type", kind, TYPES)
     causes += validate_port_conflicts(ports, "spec.ports", kind)
     causes += _validate_source_ranges(service)
@@ -136,7 +136,7 @@ def _validate_external_name(spec: Document) -> list[Cause]:
     ]
     name = spec.get("externalName", "").removesuffix(".")
     return causes + (
-        invalid_for_each_error("spec.externalName", name, dns_subdomain_errors(name))
+        errors_to_invalid_causes("spec.externalName", name, dns_subdomain_errors(name))
         if name
         else [required("spec.externalName")]
     )
@@ -164,14 +164,14 @@ def _validate_source_ranges(service: Document) -> list[Cause]:
         return []
     causes = [] if is_load_balancer(service) else [forbidden(path, _BALANCED_ALONE)]
     return causes + [
-        cause for here, network in places for cause in invalid_for_each_error(here, network, network_errors(network))
+        cause for here, network in places for cause in errors_to_invalid_causes(here, network, network_errors(network))
     ]
 
 
 def _validate_balancer_class(name: str, kind: str) -> list[Cause]:
     if kind != "LoadBalancer":
         return [forbidden("spec.loadBalancerClass", _BALANCED_ALONE)]
-    return invalid_for_each_error("spec.loadBalancerClass", name, label_key_errors(name))
+    return errors_to_invalid_causes("spec.loadBalancerClass", name, label_key_errors(name))
 
 
 def _validate_traffic_policies(service: Document) -> list[Cause]:
@@ -183,7 +183,7 @@ def _validate_traffic_policies(service: Document) -> list[Cause]:
         why = "may only be set for externally-accessible services"
         causes.append(invalid("spec.externalTrafficPolicy", policy, why))
     number = spec.get("healthCheckNodePort", 0)
-    if needs_health_check(service):
+    if needs_health_check_node_port(service):
         causes += validate_port_number("spec.healthCheckNodePort", number) if number else []
     elif number:
         why = "may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'"
@@ -200,7 +200,7 @@ def validate_service_update(new: Document, old: Document) -> list[Cause]:
     classes = [each.get("spec", {}).get("loadBalancerClass") for each in (new, old)]
     if is_load_balancer(new) and is_load_balancer(old) and classes[0] != classes[1]:
         causes.append(invalid("spec.loadBalancerClass", classes[0], "may not change once set"))
-    if needs_health_check(new) and needs_health_check(old):
+    if needs_health_check_node_port(new) and needs_health_check_node_port(old):
         number, had = (each["spec"].get("healthCheckNodePort") for each in (new, old))
         if had and number != had:
             causes.append(forbidden("spec.healthCheckNodePort", "field is immutable"))

@@ -6,9 +6,9 @@ It has the addresses of the load balancer. An Ingress has the same fields, excep
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
+    errors_to_invalid_causes,
     forbidden,
     invalid,
-    invalid_for_each_error,
     validate_one_of,
 )
 from minik8s.control.apiserver.resource import Document
@@ -68,7 +68,7 @@ def _ingress_entries(document: Document) -> list[Document]:
 
 def _validate_address(entry: Document, here: str) -> list[Cause]:
     address = entry.get("ip")
-    return invalid_for_each_error(f"{here}.ip", address, address_errors(address)) if address else []
+    return errors_to_invalid_causes(f"{here}.ip", address, address_errors(address)) if address else []
 
 
 def _validate_ip_mode(entry: Document, here: str) -> list[Cause]:
@@ -83,7 +83,7 @@ def _validate_hostname(entry: Document, here: str) -> list[Cause]:
     name = entry.get("hostname")
     if not name:
         return []
-    causes = invalid_for_each_error(f"{here}.hostname", name, dns_subdomain_errors(name))
+    causes = errors_to_invalid_causes(f"{here}.hostname", name, dns_subdomain_errors(name))
     if parse_address(name) is not None:
         causes.append(invalid(f"{here}.hostname", name, "must be a DNS name, not an IP address"))
     return causes

@@ -10,7 +10,7 @@ from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.servicespec import (
     is_externally_accessible,
     is_load_balancer,
-    needs_health_check,
+    needs_health_check_node_port,
     wants_node_ports,
 )
 
@@ -19,12 +19,12 @@ _OF_ADDRESSES = ("ipFamilies", "ipFamilyPolicy")
 _ONLY_FOR: dict[str, Callable[[Document], bool]] = {
     "allocateLoadBalancerNodePorts": is_load_balancer,
     "externalTrafficPolicy": is_externally_accessible,
-    "healthCheckNodePort": needs_health_check,
+    "healthCheckNodePort": needs_health_check_node_port,
     "loadBalancerClass": is_load_balancer,
 }
 
 
-def complete_cluster_ips(new: Document, old: Document | None = None) -> None:
+def fill_cluster_ips_from_cluster_ip(new: Document, old: Document | None = None) -> None:
     """Sets `clusterIPs` if the client has set only `clusterIP`, as old ones do.
 
     If an update does not change `clusterIP`, the Service also keeps its second cluster IP.
@@ -39,17 +39,17 @@ def keep_allocated_values(new: Document, old: Document) -> None:
     """Keeps allocated values, and removes those that the type does not have."""
     if not is_load_balancer(new):
         new["status"] = old.get("status", {}) | {"loadBalancer": {}}
-    complete_cluster_ips(new, old)
+    fill_cluster_ips_from_cluster_ip(new, old)
     spec, before = new["spec"], old.get("spec", {})
     if "ExternalName" not in (spec["type"], before.get("type")):
         _keep_cluster_ips(spec, before)
     elif before.get("type") != "ExternalName":
-        _give_up_addresses(spec, before)
+        _clear_unchanged_cluster_ips(spec, before)
     if wants_node_ports(new) and wants_node_ports(old):
         _keep_node_ports(spec, before)
     elif _has_node_ports(old) and not _has_node_ports(new):
-        _give_up_node_ports(spec, before)
-    if needs_health_check(new) and needs_health_check(old) and "healthCheckNodePort" in before:
+        _clear_unchanged_node_ports(spec, before)
+    if needs_health_check_node_port(new) and needs_health_check_node_port(old) and "healthCheckNodePort" in before:
         spec.setdefault("healthCheckNodePort", before["healthCheckNodePort"])
     for field, has_it in _ONLY_FOR.items():
         if has_it(old) and not has_it(new) and spec.get(field) == before.get(field):
@@ -68,7 +68,7 @@ def _keep_cluster_ips(spec: Document, before: Document) -> None:
             del spec[field]
 
 
-def _give_up_addresses(spec: Document, before: Document) -> None:
+def _clear_unchanged_cluster_ips(spec: Document, before: Document) -> None:
     if all(spec.get(field) == before.get(field) for field in ("clusterIP", "clusterIPs")):
         spec.pop("clusterIP", None)
         spec.pop("clusterIPs", None)
@@ -92,7 +92,7 @@ def _keep_node_ports(spec: Document, before: Document) -> None:
             port["nodePort"] = number
 
 
-def _give_up_node_ports(spec: Document, before: Document) -> None:
+def _clear_unchanged_node_ports(spec: Document, before: Document) -> None:
     if _node_ports(spec.get("ports", [])) <= _node_ports(before.get("ports", [])):
         for port in spec.get("ports", ()):
             port.pop("nodePort", None)

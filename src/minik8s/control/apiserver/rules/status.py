@@ -11,7 +11,7 @@ def accept_any_status(new: Document, old: Document) -> list[Cause]:
     return []
 
 
-def make_zero_counts_hook(*names: str) -> Callable[[Document, Document], None]:
+def make_count_defaulting_hook(*names: str) -> Callable[[Document, Document], None]:
     """Returns a hook that sets missing counts in a status to 0."""
 
     def complete(new: Document, old: Document) -> None:

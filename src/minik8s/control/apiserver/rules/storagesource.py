@@ -10,8 +10,8 @@ from typing import Any
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
+    errors_to_invalid_causes,
     invalid,
-    invalid_for_each_error,
     required,
     too_long,
     validate_one_of,
@@ -59,7 +59,7 @@ _DISK_URIS = {
 }
 
 
-def default_source(owner: Document) -> None:
+def set_storage_source_defaults(owner: Document) -> None:
     """Fills in the defaults of a storage source, in a pod's volume or the spec of a PersistentVolume."""
     for name, defaults in _DEFAULTS.items():
         if name in owner:
@@ -67,7 +67,7 @@ def default_source(owner: Document) -> None:
                 owner[name].setdefault(field, value)
 
 
-def validate_storage(kind: str, source: Document, path: str) -> list[Cause]:
+def validate_storage_source(kind: str, source: Document, path: str) -> list[Cause]:
     """Returns errors for a storage source of this type in a pod."""
     causes = [required(f"{path}.{name}") for name in _REQUIRED.get(kind, ()) if not source.get(name)]
     if rule := _RULES.get(kind):
@@ -75,12 +75,12 @@ def validate_storage(kind: str, source: Document, path: str) -> list[Cause]:
     return causes
 
 
-def validate_driver(name: str, path: str) -> list[Cause]:
+def validate_csi_driver_name(name: str, path: str) -> list[Cause]:
     """Returns errors for the name of a CSI driver."""
     if not name:
         return [required(path)]
     causes = [too_long(path, _DRIVER_CHARS_MAX)] if len(name) > _DRIVER_CHARS_MAX else []
-    return causes + invalid_for_each_error(path, name, dns_subdomain_errors(name.lower()))
+    return causes + errors_to_invalid_causes(path, name, dns_subdomain_errors(name.lower()))
 
 
 def _validate_secret_ref_name(source: Document, path: str) -> list[Cause]:
@@ -113,13 +113,13 @@ def _validate_azure_disk(source: Document, path: str) -> list[Cause]:
 
 
 def _validate_csi(source: Document, path: str) -> list[Cause]:
-    causes = validate_driver(source.get("driver", ""), f"{path}.driver")
+    causes = validate_csi_driver_name(source.get("driver", ""), f"{path}.driver")
     if "nodePublishSecretRef" not in source:
         return causes
     name = source["nodePublishSecretRef"].get("name", "")
     if not name:
         return [*causes, required(f"{path}.nodePublishSecretRef.name")]
-    return causes + invalid_for_each_error(f"{path}.name", name, dns_subdomain_errors(name))
+    return causes + errors_to_invalid_causes(f"{path}.name", name, dns_subdomain_errors(name))
 
 
 def _validate_fibre_channel(source: Document, path: str) -> list[Cause]:
@@ -190,7 +190,7 @@ def _validate_storageos(source: Document, path: str) -> list[Cause]:
     causes = []
     for field in ("volumeName", "volumeNamespace"):
         if name := source.get(field):
-            causes += invalid_for_each_error(f"{path}.{field}", name, dns_label_errors(name))
+            causes += errors_to_invalid_causes(f"{path}.{field}", name, dns_label_errors(name))
     return causes + _validate_secret_ref_name(source, path)
 
 

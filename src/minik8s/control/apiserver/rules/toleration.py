@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import label_key_errors, label_value_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
+    errors_to_invalid_causes,
     invalid,
-    invalid_for_each_error,
     not_supported,
     validate_one_of,
 )
@@ -25,7 +25,7 @@ def validate_tolerations(tolerations: Sequence[Document], path: str) -> list[Cau
         here = f"{path}[{index}]"
         key, operator, effect = (toleration.get(name, "") for name in ("key", "operator", "effect"))
         if key:
-            causes += invalid_for_each_error(f"{here}.key", key, label_key_errors(key))
+            causes += errors_to_invalid_causes(f"{here}.key", key, label_key_errors(key))
         elif operator != "Exists":
             why = 'operator must be Exists when `key` is empty, which means "match all values and all keys"'
             causes.append(invalid(f"{here}.operator", operator, why))

@@ -7,17 +7,17 @@ from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
+    errors_to_invalid_causes,
     forbidden,
     invalid,
-    invalid_for_each_error,
     required,
 )
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.claimspec import default_claim_spec, validate_claim_spec
-from minik8s.control.apiserver.rules.container_env import default_references
+from minik8s.control.apiserver.rules.container_env import default_downward_api_refs
 from minik8s.control.apiserver.rules.image_pull_policy import default_pull_policy
 from minik8s.control.apiserver.rules.objectmeta import validate_template_metadata
-from minik8s.control.apiserver.rules.storagesource import default_source
+from minik8s.control.apiserver.rules.storagesource import set_storage_source_defaults
 from minik8s.control.apiserver.rules.volumesource import validate_source
 
 _MODE = 0o644
@@ -69,7 +69,7 @@ def default_volume(volume: Document) -> None:
     for source in ("configMap", "downwardAPI", "projected", "secret"):
         if source in volume:
             volume[source].setdefault("defaultMode", _MODE)
-    default_source(volume)
+    set_storage_source_defaults(volume)
     if "image" in volume:
         default_pull_policy(volume["image"], volume["image"].get("reference", ""), "pullPolicy")
     if (claim := volume.get("ephemeral", {}).get("volumeClaimTemplate")) is not None:
@@ -83,7 +83,7 @@ def default_volume(volume: Document) -> None:
         if "serviceAccountToken" in source:
             source["serviceAccountToken"].setdefault("expirationSeconds", 3600)
     for item in items:
-        default_references(item)
+        default_downward_api_refs(item)
 
 
 def validate_volumes(
@@ -99,7 +99,9 @@ def validate_volumes(
         here, name = f"{path}[{index}]", volume.get("name", "")
         causes = _validate_volume(volume, here, is_pod=is_pod)
         causes += (
-            invalid_for_each_error(f"{here}.name", name, dns_label_errors(name)) if name else [required(f"{here}.name")]
+            errors_to_invalid_causes(f"{here}.name", name, dns_label_errors(name))
+            if name
+            else [required(f"{here}.name")]
         )
         if name in sound:
             causes.append(duplicate(f"{here}.name", name))
@@ -145,7 +147,7 @@ def _validate_ephemeral(source: Document, path: str) -> list[Cause]:
     return causes + validate_claim_spec(template["spec"], f"{here}.spec")
 
 
-def validate_claims_of_pod(pod: Document) -> list[Cause]:
+def validate_ephemeral_claim_names(pod: Document) -> list[Cause]:
     """Returns errors for ephemeral volumes whose claim names, which begin with the pod name, are invalid."""
     volumes, pod_name = pod["spec"].get("volumes", ()), pod["metadata"].get("name", "")
     claim_names = {f"{pod_name}-{volume['name']}" for volume in volumes if "ephemeral" in volume and volume.get("name")}
@@ -157,7 +159,7 @@ def validate_claims_of_pod(pod: Document) -> list[Cause]:
         if "ephemeral" in volume and name:
             claim = f"{pod_name}-{name}"
             errors = [f'PVC name "{claim}": {error}' for error in dns_subdomain_errors(claim)]
-            causes += invalid_for_each_error(f"{here}.name", name, errors)
+            causes += errors_to_invalid_causes(f"{here}.name", name, errors)
         claim = volume.get("persistentVolumeClaim", {}).get("claimName", "")
         if claim in claim_names:
             why = "must not reference a PVC that gets created for an ephemeral volume"

@@ -6,7 +6,7 @@ from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, not_found, required, validate_one_of
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.podcontext import ContainerValidationContext
-from minik8s.control.apiserver.rules.relative_paths import has_steps_back, validate_descending_path
+from minik8s.control.apiserver.rules.relative_paths import has_dot_dot_segment, validate_descending_path
 
 _PROPAGATIONS = ("Bidirectional", "HostToContainer", "None")
 _RECURSIVE = ("Disabled", "Enabled", "IfPossible")
@@ -93,7 +93,7 @@ def validate_devices(container: Document, path: str, context: ContainerValidatio
             causes.append(required(f"{here}.devicePath"))
         if place in places:
             causes.append(invalid(f"{here}.devicePath", place, "must be unique"))
-        if has_steps_back(place):
+        if has_dot_dot_segment(place):
             causes.append(invalid(f"{here}.devicePath", place, "can not contain backsteps ('..')"))
         else:
             places.add(place)

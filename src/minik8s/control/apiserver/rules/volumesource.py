@@ -6,9 +6,9 @@ from minik8s.api.errors import Cause
 from minik8s.api.syntax.quantity import parse
 from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, required, validate_one_of
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.rules.container_env import validate_amount_of, validate_field_ref
-from minik8s.control.apiserver.rules.relative_paths import validate_no_steps_back, validate_volume_file_path
-from minik8s.control.apiserver.rules.storagesource import validate_storage
+from minik8s.control.apiserver.rules.container_env import validate_field_ref, validate_resource_field_ref
+from minik8s.control.apiserver.rules.relative_paths import validate_no_dot_dot_segment, validate_volume_file_path
+from minik8s.control.apiserver.rules.storagesource import validate_storage_source
 
 _HOST_PATH_TYPES = (
     "",
@@ -41,7 +41,7 @@ def validate_source(kind: str, source: Document, path: str, *, is_pod: bool = Tr
         case "hostPath":
             if not (place := source.get("path", "")):
                 return [required(f"{path}.path")]
-            causes = validate_no_steps_back(place, f"{path}.path")
+            causes = validate_no_dot_dot_segment(place, f"{path}.path")
             return causes + validate_one_of(f"{path}.type", source.get("type", ""), _HOST_PATH_TYPES)
         case "image":
             causes = [required(f"{path}.reference")] if is_pod and not source.get("reference") else []
@@ -50,7 +50,7 @@ def validate_source(kind: str, source: Document, path: str, *, is_pod: bool = Tr
             return [] if source.get("claimName") else [required(f"{path}.claimName")]
         case "projected":
             return _validate_file_mode(source, path) + _validate_projections(source.get("sources", ()), path)
-    return validate_storage(kind, source, path)
+    return validate_storage_source(kind, source, path)
 
 
 def _validate_config_or_secret(source: Document, name: str, path: str) -> list[Cause]:
@@ -87,13 +87,13 @@ def _validate_projections(sources: Sequence[Document], path: str) -> list[Cause]
             all_causes += validate_downward_api_files(part.get("items", ()), f"{here}.downwardAPI")
             all_causes += take(part.get("items", ()), "")
         if (part := source.get("serviceAccountToken")) is not None:
-            all_causes += _validate_token(part, f"{here}.serviceAccountToken", path)
+            all_causes += _validate_token_projection(part, f"{here}.serviceAccountToken", path)
         if len(source) > 1:
             all_causes.append(forbidden(here, "may not specify more than 1 volume type per source"))
     return all_causes
 
 
-def _validate_token(token: Document, path: str, volume_path: str) -> list[Cause]:
+def _validate_token_projection(token: Document, path: str, volume_path: str) -> list[Cause]:
     """Returns errors for a service account token. As upstream, those for its path have the path of the volume."""
     lifetime_s, here = token.get("expirationSeconds", 0), f"{path}.expirationSeconds"
     causes = []
@@ -129,7 +129,7 @@ def validate_downward_api_files(items: Sequence[Document], path: str) -> list[Ca
                 why = "fieldRef and resourceFieldRef can not be specified simultaneously"
                 causes.append(invalid(path, "resource", why))
         elif "resourceFieldRef" in item:
-            causes += validate_amount_of(item["resourceFieldRef"], f"{path}.resourceFieldRef", is_file=True)
+            causes += validate_resource_field_ref(item["resourceFieldRef"], f"{path}.resourceFieldRef", is_file=True)
         else:
             causes.append(required(path, "one of fieldRef and resourceFieldRef is required"))
         causes += _validate_file_mode(item, path, "mode")

@@ -8,8 +8,8 @@ from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_1035_label_errors, dns_subdomain_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate_indices,
+    errors_to_invalid_causes,
     invalid,
-    invalid_for_each_error,
     required,
 )
 from minik8s.control.apiserver.resource import Document
@@ -95,7 +95,7 @@ def validate_review_versions(versions: list[str], path: str, why_required: str =
         if index in again:
             causes.append(invalid(f"{path}[{index}]", version, "duplicate version"))
         else:
-            causes += invalid_for_each_error(f"{path}[{index}]", version, dns_1035_label_errors(version))
+            causes += errors_to_invalid_causes(f"{path}[{index}]", version, dns_1035_label_errors(version))
     if not {"v1", "v1beta1"} & set(versions):
         causes.append(invalid(path, versions, "must include at least one of v1, v1beta1"))
     return causes

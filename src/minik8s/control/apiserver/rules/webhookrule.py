@@ -4,8 +4,8 @@ from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors, label_key_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
+    errors_to_invalid_causes,
     invalid,
-    invalid_for_each_error,
     required,
     too_many,
     validate_one_of,
@@ -170,7 +170,7 @@ def validate_match_conditions(conditions: list[Document], path: str, *, has_para
         else:
             causes += environments.expression_errors(expression, f"{at}.expression", declared)
         causes += (
-            invalid_for_each_error(f"{at}.name", name, label_key_errors(name)) if name else [required(f"{at}.name")]
+            errors_to_invalid_causes(f"{at}.name", name, label_key_errors(name)) if name else [required(f"{at}.name")]
         )
         if name and name in names:
             causes.append(duplicate(f"{at}.name", name))

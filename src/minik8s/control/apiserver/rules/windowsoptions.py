@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
+    errors_to_invalid_causes,
     forbidden,
     invalid,
-    invalid_for_each_error,
     not_supported,
     required,
 )
@@ -118,7 +118,7 @@ def validate_windows_options(context: Document, path: str) -> list[Cause]:
         return []
     causes = []
     if (name := options.get("gmsaCredentialSpecName")) is not None:
-        causes += invalid_for_each_error(f"{path}.gmsaCredentialSpecName", name, dns_subdomain_errors(name))
+        causes += errors_to_invalid_causes(f"{path}.gmsaCredentialSpecName", name, dns_subdomain_errors(name))
     if (spec := options.get("gmsaCredentialSpec")) is not None:
         here = f"{path}.gmsaCredentialSpec"
         if not spec:
@@ -126,7 +126,7 @@ def validate_windows_options(context: Document, path: str) -> list[Cause]:
         elif len(spec.encode()) > _CREDENTIALS_KIB_MAX * 1024:
             causes.append(invalid(here, spec, f"gmsaCredentialSpec size must be under {_CREDENTIALS_KIB_MAX} KiB"))
     if (user := options.get("runAsUserName")) is not None:
-        causes += invalid_for_each_error(
+        causes += errors_to_invalid_causes(
             f"{path}.runAsUserName", user, (f"runAsUserName{why}" for why in _user_name_errors(user))
         )
     return causes

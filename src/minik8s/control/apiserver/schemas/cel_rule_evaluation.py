@@ -78,8 +78,8 @@ def _compile_rule(rule: Document) -> ValidationRule:
     text = rule.get("messageExpression")
     return ValidationRule(
         rule,
-        cel.compile_stored(rule["rule"], _NAMES),
-        cel.compile_stored(text, _NAMES) if text else None,
+        cel.compile_without_type_check(rule["rule"], _NAMES),
+        cel.compile_without_type_check(text, _NAMES) if text else None,
         uses_old_self(rule["rule"]),
     )
 

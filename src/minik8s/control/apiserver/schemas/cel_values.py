@@ -46,7 +46,7 @@ def _convert_object(value: dict[str, Any], node: SchemaNode, *, is_resource: boo
     seen, unnamed = {}, {}
     for name, item in value.items():
         if is_resource and name in OBJECT_META:
-            seen[name] = _visible_metadata(item) if name == "metadata" else item
+            seen[name] = _metadata_visible_to_cel(item) if name == "metadata" else item
         elif item is None:
             continue
         elif name in node.properties and (identifier := escape_field_name(name)):
@@ -56,7 +56,7 @@ def _convert_object(value: dict[str, Any], node: SchemaNode, *, is_resource: boo
     return EscapedFields(seen.items(), unnamed)
 
 
-def _visible_metadata(metadata: Any) -> Any:
+def _metadata_visible_to_cel(metadata: Any) -> Any:
     if not isinstance(metadata, dict):
         return metadata
     return {name: metadata[name] for name in ("name", "generateName") if name in metadata}

@@ -23,7 +23,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.webhookclient import validate_client_config, validate_review_versions
 from minik8s.control.apiserver.schemas import field_paths
-from minik8s.control.apiserver.schemas.internal_version import hoist_common_fields, version_for_message
+from minik8s.control.apiserver.schemas.internal_version import crd_version_for_error_message, hoist_common_fields
 from minik8s.control.apiserver.schemas.keyword_validation import check_keywords
 from minik8s.control.apiserver.schemas.schema_validation import check_schema
 from minik8s.control.apiserver.schemas.structural_validation import check_structure
@@ -39,7 +39,9 @@ _COMMON_SCHEMA = "spec.validation"
 
 def validate_create(document: Document) -> list[Cause]:
     """Returns the errors in a new definition."""
-    return _new_definition_errors(document, may_preserve=False) + _preserve_unknown_errors(document.get("spec", {}))
+    return _new_definition_errors(document, may_preserve=False) + _preserve_unknown_fields_errors(
+        document.get("spec", {})
+    )
 
 
 def validate_create_v1beta1(document: Document) -> list[Cause]:
@@ -54,7 +56,9 @@ def _new_definition_errors(document: Document, *, may_preserve: bool) -> list[Ca
     if metadata.get("name") != name:
         why = 'must be spec.names.plural+"."+spec.group'
         causes.append(invalid("metadata.name", metadata.get("name", ""), why))
-    causes += _preserving_spec_errors(spec, None) if may_preserve else _spec_errors(hoist_common_fields(spec), None)
+    causes += (
+        _v1beta1_compatible_spec_errors(spec, None) if may_preserve else _spec_errors(hoist_common_fields(spec), None)
+    )
     causes += _stored_version_errors(document)
     return causes + _api_approval_errors(spec, metadata, None)
 
@@ -65,15 +69,17 @@ def validate_update(new: Document, old: Document) -> list[Cause]:
     spec, before = new.get("spec", {}), old.get("spec", {})
     may_preserve = bool(before.get("preserveUnknownFields"))
     if spec != before:
-        causes += _preserving_spec_errors(spec, old) if may_preserve else _spec_errors(hoist_common_fields(spec), old)
+        causes += (
+            _v1beta1_compatible_spec_errors(spec, old) if may_preserve else _spec_errors(hoist_common_fields(spec), old)
+        )
         causes += _immutable_field_errors(spec, old)
     causes += _names_errors((new.get("status") or {}).get("acceptedNames") or {}, "status.acceptedNames")
     causes += _stored_version_errors(new)
     causes += _api_approval_errors(spec, new["metadata"], old["metadata"])
-    return causes if may_preserve else causes + _preserve_unknown_errors(spec)
+    return causes if may_preserve else causes + _preserve_unknown_fields_errors(spec)
 
 
-def _preserving_spec_errors(spec: Document, old: Document | None) -> list[Cause]:
+def _v1beta1_compatible_spec_errors(spec: Document, old: Document | None) -> list[Cause]:
     """Returns the errors in a spec that may preserve all unknown fields.
 
     If it does, its schemas are optional and need not be structural. Their keywords are checked.
@@ -163,7 +169,7 @@ def _has_status_subresource(holder: Document) -> bool:
 
 def _version_list_errors(versions: list[Document]) -> list[Cause]:
     causes = []
-    shown = [version_for_message(each) for each in versions]
+    shown = [crd_version_for_error_message(each) for each in versions]
     if versions and len({each.get("name") for each in versions}) != len(versions):
         causes.append(invalid("spec.versions", shown, "must contain unique version names"))
     if sum(bool(each.get("storage")) for each in versions) != 1:
@@ -346,7 +352,7 @@ def _stored_version_errors(document: Document) -> list[Cause]:
     return causes
 
 
-def _preserve_unknown_errors(spec: Document) -> list[Cause]:
+def _preserve_unknown_fields_errors(spec: Document) -> list[Cause]:
     if not spec.get("preserveUnknownFields"):
         return []
     why = "cannot set to true, set x-kubernetes-preserve-unknown-fields to true in spec.versions[*].schema instead"

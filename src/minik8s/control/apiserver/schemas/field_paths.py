@@ -23,12 +23,12 @@ def resolve_field_path(schema: Document, path: str, *, allows_brackets: bool = T
     while steps:
         step = steps.pop(0)
         if step == ".":
-            name = _pop_step(steps)
+            name = _pop_path_token(steps)
         elif step == "[":
             if not allows_brackets:
                 raise InvalidFieldPath("array notation is not allowed")
-            name = _unquote(_pop_step(steps))
-            if (end := _pop_step(steps)) != "]":
+            name = _unquote(_pop_path_token(steps))
+            if (end := _pop_path_token(steps)) != "]":
                 raise InvalidFieldPath(f"expected ] but got {end}")
         else:
             raise InvalidFieldPath(f"expected [ or . but got: {step}")
@@ -41,7 +41,7 @@ def resolve_field_path(schema: Document, path: str, *, allows_brackets: bool = T
     return shown, place
 
 
-def _pop_step(steps: list[str]) -> str:
+def _pop_path_token(steps: list[str]) -> str:
     if not steps:
         raise InvalidFieldPath("unexpected end of JSON path")
     return steps.pop(0)

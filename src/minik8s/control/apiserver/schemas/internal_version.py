@@ -65,28 +65,28 @@ def hoist_common_fields(spec: Document) -> Document:
     return internal
 
 
-def rule_for_message(rule: Document) -> Document:
+def cel_rule_for_error_message(rule: Document) -> Document:
     """Returns a CEL rule as error messages show it."""
     return {_go_field_name(name): rule.get(name, absent) for name, absent in _RULE.items()}
 
 
-def version_for_message(version: Document) -> Document:
+def crd_version_for_error_message(version: Document) -> Document:
     """Returns a version as error messages show it."""
     shown = {_go_field_name(name): version.get(name, absent) for name, absent in _VERSION.items()}
     if schema := version.get("schema"):
-        shown["Schema"] = {"OpenAPIV3Schema": schema_for_message(schema.get("openAPIV3Schema") or {})}
+        shown["Schema"] = {"OpenAPIV3Schema": schema_for_error_message(schema.get("openAPIV3Schema") or {})}
     return shown
 
 
-def schema_for_message(schema: Document) -> Document:
+def schema_for_error_message(schema: Document) -> Document:
     """Returns a schema as error messages show it, with every possible keyword, including those of nested schemas.
 
     Nested schemas after the first thousand are null: each takes about 900 characters, even if it is empty.
     """
-    return _MessageSchemaConverter().convert_schema(schema)
+    return _ErrorMessageSchemaConverter().convert_schema(schema)
 
 
-class _MessageSchemaConverter:
+class _ErrorMessageSchemaConverter:
     """Converts a schema to the form in error messages."""
 
     def __init__(self) -> None:
@@ -114,7 +114,7 @@ class _MessageSchemaConverter:
                 inner = self.convert_schema(value) if isinstance(value, dict) else None
                 return {"Allows": isinstance(value, dict) or bool(value), "Schema": inner}
             case "x-kubernetes-validations" if value:
-                return [rule_for_message(each) for each in value]
+                return [cel_rule_for_error_message(each) for each in value]
             case "x-kubernetes-embedded-resource" | "x-kubernetes-int-or-string":
                 return bool(value)
         if keyword in _TEXTS:

@@ -70,7 +70,9 @@ def _check_schema_tree(
     for here, each, place, inner in _nested_schemas(schema, path, inside, rules, is_root=is_root):
         errors.add(_check_schema_tree(each, here, place, inner))
     errors.schema += (
-        _extension_errors(schema, path) + _list_map_key_errors(schema, path) + _keys_are_there(schema, path)
+        _extension_errors(schema, path)
+        + _list_map_key_errors(schema, path)
+        + _nullable_or_optional_key_errors(schema, path)
     )
     validations = schema.get("x-kubernetes-validations") or ()
     for index, rule in enumerate(validations):
@@ -128,12 +130,12 @@ def _extension_errors(schema: Document, path: str) -> list[Cause]:
     map_type, list_type = schema.get("x-kubernetes-map-type"), schema.get("x-kubernetes-list-type")
     if map_type is not None:
         causes += _required_type_errors(schema, path, "object", "x-kubernetes-map-type")
-        causes += _check_supported(f"{path}.x-kubernetes-map-type", map_type, ("atomic", "granular"))
+        causes += _unsupported_value_errors(f"{path}.x-kubernetes-map-type", map_type, ("atomic", "granular"))
     if list_type is not None:
-        causes += _required_type_errors(schema, path, "array", "x-kubernetes-list-type") or _set_item_errors(
+        causes += _required_type_errors(schema, path, "array", "x-kubernetes-list-type") or _non_atomic_set_item_errors(
             schema, path
         )
-        causes += _check_supported(f"{path}.x-kubernetes-list-type", list_type, ("atomic", "set", "map"))
+        causes += _unsupported_value_errors(f"{path}.x-kubernetes-list-type", list_type, ("atomic", "set", "map"))
     return causes
 
 
@@ -144,11 +146,11 @@ def _required_type_errors(schema: Document, path: str, expected: str, keyword: s
     return [invalid(f"{path}.type", type_, why) if type_ else required(f"{path}.type", why)]
 
 
-def _check_supported(path: str, value: str, supported: Sequence[str]) -> list[Cause]:
+def _unsupported_value_errors(path: str, value: str, supported: Sequence[str]) -> list[Cause]:
     return [] if value in supported else [not_supported(path, value, supported)]
 
 
-def _set_item_errors(schema: Document, path: str) -> list[Cause]:
+def _non_atomic_set_item_errors(schema: Document, path: str) -> list[Cause]:
     """Returns errors for the items of a set, which must be atomic."""
     items = schema.get("items")
     if schema["x-kubernetes-list-type"] != "set" or not isinstance(items, dict):
@@ -190,7 +192,7 @@ def _list_map_key_errors(schema: Document, path: str) -> list[Cause]:
     return causes
 
 
-def _keys_are_there(schema: Document, path: str) -> list[Cause]:
+def _nullable_or_optional_key_errors(schema: Document, path: str) -> list[Cause]:
     """Returns errors for list map keys that are neither required nor have a default."""
     items, list_type = schema.get("items"), schema.get("x-kubernetes-list-type")
     if not isinstance(items, dict) or list_type not in ("set", "map"):

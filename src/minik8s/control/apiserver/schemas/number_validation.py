@@ -63,7 +63,7 @@ def _is_in_range(value: float, kind: str, form: str, path: str, label: str, verd
         is_right = form != "float" or abs(value) < _FLOAT32_MAX
     if not is_right:
         how = f"with format {form}" if form else "(default format)"
-        verdict.add_without_field(f"{label} value must be of type {kind} {how} in {path}")
+        verdict.add_error_without_field_path(f"{label} value must be of type {kind} {how} in {path}")
     return is_right
 
 

@@ -28,11 +28,11 @@ def prune(document: Document, node: SchemaNode, faults: list[str]) -> Document:
     """
     messages: list[str] = []
     pruned = _prune_object(document, node, None, messages, is_resource=True, keeps=node.preserves)
-    faults += sorted(messages, key=_message_sort_key)
+    faults += sorted(messages, key=_strict_decoding_error_sort_key)
     return pruned
 
 
-def _message_sort_key(error: str) -> tuple[int, str]:
+def _strict_decoding_error_sort_key(error: str) -> tuple[int, str]:
     """The sort key of messages, as upstream: duplicate fields first, then unknown ones by path, with metadata first."""
     if not error.startswith("unknown"):
         return 0, ""

@@ -18,7 +18,7 @@ from minik8s.control.apiserver.cel.errors import CelError
 from minik8s.control.apiserver.cel.types import optional_of
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.schemas.cel_types import REQUEST_BYTES_MAX, DeclaredType, declare_schema_type
-from minik8s.control.apiserver.schemas.internal_version import rule_for_message
+from minik8s.control.apiserver.schemas.internal_version import cel_rule_for_error_message
 
 COST_MAX = 10_000_000  # of one rule
 TOTAL_COST_MAX = 100_000_000  # of all rules of a schema
@@ -123,7 +123,7 @@ class _RuleValidator:
         try:
             checked = self._type_check(self._rule["rule"], "bool", "cel expression must evaluate to a bool")
         except CelError as error:
-            causes.append(invalid(path, rule_for_message(self._rule), error.message))
+            causes.append(invalid(path, cel_rule_for_error_message(self._rule), error.message))
         else:
             causes += self._charge_estimated_cost(checked, path, "estimated rule cost", self._max_cardinality())
             causes += self._message_expression_errors()
@@ -146,7 +146,7 @@ class _RuleValidator:
             why = error.message
             if why.startswith("compilation"):
                 why = f"messageExpression {why}"
-            return [invalid(path, rule_for_message(self._rule), why)]
+            return [invalid(path, cel_rule_for_error_message(self._rule), why)]
         return self._charge_estimated_cost(checked, path, "estimated messageExpression cost", 1)
 
     def _type_check(self, expression: str, result: str, otherwise: str) -> CheckedExpression:

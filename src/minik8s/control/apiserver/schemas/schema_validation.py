@@ -12,7 +12,7 @@ from minik8s.control.apiserver.bodies.validation_causes import forbidden, invali
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.schemas import structural
 from minik8s.control.apiserver.schemas.default_validation import check_defaults
-from minik8s.control.apiserver.schemas.internal_version import schema_for_message
+from minik8s.control.apiserver.schemas.internal_version import schema_for_error_message
 from minik8s.control.apiserver.schemas.keyword_validation import check_keywords
 from minik8s.control.apiserver.schemas.rule_validation import RuleCost, RuleCostContext
 from minik8s.control.apiserver.schemas.structural_validation import check_structure, unsupported_keyword_error
@@ -73,5 +73,5 @@ def _root_keyword_errors(schema: Document, path: str) -> list[Cause]:
     if any(keyword not in _ROOT_WITH_STATUS for keyword, value in schema.items() if value not in (None, False, [], {})):
         where = "at the root of the schema if the status subresource is enabled"
         why = f"only [{' '.join(_ROOT_WITH_STATUS.values())}] fields are allowed {where}"
-        return [invalid(path, schema_for_message(schema), why)]
+        return [invalid(path, schema_for_error_message(schema), why)]
     return []

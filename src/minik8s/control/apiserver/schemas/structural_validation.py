@@ -61,7 +61,7 @@ def _all_nested_schemas(schema: Document) -> Iterator[Document]:
 
 def check_structure(schema: Document, path: str) -> list[Cause]:
     """Returns the errors in a schema and its nested schemas, sorted by message."""
-    causes = _nested_schema_errors(schema, path, "root") + _completeness_errors(schema, schema, path, path)
+    causes = _nested_schema_errors(schema, path, "root") + _junctor_only_field_errors(schema, schema, path, path)
     return sorted(causes, key=lambda cause: f"{cause.field}: {cause.message}")
 
 
@@ -117,7 +117,7 @@ def _type_and_metadata_errors(schema: Document, path: str, level: str) -> list[C
             if name in properties and properties[name].get("type", "") != expected:
                 here = f"{path}.properties[{name}].type"
                 causes.append(invalid(here, properties[name].get("type", ""), f"must be {expected}"))
-    if level == "root" and not _is_plain_metadata(properties.get("metadata") or {}):
+    if level == "root" and not _restricts_only_metadata_names(properties.get("metadata") or {}):
         why = "must not specify anything other than name and generateName, but metadata is implicitly specified"
         causes.append(forbidden(f"{path}.properties[metadata]", why))
     if is_embedded and not preserves and not properties:
@@ -126,7 +126,7 @@ def _type_and_metadata_errors(schema: Document, path: str, level: str) -> list[C
     return causes
 
 
-def _is_plain_metadata(metadata: Document) -> bool:
+def _restricts_only_metadata_names(metadata: Document) -> bool:
     """Whether the schema of metadata restricts only name and generateName."""
     restrictions = {name for name, value in metadata.items() if value not in (None, False, [], {}, "")}
     return restrictions <= {"type", "default", "properties"} and set(metadata.get("properties") or ()) <= {
@@ -185,7 +185,7 @@ def _is_keyword_set(schema: Document, keyword: str) -> bool:
     )
 
 
-def _completeness_errors(schema: Document, outside: Document | None, path: str, outside_path: str) -> list[Cause]:
+def _junctor_only_field_errors(schema: Document, outside: Document | None, path: str, outside_path: str) -> list[Cause]:
     """Returns errors for fields that are restricted inside allOf, anyOf, oneOf or not, but not declared outside."""
     causes: list[Cause] = []
     for here, _, _, each in junctor_schemas(schema, path):
@@ -196,7 +196,7 @@ def _completeness_errors(schema: Document, outside: Document | None, path: str, 
 def _undeclared_field_errors(schema: Document, outside: Document | None, path: str, outside_path: str) -> list[Cause]:
     if outside is None:
         return [required(outside_path, f"because it is defined in {path}")]
-    causes = _completeness_errors(schema, outside, path, outside_path)
+    causes = _junctor_only_field_errors(schema, outside, path, outside_path)
     if isinstance(schema.get("items"), dict):
         items = outside.get("items")
         inner = items if isinstance(items, dict) else None

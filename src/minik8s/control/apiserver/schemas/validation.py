@@ -38,7 +38,7 @@ def validate(value: Any, node: SchemaNode, path: str = "", old: Any = ABSENT) ->
     return verdict.causes
 
 
-def validate_lists(value: Any, node: SchemaNode, path: str = "") -> list[Cause]:
+def validate_list_item_uniqueness(value: Any, node: SchemaNode, path: str = "") -> list[Cause]:
     """Returns errors for duplicate items in lists of type set or map."""
     causes: list[Cause] = []
     if not node.holds_sets:
@@ -46,13 +46,13 @@ def validate_lists(value: Any, node: SchemaNode, path: str = "") -> list[Cause]:
     if isinstance(value, dict):
         for name, item in value.items():
             if (child := node.child(name)) is not None:
-                causes += validate_lists(item, child, _join_path(path, name))
+                causes += validate_list_item_uniqueness(item, child, _join_path(path, name))
     elif isinstance(value, list):
         if node.list_type in ("set", "map"):
             causes += _duplicate_item_errors(value, node, path)
         if node.items is not None:
             for index, item in enumerate(value):
-                causes += validate_lists(item, node.items, f"{path}[{index}]")
+                causes += validate_list_item_uniqueness(item, node.items, f"{path}[{index}]")
     return causes
 
 
@@ -156,28 +156,28 @@ def _validate_junctors(value: Any, schema: Document, path: str, old: Any, verdic
             if tries[-1].is_valid:
                 break
         if not tries[-1].is_valid:
-            verdict.add_without_field(f"{name} must validate at least one schema (anyOf)")
-        verdict.merge(_best_alternative(tries))
+            verdict.add_error_without_field_path(f"{name} must validate at least one schema (anyOf)")
+        verdict.merge(_best_junctor_branch_result(tries))
     if choices := schema.get("oneOf"):
         tries = [tried(each) for each in choices]
         valid = sum(each.is_valid for each in tries)
         if valid != 1:
             how = f"Found {valid} valid alternatives" if valid else "Found none valid"
-            verdict.add_without_field(f"{name} must validate one and only one schema (oneOf). {how}")
+            verdict.add_error_without_field_path(f"{name} must validate one and only one schema (oneOf). {how}")
         if valid < 2:
-            verdict.merge(_best_alternative(tries))
+            verdict.merge(_best_junctor_branch_result(tries))
     if choices := schema.get("allOf"):
         tries = [tried(each) for each in choices]
         for each in tries:
             verdict.merge(each)
         if not all(each.is_valid for each in tries):
             why = "" if any(each.is_valid for each in tries) else ". None validated"
-            verdict.add_without_field(f"{name} must validate all the schemas (allOf){why}")
+            verdict.add_error_without_field_path(f"{name} must validate all the schemas (allOf){why}")
     if isinstance(schema.get("not"), dict) and tried(schema["not"]).is_valid:
-        verdict.add_without_field(f"{name} must not validate the schema (not)")
+        verdict.add_error_without_field_path(f"{name} must not validate the schema (not)")
 
 
-def _best_alternative(tries: list[ValidationResult]) -> ValidationResult:
+def _best_junctor_branch_result(tries: list[ValidationResult]) -> ValidationResult:
     """Returns the result of a valid alternative, or else of the one that fits best."""
     return next((each for each in tries if each.is_valid), None) or max(tries, key=lambda each: each.fitted)
 

@@ -33,7 +33,7 @@ class ValidationResult:
         """Adds an error for an invalid value."""
         self.add(why, invalid(path, value, why))
 
-    def add_without_field(self, why: str) -> None:
+    def add_error_without_field_path(self, why: str) -> None:
         """Adds an error of a combination (allOf, anyOf, oneOf, not), which has no field."""
         self.add(why, invalid("<nil>", "", why))
 

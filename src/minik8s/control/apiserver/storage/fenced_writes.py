@@ -83,7 +83,9 @@ class ExactlyOnceWriter:
             async with asyncio.timeout_at(deadline_s):
                 while True:
                     try:
-                        return await self._find_commit_revision(txn, since, await self._move_fence(txn.compare[-1]))
+                        return await self._find_commit_revision(
+                            txn, since, await self._fence_off_pending_write(txn.compare[-1])
+                        )
                     except StoreError as error:
                         if error.was_sent and not error.is_outcome_unknown:
                             raise
@@ -91,7 +93,7 @@ class ExactlyOnceWriter:
         except (TimeoutError, StoreError):
             raise errors.timeout(f"the store did not report if the write succeeded: {cause.text}") from cause
 
-    async def _move_fence(self, guard: rpc.Compare) -> int:
+    async def _fence_off_pending_write(self, guard: rpc.Compare) -> int:
         """Makes `guard` false for ever, unless another write has. Returns a revision from which on it is false."""
         txn = rpc.TxnRequest(compare=[guard])
         txn.success.add(request_put={"key": FENCE_KEY, "value": b"%d" % guard.mod_revision})

@@ -134,16 +134,16 @@ class Registry:
         value = self._encode(document)
         acquire = tuple(acquire)
         txn = _build_txn(key, 0, put=value, lease=lease, acquire=acquire)
-        values = self._add_rewrites(also_write, txn)
+        values = self._add_related_writes_to_txn(also_write, txn)
         for each in guards:
             _add_revision_guard(txn, each.key, each.revision)
             txn.failure.add(request_range={"key": each.key})
         response = await self._commit(txn)
         if response.succeeded:
             revision = response.header.revision
-            self._record_rewrites(also_write, values, revision)
+            self._cache_related_writes(also_write, values, revision)
             return self._recent.record_write(StoredObject(key, value, revision, created=revision, version=1))
-        self._record_conflicting_state((*also_write, *guards), response)
+        self._cache_state_from_failed_txn((*also_write, *guards), response)
         raise _failed_txn_error(response, acquire, expected=None)
 
     async def create_all(self, documents: Mapping[bytes, Document]) -> bool:
@@ -183,14 +183,14 @@ class Registry:
         txn = _build_txn(old.key, old.revision, put=value, lease=lease, acquire=acquire, release=release)
         also_delete = tuple(also_delete)
         _add_deletions(also_delete, txn)
-        values = self._add_rewrites(also_write, txn)
+        values = self._add_related_writes_to_txn(also_write, txn)
         response = await self._commit(txn)
         if response.succeeded:
             self._record_deletions(also_delete, response.header.revision)
-            self._record_rewrites(also_write, values, response.header.revision)
+            self._cache_related_writes(also_write, values, response.header.revision)
             updated = StoredObject(old.key, value, response.header.revision, old.created, old.version + 1)
             return self._recent.record_write(updated)
-        self._record_conflicting_state(also_write, response)
+        self._cache_state_from_failed_txn(also_write, response)
         raise _failed_txn_error(response, acquire, expected=old)
 
     async def delete(self, old: StoredObject, *, release: Iterable[str] = (), also_delete: Iterable[bytes] = ()) -> int:
@@ -204,7 +204,7 @@ class Registry:
             return response.header.revision
         raise ObjectChangedSinceRead(_current_object(response))
 
-    def _add_rewrites(self, also_write: Sequence[RelatedObjectWrite], txn: rpc.TxnRequest) -> list[bytes]:
+    def _add_related_writes_to_txn(self, also_write: Sequence[RelatedObjectWrite], txn: rpc.TxnRequest) -> list[bytes]:
         """Adds the replacement of other objects to a transaction. Returns their encoded values."""
         values = [self._encode(each.document) for each in also_write]
         for each, value in zip(also_write, values, strict=True):
@@ -213,7 +213,7 @@ class Registry:
             txn.failure.add(request_range={"key": each.key})
         return values
 
-    def _record_rewrites(
+    def _cache_related_writes(
         self, also_write: Sequence[RelatedObjectWrite], values: Sequence[bytes], revision: int
     ) -> None:
         """Records the other objects that a transaction replaced, so that the next write starts with their new state."""
@@ -227,7 +227,7 @@ class Registry:
         for key in keys:
             self._recent.record_deletion(key, revision)
 
-    def _record_conflicting_state(
+    def _cache_state_from_failed_txn(
         self, objects: Sequence[StoredObject | RelatedObjectWrite], response: rpc.TxnResponse
     ) -> None:
         """Records the state of other objects that a rejected transaction returned, so that a retry uses it."""

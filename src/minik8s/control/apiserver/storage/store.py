@@ -28,7 +28,7 @@ from minik8s.kit.rpc.client_call import ClientCall
 from minik8s.kit.rpc.frames import WINDOW_MAX
 from minik8s.kit.rpc.limits import RpcLimits
 from minik8s.kit.rpc.status import CallNotProcessed, RpcError, StatusCode
-from minik8s.kit.time.aligned_ticks import until_tick_s
+from minik8s.kit.time.aligned_ticks import seconds_until_next_tick
 from minik8s.wire.etcd import rpc_pb2 as rpc
 
 log = get_logger(__name__)
@@ -211,7 +211,7 @@ class EtcdStore:
 
     async def _follow_member_list(self) -> None:
         while True:
-            await sleep(until_tick_s(asyncio.get_running_loop().time(), self._config.follow_every_s))
+            await sleep(seconds_until_next_tick(asyncio.get_running_loop().time(), self._config.follow_every_s))
             with contextlib.suppress(StoreError):
                 data = await self._call_read("Cluster/MemberList", rpc.MemberListRequest())
                 response = rpc.MemberListResponse.FromString(data)

@@ -110,13 +110,13 @@ def _encode_result(spoken: Subprotocol, status: bytes) -> bytes:
     if spoken.version >= 4:
         return status
     try:
-        document = msgspec.json.decode(status, type=_Status)
+        document = msgspec.json.decode(status, type=_KubeletExecStatus)
     except msgspec.DecodeError:
         return status
     return b"" if document.status == "Success" else document.message.encode()
 
 
-class _Status(msgspec.Struct):
+class _KubeletExecStatus(msgspec.Struct):
     """The fields of the kubelet's Status document that old subprotocols need."""
 
     status: str = ""

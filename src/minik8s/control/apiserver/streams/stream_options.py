@@ -9,7 +9,7 @@ import msgspec
 from multidict import MultiMapping
 
 from minik8s.api import errors
-from minik8s.control.apiserver.reads.list_options import is_true
+from minik8s.control.apiserver.reads.list_options import parse_boolean_parameter
 from minik8s.control.apiserver.resource import Document
 
 PORTS_MAX = 40  # Each port needs two channels, whose numbers must fit in one character.
@@ -57,7 +57,7 @@ def parse(subresource: str, query: MultiMapping[str]) -> StreamCallOptions:
             raise errors.bad_request(f"at most {PORTS_MAX} ports can be forwarded at once")
         return StreamCallOptions(subresource, ports=tuple(map(_parse_port, ports)))
     command = tuple(query.getall("command", ())) if subresource == "exec" else ()
-    stdin, stdout, stderr, tty = (name in query and is_true(query[name]) for name in _KUBELET_NAMES)
+    stdin, stdout, stderr, tty = (name in query and parse_boolean_parameter(query[name]) for name in _KUBELET_NAMES)
     return StreamCallOptions(subresource, query.get("container", ""), command, stdin, stdout, stderr, tty)
 
 

@@ -139,7 +139,7 @@ class EvictionHandler:
             if stored is None:
                 return ""
             budget = stored.document()
-            if not _is_pod_ready(pod) and _lets_unready_go(budget):
+            if not _is_pod_ready(pod) and _allows_unready_pod_eviction(budget):
                 return here
             spent = decrement_budget(budget, call.request.name, timestamp(self._clock))
             if call.is_dry_run:
@@ -232,7 +232,7 @@ def _is_pod_ready(pod: Document) -> bool:
     return any(each["type"] == "Ready" and each["status"] == "True" for each in conditions)
 
 
-def _lets_unready_go(budget: Document) -> bool:
+def _allows_unready_pod_eviction(budget: Document) -> bool:
     """Whether a pod that is not ready may be evicted without using the budget."""
     if budget.get("spec", {}).get("unhealthyPodEvictionPolicy") == "AlwaysAllow":
         return True

@@ -20,7 +20,7 @@ import aiohttp
 from yarl import URL
 
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.rules.clusterips import in_primary_family
+from minik8s.control.apiserver.rules.clusterips import endpoints_in_primary_ip_family
 from minik8s.control.apiserver.webhooks.webhook_credentials import Credential, credential_for
 from minik8s.kit.crypto.pem import use_in_memory_certificate
 from minik8s.kit.crypto.tls import context_trusting_ca
@@ -160,7 +160,7 @@ async def resolve_service_endpoint(
         endpoints += [(address, at) for each in ready for address in each["addresses"] for at in ports if at]
     if not endpoints:
         raise _ServiceUnreachable(f'no endpoints available for service "{name}"')
-    return choose(in_primary_family(endpoints, service))
+    return choose(endpoints_in_primary_ip_family(endpoints, service))
 
 
 def webhook_url(config: Document) -> URL:

@@ -10,7 +10,7 @@ from typing import Any
 
 from minik8s.api import errors
 from minik8s.api.errors import Cause
-from minik8s.api.validation_causes import stop_when_full
+from minik8s.api.validation_causes import validate_until_cause_limit
 from minik8s.control.apiserver import version_conversion
 from minik8s.control.apiserver.admission.chain import AdmissionChain
 from minik8s.control.apiserver.admission.resource_quota import ResourceQuota
@@ -58,13 +58,13 @@ def _complete_after_admission(resource: Resource, document: Document) -> Sequenc
 
 def _validate_document(call: WriteCall, document: Document, old: Document | None, view: SubresourceView) -> list[Cause]:
     """Returns the errors in a document; for a custom object, only those in its metadata."""
-    causes = stop_when_full(partial(metadata.metadata_errors, call.resource, document, old))
+    causes = validate_until_cause_limit(partial(metadata.metadata_errors, call.resource, document, old))
     if not call.resource.custom and (
-        problems := stop_when_full(partial(_builtin_kind_errors, call, document, old, view))
+        problems := validate_until_cause_limit(partial(_builtin_kind_errors, call, document, old, view))
     ):
         if old:
             respelled = _normalize_stored_object(old, call.resource)
-            problems = stop_when_full(partial(_builtin_kind_errors, call, document, respelled, view))
+            problems = validate_until_cause_limit(partial(_builtin_kind_errors, call, document, respelled, view))
         causes += problems
     return causes
 

@@ -38,7 +38,7 @@ def delete_option_warnings(resource: Resource, options: DeleteOptions) -> list[s
     return [_JOB_WARNING] if resource.kind == "Job" and is_silent else []
 
 
-def is_only_accepted(options: DeleteOptions) -> bool:
+def should_respond_202_accepted(options: DeleteOptions) -> bool:
     """Whether the response is 202 if the object still exists. As upstream, only with `orphanDependents: false`."""
     return options.orphanDependents is False
 

@@ -8,14 +8,14 @@ from collections.abc import Awaitable, Callable
 from typing import Generic, TypeVar
 
 from minik8s.api.errors import StatusError
-from minik8s.api.fault_injection.request_filter import UNCHANGED, annotate_revision
+from minik8s.api.fault_injection.request_filter import UNCHANGED, add_revision_annotation
 from minik8s.api.request import Response
 from minik8s.control.apiserver import version_conversion
 from minik8s.control.apiserver.request.write_call import WriteCall
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.storage.registry import ObjectChangedSinceRead, Registry, RelatedObjectChanged
 from minik8s.control.apiserver.storage.stored_object import StoredObject, object_key
-from minik8s.control.apiserver.writes.ip_address_records import record_keys_to_delete
+from minik8s.control.apiserver.writes.ip_address_records import ip_address_keys_to_delete
 from minik8s.control.apiserver.writes.write_queue import QueuedWriter, WriteQueues
 
 T = TypeVar("T")
@@ -30,7 +30,7 @@ class GuaranteedUpdate:
 
     def registry_for_resource(self, resource: Resource) -> Registry | version_conversion.VersionConvertingRegistry:
         """Returns the registry for objects of a kind, which converts custom objects to the version of `resource`."""
-        return version_conversion.registry_for(self._registry, resource)
+        return version_conversion.registry_for_api_version(self._registry, resource)
 
     async def retry_on_conflict(
         self, call: WriteCall, attempt: Callable[[StoredObject], Awaitable[Response]]
@@ -69,7 +69,7 @@ class GuaranteedUpdate:
                 await turn.wait_for_turn()
                 stored = _require_object(call, await registry.get(key))
 
-    async def confirm_unchanged(self, call: WriteCall, stored: StoredObject) -> Response:
+    async def respond_to_no_op_write(self, call: WriteCall, stored: StoredObject) -> Response:
         """Returns the object for a write that changes nothing, after checking that it is the newest.
 
         Raises Superseded.
@@ -86,9 +86,9 @@ class GuaranteedUpdate:
         claims = resource.claims(stored.document())
         names = [claim.name for claim in claims]
         revision = await self.registry_for_resource(resource).delete(
-            stored, release=names, also_delete=record_keys_to_delete(claims)
+            stored, release=names, also_delete=ip_address_keys_to_delete(claims)
         )
-        annotate_revision(call.request.annotations, revision)
+        add_revision_annotation(call.request.annotations, revision)
         return revision
 
 

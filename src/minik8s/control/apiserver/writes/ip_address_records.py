@@ -14,7 +14,7 @@ from minik8s.control.apiserver.writes import metadata
 from minik8s.kit.data.json_tree import deep_copy
 
 
-def records_to_create(
+def ip_address_objects_to_create(
     claims: Iterable[ClusterUniqueValue], *, now: str, rng: random.Random
 ) -> list[RelatedObjectWrite]:
     """Returns the objects to create for new unique values."""
@@ -27,6 +27,6 @@ def records_to_create(
     return rewrites
 
 
-def record_keys_to_delete(claims: Iterable[ClusterUniqueValue]) -> list[bytes]:
+def ip_address_keys_to_delete(claims: Iterable[ClusterUniqueValue]) -> list[bytes]:
     """Returns the keys of the objects to delete for unique values that are freed."""
     return [object_key(claim.record[0], "", claim.record[1]["metadata"]["name"]) for claim in claims if claim.record]

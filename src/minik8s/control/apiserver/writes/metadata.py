@@ -93,7 +93,7 @@ def set_creation_metadata(resource: Resource, document: Document, *, now: str, r
     for name in (*_SERVER_OWNED, "resourceVersion", "selfLink"):
         metadata.pop(name, None)
     if (prefix := metadata.get("generateName")) and not metadata.get("name"):
-        metadata["name"] = prefix[: 63 - _SUFFIX_LENGTH] + ids.new_suffix(rng, _SUFFIX_LENGTH)
+        metadata["name"] = prefix[: 63 - _SUFFIX_LENGTH] + ids.random_name_suffix(rng, _SUFFIX_LENGTH)
     metadata["uid"] = ids.new_uuid(rng)
     metadata["creationTimestamp"] = now
     if resource.kind not in _WITHOUT_GENERATION:
@@ -143,7 +143,7 @@ def drop_repeated_owners(document: Document) -> str:
     )
 
 
-def no_such_uid(resource: Resource, name: str, uid: str) -> errors.StatusError:
+def uid_mismatch_error(resource: Resource, name: str, uid: str) -> errors.StatusError:
     """Returns the 409 Conflict error for a write whose uid does not match."""
     why = f"uid mismatch: the provided object specified uid {uid}, and no existing object was found"
     return errors.conflict(resource.plural, resource.group, name, why)
@@ -154,12 +154,12 @@ def _immutable_field_error(resource: Resource, name: str, field: str, value: str
     return errors.invalid(resource.kind, resource.group, name, [cause, cause])  # Twice, as upstream.
 
 
-def is_not_new() -> errors.StatusError:
+def resource_version_on_create_error() -> errors.StatusError:
     """Returns the 500 error for a new object with a resourceVersion; as upstream, without a reason."""
     return errors.StatusError("", "resourceVersion should not be set on objects to be created", code=500)
 
 
-def must_be_conditional(resource: Resource, name: str) -> errors.StatusError:
+def missing_resource_version_error(resource: Resource, name: str) -> errors.StatusError:
     """Returns the 422 error for a replacement without the required resourceVersion.
 
     As upstream, it has the plural name.
@@ -170,7 +170,7 @@ def must_be_conditional(resource: Resource, name: str) -> errors.StatusError:
     )
 
 
-def no_name_left(resource: Resource, prefix: str) -> errors.StatusError:
+def generate_name_exhausted_error(resource: Resource, prefix: str) -> errors.StatusError:
     """Returns the 409 error for a generateName for which all tried names exist. The client may retry."""
     what = errors.qualified(resource.plural, resource.group)
     why = "already exists, the server was not able to generate a unique name for the object"
@@ -211,7 +211,7 @@ def metadata_errors(resource: Resource, document: Document, old: Document | None
     causes = validate_metadata(metadata, is_builtin=not is_extension)
     if old is None:
         prefix = metadata.get("generateName")
-        if prefix and (why := resource.validate_name(_prefix_as_name(prefix))):
+        if prefix and (why := resource.validate_name(_mask_trailing_dash(prefix))):
             causes.append(invalid("metadata.generateName", prefix, why))
         if why := resource.validate_name(name):
             causes.append(invalid("metadata.name", name, why))
@@ -225,7 +225,7 @@ def metadata_errors(resource: Resource, document: Document, old: Document | None
     return causes
 
 
-def _prefix_as_name(prefix: str) -> str:
+def _mask_trailing_dash(prefix: str) -> str:
     """Returns a generateName prefix as a name to validate. As upstream, it may end with a hyphen."""
     return prefix[:-2] + "a" if len(prefix) > 1 and prefix.endswith("-") else prefix
 

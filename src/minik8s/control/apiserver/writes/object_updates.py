@@ -48,7 +48,7 @@ def object_to_create(call: WriteCall, view: SubresourceView, *, is_replacement: 
     sent = _decode_request_object(call, view)
     new = view.write({}, sent.document)
     if is_replacement and (uid := new["metadata"].get("uid")):
-        raise metadata.no_such_uid(call.resource, call.request.name, uid)
+        raise metadata.uid_mismatch_error(call.resource, call.request.name, uid)
     return replace(sent, document=new)
 
 
@@ -60,7 +60,7 @@ def make_replace_change(call: WriteCall, view: SubresourceView) -> Change:
     def change(old: Document, entries: list[Entry]) -> ChangedObject:
         changed = sent.take()
         if shown.needs_revision and not changed.document["metadata"].get("resourceVersion"):
-            raise metadata.must_be_conditional(shown, call.request.name)
+            raise metadata.missing_resource_version_error(shown, call.request.name)
         return replace(changed, document=view.write(old, changed.document))
 
     return change
@@ -87,7 +87,7 @@ def make_patch_change(call: WriteCall, view: SubresourceView) -> Change:
     has_nulls = b"null" in request.body or parsed_patch.kind == JSON_PATCH
 
     def change(old: Document, entries: list[Entry]) -> ChangedObject:
-        seen = view.copy_patchable_parts(old, parsed_patch.tree)
+        seen = view.copy_patchable_fields(old, parsed_patch.tree)
         if is_about_owners and entries and view.resource is not SCALES:
             seen["metadata"]["managedFields"] = deep_copy(entries)
         patched = patch.apply(seen, parsed_patch, shown.model)
@@ -102,7 +102,7 @@ def make_patch_change(call: WriteCall, view: SubresourceView) -> Change:
     return change
 
 
-class ApplyChange:
+class ServerSideApplyChange:
     """The change for a server-side apply, which may also create the object."""
 
     def __init__(self, call: WriteCall, view: SubresourceView, now: str) -> None:
@@ -143,7 +143,7 @@ class ApplyChange:
         """Raises StatusError Conflict if the configuration has the uid of an object that does not exist any more."""
         if uid := self._config["metadata"].get("uid"):
             resource, name = self._call.resource, self._call.request.name
-            raise metadata.no_such_uid(resource, name, uid)
+            raise metadata.uid_mismatch_error(resource, name, uid)
 
 
 def make_binding_change(call: WriteCall, now: str) -> Change:

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from minik8s.api import errors
 from minik8s.api.errors import StatusError
-from minik8s.api.fault_injection.request_filter import annotate_revision
+from minik8s.api.fault_injection.request_filter import add_revision_annotation
 from minik8s.api.request import Response
 from minik8s.control.apiserver import version_conversion
 from minik8s.control.apiserver.bodies.background_processing import run_in_thread_if_large
@@ -40,7 +40,7 @@ from minik8s.control.apiserver.storage.stored_object import StoredObject, object
 from minik8s.control.apiserver.writes import deletion, metadata, object_updates
 from minik8s.control.apiserver.writes.admission_pipeline import AdmissionPipeline
 from minik8s.control.apiserver.writes.guaranteed_update import GuaranteedUpdate
-from minik8s.control.apiserver.writes.ip_address_records import record_keys_to_delete, records_to_create
+from minik8s.control.apiserver.writes.ip_address_records import ip_address_keys_to_delete, ip_address_objects_to_create
 from minik8s.control.apiserver.writes.object_updates import Change, ChangedObject
 from minik8s.kit.data.json_tree import is_same_json
 from minik8s.kit.time.clock import Clock, timestamp
@@ -114,10 +114,10 @@ class WritePipeline:
                     if call.is_dry_run:
                         if there := await self._attempts.registry_for_resource(resource).get(key):
                             raise ObjectChangedSinceRead(there)
-                        foreseen = await version_conversion.as_read_after_write(resource, document)
+                        foreseen = await version_conversion.round_trip_through_storage(resource, document)
                         return Response(_encode(view.read(foreseen)), code=201, warnings=warnings)
                     if is_post and has_revision:
-                        raise metadata.is_not_new()
+                        raise metadata.resource_version_on_create_error()
                     stored = await self._attempts.registry_for_resource(resource).create(
                         key,
                         document,
@@ -126,7 +126,7 @@ class WritePipeline:
                         also_write=[*also_write, *self._ip_address_records(claims)],
                         guards=admitted.upon,
                     )
-                annotate_revision(request.annotations, stored.revision)
+                add_revision_annotation(request.annotations, stored.revision)
                 body = stored.body if view.shows_whole_object else _encode(view.read(stored.document()))
                 return Response(body, stored.revision, 201, warnings)
             except ObjectChangedSinceRead as superseded:
@@ -136,9 +136,11 @@ class WritePipeline:
                     raise errors.already_exists(resource.plural, resource.group, name, is_going=is_going) from None
                 name_guesses += 1
                 if name_guesses == _NAME_GUESSES:
-                    raise metadata.no_name_left(resource, document["metadata"]["generateName"]) from None
+                    raise metadata.generate_name_exhausted_error(
+                        resource, document["metadata"]["generateName"]
+                    ) from None
             except UniqueValueTaken as taken:
-                _reject_taken_value(resource, document, resource.claims(ask().document), claims, taken)
+                _raise_if_unique_value_taken(resource, document, resource.claims(ask().document), claims, taken)
                 value_guesses += 1
             except RelatedObjectChanged:
                 pass  # A quota or the namespace has changed: run admission again.
@@ -165,7 +167,7 @@ class WritePipeline:
             return await self._update_with_retries(call, view, change)
         creating = replace(call, request=replace(call.request, verb="create"))
         ask = partial(object_updates.object_to_create, creating, view, is_replacement=True)
-        return await self._rewrite_or_make(call, view, change, ask)
+        return await self._update_or_create(call, view, change, ask)
 
     async def patch(self, call: WriteCall, view: SubresourceView) -> Response:
         """Handles a PATCH of an object or subresource."""
@@ -178,13 +180,13 @@ class WritePipeline:
     async def _server_side_apply(self, call: WriteCall, view: SubresourceView) -> Response:
         """Handles a server-side apply, which creates a missing object."""
         change = await _decode_request_body(
-            call, partial(object_updates.ApplyChange, call, view, timestamp(self._clock))
+            call, partial(object_updates.ServerSideApplyChange, call, view, timestamp(self._clock))
         )
         if call.request.subresource:
             return await self._update_with_retries(call, view, change)
-        return await self._rewrite_or_make(call, view, change, partial(change, None, []))
+        return await self._update_or_create(call, view, change, partial(change, None, []))
 
-    async def _rewrite_or_make(
+    async def _update_or_create(
         self, call: WriteCall, view: SubresourceView, change: Change, ask: Callable[[], ChangedObject]
     ) -> Response:
         """Changes an object, or creates it if it does not exist. Retries if others delete or create it meanwhile."""
@@ -232,7 +234,7 @@ class WritePipeline:
             warnings = [] if is_admitted else await self._gate.admit_without_validation(call, {}, old)
             verdict = deletion.decide_deletion(call.resource, old, delete_request, self._clock.now_s())
             response = await self._execute_deletion(call, stored, verdict)
-            code = 200 if verdict.is_gone or not deletion.is_only_accepted(delete_request) else 202
+            code = 200 if verdict.is_gone or not deletion.should_respond_202_accepted(delete_request) else 202
             return replace(
                 response,
                 code=code,
@@ -251,11 +253,11 @@ class WritePipeline:
                 return Response(_encode(verdict.document), revision)
             return Response(_encode(success_status(call.resource, stored.document())), revision)
         if not verdict.is_changed:
-            return await self._attempts.confirm_unchanged(call, stored)
+            return await self._attempts.respond_to_no_op_write(call, stored)
         if call.is_dry_run:
             return Response(_encode(verdict.document), stored.revision)
         marked = await self._attempts.registry_for_resource(call.resource).update(stored, verdict.document)
-        annotate_revision(call.request.annotations, marked.revision)
+        add_revision_annotation(call.request.annotations, marked.revision)
         return Response(marked.body, marked.revision)
 
     async def _update_with_retries(self, call: WriteCall, view: SubresourceView, change: Change) -> Response:
@@ -281,7 +283,7 @@ class WritePipeline:
         try:
             response = await self._replace_if_changed(call, stored, old, new, admitted)
         except UniqueValueTaken as taken:
-            _reject_taken_value(resource, new, requested, resource.claims(new), taken)
+            _raise_if_unique_value_taken(resource, new, requested, resource.claims(new), taken)
             if next(guesses, None) is None:
                 raise errors.internal(_NONE_FREE) from None
             raise RelatedObjectChanged from None  # Admission will pick another value.
@@ -316,11 +318,11 @@ class WritePipeline:
         """Replaces `stored` by `new`; does not write if they are equal."""
         managed_fields.keep_times_if_unchanged(new, old)
         if stored.is_current and is_same_json(new, old):
-            return await self._attempts.confirm_unchanged(call, stored)
+            return await self._attempts.respond_to_no_op_write(call, stored)
         async with self._gate.charge_quota(new, admitted) as also_write:
             if call.is_dry_run:
                 return Response(
-                    _encode(await version_conversion.as_read_after_write(call.resource, new)), stored.revision
+                    _encode(await version_conversion.round_trip_through_storage(call.resource, new)), stored.revision
                 )
             return await self._commit_update(call, stored, old, new, also_write)
 
@@ -347,13 +349,13 @@ class WritePipeline:
             acquire=acquired,
             release=given_back,
             also_write=[*also_write, *self._ip_address_records(after[name] for name in acquired)],
-            also_delete=record_keys_to_delete(before[name] for name in given_back),
+            also_delete=ip_address_keys_to_delete(before[name] for name in given_back),
         )
-        annotate_revision(call.request.annotations, written.revision)
+        add_revision_annotation(call.request.annotations, written.revision)
         return Response(written.body, written.revision)
 
     def _ip_address_records(self, claims: Iterable[ClusterUniqueValue]) -> list[RelatedObjectWrite]:
-        return records_to_create(claims, now=timestamp(self._clock), rng=self._rng)
+        return ip_address_objects_to_create(claims, now=timestamp(self._clock), rng=self._rng)
 
     def _update_managed_fields(
         self, call: WriteCall, old: Document | None, entries: list[Entry], new: Document, changed: ChangedObject
@@ -403,7 +405,7 @@ def success_status(resource: Resource | None = None, document: Document | None =
     return status
 
 
-def _reject_taken_value(
+def _raise_if_unique_value_taken(
     resource: Resource,
     document: Document,
     requested: Sequence[ClusterUniqueValue],

@@ -17,7 +17,7 @@ from minik8s.control.apiserver.rules.ephemeralcontainers import (
     validate_ephemeral_update,
     write_ephemeral_containers,
 )
-from minik8s.control.apiserver.rules.podresize import validate_resize, write_resize
+from minik8s.control.apiserver.rules.podresize import apply_resize_to_pod, validate_resize
 from minik8s.kit.data.json_tree import deep_copy
 
 # Metadata that a status update does not change. Other metadata does change: kubelets set node labels this way.
@@ -79,7 +79,7 @@ def _copy_field(new: Document, update: Document, name: str) -> None:
 
 
 EPHEMERAL_CONTAINERS = SubresourceView(write=write_ephemeral_containers, validate_update=validate_ephemeral_update)
-RESIZE = SubresourceView(write=write_resize, validate_update=validate_resize)
+RESIZE = SubresourceView(write=apply_resize_to_pod, validate_update=validate_resize)
 SCALE = SubresourceView(read_scale, write_scale, SCALES)
 STATUS = SubresourceView(write=_write_status, parts=("status",))
 APPROVAL = SubresourceView(write=_write_approval, validate_update=validate_approval)

@@ -37,12 +37,12 @@ class AccountTokensController:
         self._root_ca = context.config.root_ca
         self._secrets = context.informer(SECRETS)
         self._accounts = context.informer(SERVICEACCOUNTS)
-        self._secrets.add_index(_BY_ACCOUNT, _account_keys_of)
+        self._secrets.add_index(_BY_ACCOUNT, _account_keys_of_secret)
 
     def watches(self) -> Iterable[Watch]:
         if self._key is None:
             return ()
-        return (Watch(SECRETS, _token_secret_keys), Watch(SERVICEACCOUNTS, self._keys_of_account))
+        return (Watch(SECRETS, _token_secret_keys), Watch(SERVICEACCOUNTS, self._secret_keys_of_account))
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         secret = self._secrets.get(key)
@@ -82,7 +82,7 @@ class AccountTokensController:
             }
         )
 
-    def _keys_of_account(self, account: ServiceAccount) -> list[str]:
+    def _secret_keys_of_account(self, account: ServiceAccount) -> list[str]:
         return [key_of(secret) for secret in self._secrets.by_index(_BY_ACCOUNT, key_of(account))]
 
 
@@ -90,7 +90,7 @@ def _token_secret_keys(secret: Secret) -> list[str]:
     return [key_of(secret)] if secret.type == TYPE else []
 
 
-def _account_keys_of(secret: Secret) -> list[str]:
+def _account_keys_of_secret(secret: Secret) -> list[str]:
     assert secret.metadata is not None
     name = (secret.metadata.annotations or {}).get(_NAME)
     return [f"{secret.metadata.namespace}/{name}"] if secret.type == TYPE and name else []

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 from minik8s.api.rbac_v1 import CLUSTERROLES, ClusterRole, PolicyRule
 from minik8s.api.syntax.selectors import label_selector_matches
 from minik8s.client.controller import Writes
-from minik8s.client.independent_writes import one_by_one
+from minik8s.client.independent_writes import defer_write_errors
 from minik8s.control.controllers.shared.context import Context, Watch
 
 _ALL = "aggregating roles"
@@ -48,7 +48,7 @@ class ClusterRoleAggregationController:
         return (Watch(CLUSTERROLES, lambda role: (_ALL,)),)
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
-        with one_by_one() as attempt:
+        with defer_write_errors() as attempt:
             for role, rules in outdated_roles(list(self._roles.items.values())):
                 assert role.metadata is not None
                 # The patch must fail if the role has changed since its rules were computed.

@@ -21,7 +21,7 @@ from minik8s.api.meta_v1 import document_of
 from minik8s.client.controller import Writes
 from minik8s.control.controllers.access.csr_signing import refusal_reason
 from minik8s.control.controllers.shared.context import Context, Watch
-from minik8s.kit.crypto.csr_signing import InvalidCsr, alternative_names, read_request
+from minik8s.kit.crypto.csr_signing import InvalidCsr, alternative_names, parse_and_verify_csr
 from minik8s.kit.time.clock import timestamp
 
 _CLIENT, _SERVING = "kubernetes.io/kube-apiserver-client-kubelet", "kubernetes.io/kubelet-serving"
@@ -50,12 +50,12 @@ class CertificateApprover:
             return None
         spec = request.spec
         try:
-            asked = read_request(base64.b64decode(spec.request))
+            asked = parse_and_verify_csr(base64.b64decode(spec.request))
             if refusal_reason(spec.signerName, asked, spec.usages or ()):
                 return None
             is_own = _subject_common_name(asked) == spec.username
             if spec.signerName == _SERVING:
-                is_fine = is_own and has_only_own_names(asked, self._reserved, self._nodes.items.values())
+                is_fine = is_own and has_only_sans_of_own_node(asked, self._reserved, self._nodes.items.values())
                 message = "Auto approving kubelet serving certificate for names of its own."
             else:
                 is_fine = await self._is_authorized(request, "selfnodeclient" if is_own else "nodeclient")
@@ -89,7 +89,7 @@ class CertificateApprover:
         return bool(review.status and review.status.allowed)
 
 
-def has_only_own_names(
+def has_only_sans_of_own_node(
     request: x509.CertificateSigningRequest, reserved: Collection[str] | None, nodes: Iterable[Node]
 ) -> bool:
     """Whether all names and addresses in a request for a serving certificate are the node's own. Raises InvalidCsr."""

@@ -18,7 +18,7 @@ from minik8s.control.controllers.shared.context import Context, Watch
 _ANSWERED_S, _WAITING_S = 3600.0, 86_400.0
 
 
-def ends_at_s(request: CertificateSigningRequest) -> float | None:
+def csr_deletion_time_s(request: CertificateSigningRequest) -> float | None:
     """Returns the time at which a request is to be deleted; None if its conditions have no time."""
     status, meta = request.status, request.metadata
     conditions = {condition.type: condition for condition in (status and status.conditions) or ()}
@@ -49,7 +49,7 @@ class CertificateCleaner:
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         request = self._requests.get(key)
-        end_s = ends_at_s(request) if request else None
+        end_s = csr_deletion_time_s(request) if request else None
         if request is None or end_s is None:
             return None
         if (left_s := end_s - self._clock.now_s()) > 0:

@@ -16,8 +16,8 @@ from minik8s.api.certificates_v1 import CERTIFICATESIGNINGREQUESTS, CertificateS
 from minik8s.api.meta_v1 import document_of
 from minik8s.client.controller import Writes
 from minik8s.control.controllers.shared.context import Context, Watch
-from minik8s.kit.crypto.csr_signing import InvalidCsr, alternative_names, read_request
-from minik8s.kit.time.clock import timestamp, without_offset
+from minik8s.kit.crypto.csr_signing import InvalidCsr, alternative_names, parse_and_verify_csr
+from minik8s.kit.time.clock import clock_without_offset, timestamp
 
 _DOMAIN = "kubernetes.io/"
 _KINDS_OF_NAMES: dict[type[x509.GeneralName], str] = {
@@ -98,11 +98,11 @@ class CertificateSigner:
     def _sign_request(self, request: CertificateSigningRequest) -> bytes:
         assert self._signer
         spec = request.spec
-        certificate_request = read_request(base64.b64decode(spec.request))
+        certificate_request = parse_and_verify_csr(base64.b64decode(spec.request))
         if why := refusal_reason(spec.signerName, certificate_request, spec.usages or ()):
             raise InvalidCsr(why)
         lifetime_s = min(spec.expirationSeconds or self._lifetime_s, self._lifetime_s)
-        now_s = without_offset(self._clock).now_s()
+        now_s = clock_without_offset(self._clock).now_s()
         return self._signer.sign(certificate_request, usages=spec.usages or (), lifetime_s=lifetime_s, now_s=now_s)
 
 

@@ -24,7 +24,11 @@ class RootCaController:
         self._configmaps = context.informer(CONFIGMAPS)
 
     def watches(self) -> Iterable[Watch]:
-        return (Watch(NAMESPACES, _namespace_keys), Watch(CONFIGMAPS, _namespace_of_ours)) if self._root_ca else ()
+        return (
+            (Watch(NAMESPACES, _namespace_keys), Watch(CONFIGMAPS, _namespace_if_root_ca_configmap))
+            if self._root_ca
+            else ()
+        )
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         namespace = self._namespaces.get(key)
@@ -46,6 +50,6 @@ def _namespace_keys(namespace: Namespace) -> list[str]:
     return [namespace.metadata.name or ""]
 
 
-def _namespace_of_ours(configmap: ConfigMap) -> list[str]:
+def _namespace_if_root_ca_configmap(configmap: ConfigMap) -> list[str]:
     assert configmap.metadata is not None
     return [configmap.metadata.namespace or ""] if configmap.metadata.name == NAME else []

@@ -22,7 +22,7 @@ class ServiceAccountController:
         self._accounts = context.informer(SERVICEACCOUNTS)
 
     def watches(self) -> Iterable[Watch]:
-        return (Watch(NAMESPACES, _namespace_keys), Watch(SERVICEACCOUNTS, _namespace_of_default))
+        return (Watch(NAMESPACES, _namespace_keys), Watch(SERVICEACCOUNTS, _namespace_if_default_account))
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         namespace = self._namespaces.get(key)
@@ -38,6 +38,6 @@ def _namespace_keys(namespace: Namespace) -> list[str]:
     return [namespace.metadata.name or ""]
 
 
-def _namespace_of_default(account: ServiceAccount) -> list[str]:
+def _namespace_if_default_account(account: ServiceAccount) -> list[str]:
     assert account.metadata is not None
     return [account.metadata.namespace or ""] if account.metadata.name == DEFAULT else []

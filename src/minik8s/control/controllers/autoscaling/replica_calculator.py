@@ -167,7 +167,7 @@ def group_pods(
             groups.unready.append(name)
         elif name not in metrics:
             groups.missing.append(name)
-        elif resource == "cpu" and _is_starting(pod, metrics[name], rules, now_s):
+        elif resource == "cpu" and _is_in_cpu_initialization(pod, metrics[name], rules, now_s):
             groups.unready.append(name)
         else:
             groups.ready += 1
@@ -193,7 +193,7 @@ def _usable_metrics(
     return groups, values
 
 
-def _is_starting(pod: Pod, measured: PodMetric, rules: ReplicaCalculatorSettings, now_s: float) -> bool:
+def _is_in_cpu_initialization(pod: Pod, measured: PodMetric, rules: ReplicaCalculatorSettings, now_s: float) -> bool:
     """Whether the pod's CPU usage is still that of its start, and not typical of its work."""
     ready, started = find_condition(pod, "Ready"), pod.status.startTime if pod.status else None
     if ready is None or started is None:

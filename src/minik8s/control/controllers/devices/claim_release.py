@@ -41,7 +41,9 @@ class ClaimReleaseController:
         return (
             Watch(RESOURCECLAIMS, lambda claim: [key_of(claim)]),
             Watch(
-                COMPACT_PODS, resource_claims.claim_keys, lambda type_, _, pod: type_ == "DELETED" or is_pod_done(pod)
+                COMPACT_PODS,
+                resource_claims.pod_claim_keys,
+                lambda type_, _, pod: type_ == "DELETED" or is_pod_done(pod),
             ),
         )
 
@@ -51,7 +53,7 @@ class ClaimReleaseController:
             return None
         assert claim.metadata is not None
         users = (claim.status and claim.status.reservedFor) or []
-        remaining = [user for user in users if await self._is_needed_by(claim, user)]
+        remaining = [user for user in users if await self._is_claim_needed_by_consumer(claim, user)]
         is_protected = resource_claims.FINALIZER in (claim.metadata.finalizers or ())
         is_unused = not remaining and (len(users) > 0 or claim.metadata.deletionTimestamp is not None)
         if len(remaining) < len(users) or (is_unused and is_protected and resource_claims.is_allocated(claim)):
@@ -63,14 +65,14 @@ class ClaimReleaseController:
         if is_unused and is_protected and not resource_claims.is_allocated(claim):
             finalizers = [name for name in claim.metadata.finalizers or () if name != resource_claims.FINALIZER]
             claim = await self._patch_claim(claim, {"metadata": {"finalizers": finalizers}}, writes)
-        if not remaining and self._is_left_over(claim):
+        if not remaining and self._is_owner_pod_done_or_replaced(claim):
             assert claim.metadata is not None
             await writes.delete(
                 RESOURCECLAIMS, claim.metadata.name or "", namespace=claim.metadata.namespace, uid=claim.metadata.uid
             )
         return None
 
-    async def _is_needed_by(self, claim: ResourceClaim, user: ResourceClaimConsumerReference) -> bool:
+    async def _is_claim_needed_by_consumer(self, claim: ResourceClaim, user: ResourceClaimConsumerReference) -> bool:
         """Whether a user of a claim still needs it. Users other than pods are never removed."""
         if user.apiGroup or user.resource != "pods":
             return True
@@ -86,7 +88,7 @@ class ClaimReleaseController:
                 return False
         return pod.metadata is not None and pod.metadata.uid == user.uid and not is_pod_done(pod)
 
-    def _is_left_over(self, claim: ResourceClaim) -> bool:
+    def _is_owner_pod_done_or_replaced(self, claim: ResourceClaim) -> bool:
         """Whether the claim was created for a pod that will not use it."""
         owner = controller_of(claim)
         assert claim.metadata is not None

@@ -63,7 +63,7 @@ class PodResourceClaimController:
         self._pods = context.informer(COMPACT_PODS)
         self._claims = context.informer(RESOURCECLAIMS)
         self._templates = context.informer(RESOURCECLAIMTEMPLATES)
-        self._pods.add_index(_BY_CLAIM, resource_claims.claim_keys)
+        self._pods.add_index(_BY_CLAIM, resource_claims.pod_claim_keys)
         self._claims.add_index(_BY_OWNER, _owner_uids)
 
     def watches(self) -> Iterable[Watch]:
@@ -135,7 +135,7 @@ class PodResourceClaimController:
 
     async def _reserve_claims(self, pod: Pod, writes: Writes) -> None:
         """Reserves allocated claims for a pod that got its node without the scheduler."""
-        for key in resource_claims.claim_keys(pod):
+        for key in resource_claims.pod_claim_keys(pod):
             claim = self._claims.get(key)
             if claim is None or not resource_claims.is_allocated(claim) or resource_claims.is_reserved_for(pod, claim):
                 continue

@@ -111,7 +111,8 @@ class GarbageCollector:
 
     def watches(self) -> Iterable[Watch]:
         return [
-            Watch(kind, self._key_function_for(plural), _can_change_ownership) for plural, kind in self._kinds.items()
+            Watch(kind, self._event_key_mapper_for_resource(plural), _can_change_ownership)
+            for plural, kind in self._kinds.items()
         ]
 
     def _on_definition_change(self, type_: str, old: Definition | None, new: Definition) -> None:
@@ -131,7 +132,7 @@ class GarbageCollector:
             informer.store.remove_index("owner")
         if kind is not None:
             informer = self._context.follow(
-                self.name, Watch(kind, self._key_function_for(place), _can_change_ownership)
+                self.name, Watch(kind, self._event_key_mapper_for_resource(place), _can_change_ownership)
             )
             self._kinds[place], self._informers[place] = kind, informer
             self._add_indexes(place)
@@ -160,7 +161,7 @@ class GarbageCollector:
                 raise
         return None
 
-    def _key_function_for(self, plural: str) -> Any:
+    def _event_key_mapper_for_resource(self, plural: str) -> Any:
         def keys(obj: Any) -> Iterable[str]:
             """The object itself if it may have lost an owner or is being deleted, and the objects that it affects."""
             meta = obj.metadata

@@ -57,7 +57,7 @@ def calculate_usage(
         names = [name for name in hard if quota_usage.limit_applies_to_kind(kind.plural, kind.group, name)]
         if not names:
             continue
-        relations = _claim_relations(objects, resource_names or {}) if kind is RESOURCECLAIMS else {}
+        relations = _usage_inputs_by_resource_claim(objects, resource_names or {}) if kind is RESOURCECLAIMS else {}
         for item, number in _group_by_equal_usage(items):
             document = msgspec.to_builtins(item)
             if quota_usage.matches_all_scopes(quota, kind.plural, kind.group, document):
@@ -69,7 +69,7 @@ def calculate_usage(
     return used
 
 
-def _claim_relations(
+def _usage_inputs_by_resource_claim(
     objects: Sequence[tuple[Kind[Any], Iterable[Any]]], resource_names: Mapping[str, str]
 ) -> dict[str, ClaimUsageInputs]:
     """Returns the objects on which the usage of each ResourceClaim of a namespace depends, by its key."""
@@ -82,7 +82,7 @@ def _claim_relations(
         relations[key_of(claim)] = ClaimUsageInputs(resource_names)
         if (owner := device_quota.owner_pod_reference(document)) and owner["uid"] in pods:
             pod, siblings = msgspec.to_builtins(pods[owner["uid"]]), earlier.setdefault(owner["uid"], [])
-            if device_quota.is_claim_of(pod, document, siblings):
+            if device_quota.is_pods_extended_claim(pod, document, siblings):
                 relations[key_of(claim)] = ClaimUsageInputs(resource_names, pod)
             siblings.append(document)
     return relations
@@ -109,13 +109,13 @@ def _quota_relevant_fields(item: Any) -> Any:
     """The parts of an object that decide what it counts, and in which scopes."""
     match item:
         case Pod():
-            return _counted_parts_of_pod(item)
+            return _pod_quota_fields(item)
         case Service() | PersistentVolumeClaim() | ResourceClaim():
             return item
     return None  # Objects of other kinds only count as one.
 
 
-def _counted_parts_of_pod(pod: Pod) -> tuple[Any, ...]:
+def _pod_quota_fields(pod: Pod) -> tuple[Any, ...]:
     meta, spec, status = pod.metadata, pod.spec, pod.status
     containers = [*(spec.containers or ()), *(spec.initContainers or ())] if spec else []
     statuses = [*(status.containerStatuses or ()), *(status.initContainerStatuses or ())] if status else []
@@ -226,7 +226,7 @@ def _can_free_quota(type_: str, old: Any, new: Any) -> bool:
         return type_ == "DELETED"
     match new:
         case Pod():
-            return _counted_parts_of_pod(old) != _counted_parts_of_pod(new)
+            return _pod_quota_fields(old) != _pod_quota_fields(new)
         case PersistentVolumeClaim():
             return _claim_quota_fields(old) != _claim_quota_fields(new)
         case Service():

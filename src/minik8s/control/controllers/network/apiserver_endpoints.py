@@ -13,7 +13,7 @@ from minik8s.api.discovery_v1 import ENDPOINTSLICES, EndpointSlice
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import document_of, key_of
 from minik8s.client.controller import Writes
-from minik8s.control.controllers.network.endpointslice import SERVICE_NAME, canonical_text
+from minik8s.control.controllers.network.endpointslice import SERVICE_NAME, canonical_json
 from minik8s.control.controllers.shared.context import Context, Watch
 
 SKIP_MIRROR = "endpointslice.kubernetes.io/skip-mirror"
@@ -37,7 +37,7 @@ def subsets_of(slices: Sequence[EndpointSlice]) -> list[Document]:
             for ip in endpoint.addresses
         ]
         if addresses:
-            subsets.setdefault(canonical_text(ports), {"addresses": [], "ports": ports})["addresses"] += addresses
+            subsets.setdefault(canonical_json(ports), {"addresses": [], "ports": ports})["addresses"] += addresses
     for subset in subsets.values():
         subset["addresses"].sort(key=lambda address: address["ip"])
     return [subset for _, subset in sorted(subsets.items())]
@@ -52,13 +52,13 @@ class ApiServerEndpointsController:
         self._services = context.informer(SERVICES)
         self._slices = context.informer(ENDPOINTSLICES)
         self._endpoints = context.informer(ENDPOINTS)
-        self._slices.add_index("API servers", _key_of_slice)
+        self._slices.add_index("API servers", _service_keys_of_slice)
 
     def watches(self) -> Iterable[Watch]:
         return (
             Watch(SERVICES, _kubernetes_service_keys),
             Watch(ENDPOINTS, _kubernetes_service_keys),
-            Watch(ENDPOINTSLICES, _key_of_slice),
+            Watch(ENDPOINTSLICES, _service_keys_of_slice),
         )
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
@@ -74,7 +74,7 @@ class ApiServerEndpointsController:
                 if error.reason != "AlreadyExists":
                     raise
                 return 0.1  # created already, but not in the cache yet
-        elif canonical_text(subsets) != canonical_text(document_of(endpoints.subsets or [])):
+        elif canonical_json(subsets) != canonical_json(document_of(endpoints.subsets or [])):
             patch = {"metadata": {"uid": endpoints.metadata.uid}, "subsets": subsets}
             await writes.patch(ENDPOINTS, _NAME, patch, namespace=_NAMESPACE)
         return None
@@ -84,6 +84,6 @@ def _kubernetes_service_keys(obj: Any) -> list[str]:
     return [_KEY] if key_of(obj) == _KEY else []
 
 
-def _key_of_slice(slice_: EndpointSlice) -> list[str]:
+def _service_keys_of_slice(slice_: EndpointSlice) -> list[str]:
     is_theirs = slice_.metadata.namespace == _NAMESPACE and (slice_.metadata.labels or {}).get(SERVICE_NAME) == _NAME
     return [_KEY] if is_theirs else []

@@ -120,17 +120,17 @@ def _plan_ip_family(
                 endpoint["zone"] = zone
             # A named port can have different numbers in different pods, but a slice has one set of ports.
             ports = ports_of(service, pod)
-            group = groups.setdefault(canonical_text(ports), (ports, {}))
+            group = groups.setdefault(canonical_json(ports), (ports, {}))
             group[1][pod.metadata.uid] = endpoint
     if not groups:
         # As upstream, a Service without pods has one empty slice, which shows that it was processed.
-        groups[canonical_text([])] = ([], {})
+        groups[canonical_json([])] = ([], {})
     places: list[_PlannedSlice] = []
     unused: list[EndpointSlice] = []
     taken = {*taken, *(slice_.metadata.name for slice_ in slices)}
     left = sorted(slices, key=lambda slice_: slice_.metadata.name)
     for ports, endpoints in groups.values():
-        mine = [slice_ for slice_ in left if canonical_text(document_of(slice_.ports or [])) == canonical_text(ports)]
+        mine = [slice_ for slice_ in left if canonical_json(document_of(slice_.ports or [])) == canonical_json(ports)]
         names = {slice_.metadata.name for slice_ in mine}
         left = [slice_ for slice_ in left if slice_.metadata.name not in names]
         places += _distribute_endpoints(service, family, ports, endpoints, mine, taken)
@@ -349,7 +349,7 @@ def _distribute_endpoints(
     for slice_, members in zip(slices, kept, strict=True):
         if members or not spare:
             before = msgspec.to_builtins(slice_.endpoints or [])
-            is_same = canonical_text(members) == canonical_text([_without_hints(endpoint) for endpoint in before])
+            is_same = canonical_json(members) == canonical_json([_without_hints(endpoint) for endpoint in before])
             places.append(_PlannedSlice(members, before if is_same else None, slice_))
     return places
 
@@ -362,7 +362,7 @@ def _plan_slice_writes(decided: EndpointSlicePlan, places: Iterable[_PlannedSlic
             decided.create.append(place.new | {"endpoints": members})
             continue
         before = (slice_.metadata and slice_.metadata.labels) or {}
-        is_same = canonical_text(members) == canonical_text(msgspec.to_builtins(slice_.endpoints or []))
+        is_same = canonical_json(members) == canonical_json(msgspec.to_builtins(slice_.endpoints or []))
         if place.new or not is_same or before != labels:
             assert slice_.metadata is not None
             meta = {"uid": slice_.metadata.uid} | (
@@ -405,7 +405,7 @@ def inherited_labels(service: Service) -> dict[str, str]:
 
 def _slice_name(service: Service, family: str, ports: list[Document], number: int) -> str:
     assert service.metadata is not None and service.metadata.name is not None
-    source = f"{service.metadata.uid} {canonical_text(ports)} {number}"
+    source = f"{service.metadata.uid} {canonical_json(ports)} {number}"
     if family != "IPv4":
         source += f" {family}"
     value = int.from_bytes(hashlib.sha256(source.encode()).digest()[:8], "big")
@@ -434,6 +434,6 @@ def _container_port(pod: Pod, name: str, protocol: str) -> int | None:
     return None
 
 
-def canonical_text(documents: Any) -> str:
+def canonical_json(documents: Any) -> str:
     """Returns the same text for equal content, whatever the order of fields. For comparing and grouping."""
     return msgspec.json.encode(documents, order="sorted").decode()

@@ -17,7 +17,7 @@ from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import document_of, key_of
 from minik8s.client.controller import Writes
 from minik8s.control.controllers.network.apiserver_endpoints import SKIP_MIRROR
-from minik8s.control.controllers.network.endpointslice import MANAGED_BY, SERVICE_NAME, canonical_text
+from minik8s.control.controllers.network.endpointslice import MANAGED_BY, SERVICE_NAME, canonical_json
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.controller_refs import owner_reference
 
@@ -82,7 +82,7 @@ class EndpointSliceMirroringController:
             document = desired.pop(name, None)
             if document is None:
                 await writes.delete(ENDPOINTSLICES, name, namespace=namespace, uid=slice_.metadata.uid)
-            elif _comparable_content(slice_) != canonical_text([document["endpoints"], document["metadata"]["labels"]]):
+            elif _comparable_content(slice_) != canonical_json([document["endpoints"], document["metadata"]["labels"]]):
                 meta = {"uid": slice_.metadata.uid}
                 meta |= {"labels": dict.fromkeys(slice_.metadata.labels or {}) | document["metadata"]["labels"]}
                 patch = {"metadata": meta, "endpoints": document["endpoints"]}
@@ -119,7 +119,7 @@ def _comparable_content(slice_: EndpointSlice) -> str:
     for endpoint in endpoints:
         endpoint["conditions"] = {"ready": endpoint["conditions"].get("ready")}
     assert slice_.metadata is not None
-    return canonical_text([endpoints, slice_.metadata.labels])
+    return canonical_json([endpoints, slice_.metadata.labels])
 
 
 def _mirrored_service_keys(slice_: EndpointSlice) -> list[str]:

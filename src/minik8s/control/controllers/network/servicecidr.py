@@ -97,7 +97,7 @@ class ServiceCidrController:
         return None
 
     def _service_addresses(self) -> list[str]:
-        return [name for name, address in self._addresses.items.items() if _is_of_service(address)]
+        return [name for name, address in self._addresses.items.items() if _is_service_ip_address(address)]
 
     async def _write_condition(self, cidr: ServiceCIDR, condition: dict[str, str], writes: Writes) -> None:
         conditions = (cidr.status.conditions if cidr.status else None) or []
@@ -114,6 +114,6 @@ def _deleted_at(cidr: ServiceCIDR) -> datetime | None:
     return cidr.metadata.deletionTimestamp if cidr.metadata else None
 
 
-def _is_of_service(address: IPAddress) -> bool:
+def _is_service_ip_address(address: IPAddress) -> bool:
     labels = (address.metadata.labels if address.metadata else None) or {}
     return labels.get(_MANAGED_BY) == _ALLOCATOR

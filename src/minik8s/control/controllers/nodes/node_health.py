@@ -90,7 +90,7 @@ def desired_taints(node: Node, *, evict: bool, now_s: float) -> list[dict[str, A
     return [msgspec.to_builtins(taint) for taint in kept] + added
 
 
-def eviction_in_s(pod: Pod, taints: Iterable[Taint], now_s: float) -> float | None:
+def seconds_until_eviction(pod: Pod, taints: Iterable[Taint], now_s: float) -> float | None:
     """Returns the seconds until a pod is evicted from a node with these taints; 0: now; None: never."""
     tolerations = (pod.spec.tolerations if pod.spec else None) or ()
     waits = []

@@ -14,13 +14,13 @@ from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
-from minik8s.client.independent_writes import one_by_one
+from minik8s.client.independent_writes import defer_write_errors
 from minik8s.control.controllers.nodes.node_health import (
     NodeHeartbeat,
     desired_taints,
-    eviction_in_s,
     is_full_disruption,
     ready_status,
+    seconds_until_eviction,
     unknown_conditions,
 )
 from minik8s.control.controllers.shared import pod_states as pod_rules
@@ -93,7 +93,7 @@ class NodeLifecycleController:
             return 0.0
         pods = self._pods.by_index("node", key) if _is_unhealthy(node) or self._condemned.get(key) else []
         waits: list[float | None] = []
-        with one_by_one() as attempt:
+        with defer_write_errors() as attempt:
             for pod in pods:
                 wait: float | None = 0.0
                 with attempt():
@@ -112,7 +112,7 @@ class NodeLifecycleController:
         clock = self._context.clock
         now_s = clock.monotonic_s()
         pulse = self._pulses.setdefault(key_of(node), NodeHeartbeat())
-        pulse.observe(_sign_of_life(node, lease), now_s)
+        pulse.observe(_heartbeat_fingerprint(node, lease), now_s)
         if clock_offset_s(clock) > pulse.moved_s and _is_renewed_after(lease, clock.now_s() - self._grace_s):
             # A user has changed the cluster's time. Running nodes have renewed their Leases with the new time already.
             pulse.seen_s, pulse.moved_s = now_s, clock_offset_s(clock)
@@ -156,7 +156,7 @@ class NodeLifecycleController:
         """Deletes the pod if its toleration has expired; otherwise returns the seconds until then."""
         if pod_rules.is_terminating(pod):
             return None
-        left_s = eviction_in_s(pod, _no_execute_taints(node), self._context.clock.now_s())
+        left_s = seconds_until_eviction(pod, _no_execute_taints(node), self._context.clock.now_s())
         if left_s is None or left_s > 0:
             return left_s
         meta = pod.metadata
@@ -186,7 +186,7 @@ class NodeLifecycleController:
                 raise
 
 
-def _sign_of_life(node: Node, lease: Lease | None) -> tuple[object, ...]:
+def _heartbeat_fingerprint(node: Node, lease: Lease | None) -> tuple[object, ...]:
     """Returns a value that changes with every renewal of the Lease and every heartbeat in the status."""
     conditions = (node.status.conditions if node.status else None) or ()
     beats = tuple(condition.lastHeartbeatTime for condition in conditions)

@@ -6,7 +6,7 @@ from typing import Any
 from minik8s.api.kind import Kind
 from minik8s.client.client import Client
 from minik8s.client.controller import Writes
-from minik8s.client.independent_writes import one_by_one
+from minik8s.client.independent_writes import defer_write_errors
 from minik8s.control.controllers.shared.controller_refs import adoption_patch, release_patch
 
 
@@ -33,7 +33,7 @@ async def adopt_and_release(
             adopt = ()
     changes = [(child, dict(adoption_patch(owner, kind, child)), [finalizer]) for child in adopt]
     changes += [(child, dict(release_patch(owner, child)), []) for child in let_go]
-    with one_by_one() as attempt:
+    with defer_write_errors() as attempt:
         for child, patch, added in changes:
             if finalizer:
                 finalizers = [name for name in child.metadata.finalizers or () if name != finalizer]

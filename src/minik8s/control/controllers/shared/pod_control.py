@@ -26,7 +26,7 @@ from minik8s.control.controllers.shared.concurrent_writes import write_concurren
 from minik8s.control.controllers.shared.context import Context
 from minik8s.control.controllers.shared.controller_refs import owner_reference
 from minik8s.control.controllers.shared.pod_states import is_terminating
-from minik8s.kit.data.ids import new_suffix
+from minik8s.kit.data.ids import random_name_suffix
 
 # The maximum number of creates or deletes in one reconcile, as upstream.
 BURST = 500
@@ -131,7 +131,7 @@ class PodControl:
             return "FailedDelete", error
         return None
 
-    async def repeat_deletions(self, owner: Any, pods: Iterable[Pod], writes: Writes) -> bool:
+    async def retry_unconfirmed_deletions(self, owner: Any, pods: Iterable[Pod], writes: Writes) -> bool:
         """Repeats delete requests of unknown outcome. Returns whether there were any.
 
         For owners whose pods are not interchangeable: if they chose another pod instead, two could be missing at once.
@@ -169,7 +169,7 @@ class PodControl:
             doubtful.remove(entry)
             if f"{namespace}/{make(*entry)['metadata']['name']}" not in self._pods.items:
                 return entry[1]
-        return new_suffix(self._context.rng)
+        return random_name_suffix(self._context.rng)
 
     async def _create_pod(self, owner: Any, document: dict[str, Any], writes: Writes) -> StatusError | None:
         name = document["metadata"]["name"]

@@ -38,7 +38,7 @@ class SelectorIndex(Generic[T]):
         self._store = informer.store
         informer.add_index("selector", _selector_index_keys)
 
-    def selecting_keys(self, obj: Any) -> list[str]:
+    def keys_of_selecting_objects(self, obj: Any) -> list[str]:
         """Returns the keys of the objects that select `obj`."""
         if not self._store.items:
             return []
@@ -56,7 +56,7 @@ class OwnerIndex(Generic[T]):
         self._selectors = SelectorIndex(owners)
         self._store = children.store
         # An object has a controller or is an orphan, so one index serves both.
-        children.add_index("controller or label", _controller_or_labels)
+        children.add_index("controller or label", _controller_or_label_index_keys)
 
     def controlled_by(self, owner: Any) -> Mapping[str, T]:
         """Returns the objects that name `owner` as their controller, by key. Do not keep the result over an await."""
@@ -74,7 +74,7 @@ class OwnerIndex(Generic[T]):
         """Returns the key of the object's controller if it is of this kind; for an orphan, all that may adopt it."""
         controller = controller_of(obj)
         if controller is None:
-            return self._selectors.selecting_keys(obj)
+            return self._selectors.keys_of_selecting_objects(obj)
         key = controller_key(obj, self._kind) if controller.kind == self._kind.name else None
         return [key] if key else []
 
@@ -113,7 +113,7 @@ def _label_index_keys(obj: Any) -> list[str]:
     return [namespace, *[f"{namespace}/{name}={value}" for name, value in (meta.labels or {}).items()]]
 
 
-def _controller_or_labels(obj: Any) -> list[str]:
+def _controller_or_label_index_keys(obj: Any) -> list[str]:
     controller = controller_of(obj)
     return [f"{obj.metadata.namespace} {controller.uid}"] if controller else _label_index_keys(obj)
 

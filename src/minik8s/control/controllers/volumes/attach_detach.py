@@ -142,8 +142,8 @@ class AttachDetachController:
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         node, needed = self._nodes.get(key), self._needed_volumes(key)
         attachments = self._attachments_by_volume(key)
-        self._report_failures(needed, attachments)
-        timeout_in_s = self._report_timeouts(needed, attachments)
+        self._report_attach_errors(needed, attachments)
+        timeout_in_s = self._report_attach_timeouts(needed, attachments)
         taken = {
             volume.volume: attachment.spec.nodeName
             for volume in needed
@@ -152,10 +152,10 @@ class AttachDetachController:
         }
         if node is None and not attachments:
             self._in_use.pop(key, None)
-        lost_in_s = self._lost_in_s(node, needed, attachments, self._in_use.get(key, ()))
+        lost_in_s = self._seconds_until_force_detach(node, needed, attachments, self._in_use.get(key, ()))
         step = plan_attachments(key, node, needed, attachments, taken=taken, is_lost=lost_in_s == 0)
         for volume in step.blocked:
-            self._emit_pod_events(volume, WARNING, "FailedAttachVolume", _taken_by_another(volume))
+            self._emit_pod_events(volume, WARNING, "FailedAttachVolume", _multi_attach_error_message(volume))
         if step.attached is not None and node is not None:
             before = {attached.name for attached in (node.status and node.status.volumesAttached) or ()}
             status = {"volumesAttached": [{"name": name, "devicePath": ""} for name in step.attached]}
@@ -213,7 +213,7 @@ class AttachDetachController:
                 ] = attachment
         return attachments
 
-    def _lost_in_s(
+    def _seconds_until_force_detach(
         self,
         node: Node | None,
         needed: Sequence[VolumeToAttach],
@@ -241,7 +241,9 @@ class AttachDetachController:
         since_s = min(self._unwanted_since_s.setdefault(name, now_s) for name in left)
         return max(0.0, since_s + LOST_S - now_s)
 
-    def _report_failures(self, needed: Sequence[VolumeToAttach], attachments: Mapping[str, VolumeAttachment]) -> None:
+    def _report_attach_errors(
+        self, needed: Sequence[VolumeToAttach], attachments: Mapping[str, VolumeAttachment]
+    ) -> None:
         for volume in needed:
             attachment = attachments.get(unique_volume_name(volume.driver, volume.handle))
             failed = attachment.status.attachError if attachment and attachment.status else None
@@ -253,7 +255,9 @@ class AttachDetachController:
                 message = f'AttachVolume.Attach failed for volume "{volume.volume}" : {failed.message}'
                 self._emit_pod_events(volume, WARNING, "FailedAttachVolume", message)
 
-    def _report_timeouts(self, needed: Sequence[VolumeToAttach], attachments: Mapping[str, VolumeAttachment]) -> float:
+    def _report_attach_timeouts(
+        self, needed: Sequence[VolumeToAttach], attachments: Mapping[str, VolumeAttachment]
+    ) -> float:
         """Reports volumes whose attacher does not answer, and returns the seconds until the next may be due."""
         now_s, next_in_s = self._clock.monotonic_s(), math.inf
         for name in [name for name in self._waiting_since_s if not _awaits_attacher(self._attachments.get(name))]:
@@ -294,7 +298,7 @@ class AttachDetachController:
         return {node for pod in self._pods.store.by_index("claimed", key_of(claim)) for node in _nodes_of_pod(pod)}
 
 
-def _taken_by_another(volume: VolumeToAttach) -> str:
+def _multi_attach_error_message(volume: VolumeToAttach) -> str:
     why = "Volume is already exclusively attached to one node and can't be attached to another"
     return f'Multi-Attach error for volume "{volume.volume}" {why}'
 

@@ -70,11 +70,13 @@ def plan_claim(
     if default and claim.spec.storageClassName is None and not volume_matching.storage_class_name(claim):
         return ClaimAction({"spec": {"storageClassName": default}})
     if is_late and not volume_matching.get_annotation(claim, volume_matching.SELECTED_NODE):
-        return _wait_action(NORMAL, "WaitForFirstConsumer", "waiting for first consumer to be created before binding")
+        return _event_only_action(
+            NORMAL, "WaitForFirstConsumer", "waiting for first consumer to be created before binding"
+        )
     if name := volume_matching.storage_class_name(claim):
         return _plan_provisioning(claim, name, storageclass)
     message = "no persistent volumes available for this claim and no storage class is set"
-    return _wait_action(NORMAL, "FailedBinding", message)
+    return _event_only_action(NORMAL, "FailedBinding", message)
 
 
 def _plan_bound_claim(claim: PersistentVolumeClaim, volume: PersistentVolume | None) -> ClaimAction:
@@ -104,9 +106,9 @@ def _plan_prebound_claim(claim: PersistentVolumeClaim, volume: PersistentVolume 
             # As upstream: if both name each other, they are bound without checking that they match.
             return _plan_binding(claim, volume)
         message = f'volume "{volume.metadata.name}" already bound to a different claim.'
-        return _wait_action(WARNING, "FailedBinding", message)
+        return _event_only_action(WARNING, "FailedBinding", message)
     if why := volume_matching.binding_mismatch_reason(claim, volume):
-        return _wait_action(
+        return _event_only_action(
             WARNING, "VolumeMismatch", f'Cannot bind to requested volume "{volume.metadata.name}": {why}'
         )
     return _plan_binding(claim, volume)
@@ -136,10 +138,10 @@ def _plan_binding(claim: PersistentVolumeClaim, volume: PersistentVolume) -> Cla
 def _plan_provisioning(claim: PersistentVolumeClaim, name: str, storageclass: StorageClass | None) -> ClaimAction:
     """Asks the provisioner of the StorageClass for a volume, by an annotation of the claim."""
     if storageclass is None:
-        return _wait_action(WARNING, "ProvisioningFailed", f'storageclass.storage.k8s.io "{name}" not found')
+        return _event_only_action(WARNING, "ProvisioningFailed", f'storageclass.storage.k8s.io "{name}" not found')
     provisioner = storageclass.provisioner
     if provisioner == volume_matching.NO_PROVISIONER:
-        return _wait_action(WARNING, "ProvisioningFailed", f"no volume plugin matched name: {provisioner}")
+        return _event_only_action(WARNING, "ProvisioningFailed", f"no volume plugin matched name: {provisioner}")
     if volume_matching.get_annotation(claim, volume_matching.STORAGE_PROVISIONER) != provisioner:
         notes = {volume_matching.STORAGE_PROVISIONER: provisioner, _OLD_STORAGE_PROVISIONER: provisioner}
         return ClaimAction({"metadata": {"annotations": notes}})
@@ -148,10 +150,10 @@ def _plan_provisioning(claim: PersistentVolumeClaim, name: str, storageclass: St
         "system administrator. If volume creation is delayed, please verify that the provisioner is running and "
         "correctly registered."
     )
-    return _wait_action(NORMAL, "ExternalProvisioning", message)
+    return _event_only_action(NORMAL, "ExternalProvisioning", message)
 
 
-def _wait_action(type_: str, reason: str, message: str) -> ClaimAction:
+def _event_only_action(type_: str, reason: str, message: str) -> ClaimAction:
     return ClaimAction(event=(type_, reason, message))
 
 

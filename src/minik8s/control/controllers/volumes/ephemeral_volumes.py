@@ -72,7 +72,7 @@ class EphemeralVolumeController:
                         pod, document, f"create PVC {document['metadata']['name']}: {error.message}"
                     )
                     raise
-            elif why := volume_matching.ownership_error(pod, claim):
+            elif why := volume_matching.ephemeral_claim_owner_error(pod, claim):
                 log.warning("the claim for an ephemeral volume belongs to another object", pod=key, why=why)
                 self._emit_failed_binding(pod, document, why)
         return None

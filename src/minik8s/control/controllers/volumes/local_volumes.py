@@ -33,7 +33,7 @@ PROVISIONER = FINALIZER = volume_matching.LOCAL_DIRECTORY
 _HOSTNAME = "kubernetes.io/hostname"
 
 
-def wants_volume(claim: PersistentVolumeClaim, storageclass: StorageClass | None) -> bool:
+def should_provision_volume(claim: PersistentVolumeClaim, storageclass: StorageClass | None) -> bool:
     """Whether this provisioner has to create a volume for the claim now."""
     return provisioning.should_provision(claim, storageclass, PROVISIONER)
 
@@ -77,7 +77,7 @@ def volume_document(claim: PersistentVolumeClaim, storageclass: StorageClass, no
     }
 
 
-def is_to_go(volume: PersistentVolume) -> bool:
+def should_delete_volume(volume: PersistentVolume) -> bool:
     """Whether this controller has to delete the volume."""
     return provisioning.should_be_deleted(volume, PROVISIONER, FINALIZER)
 
@@ -110,7 +110,7 @@ class LocalVolumeProvisioner:
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         if "/" not in key:
-            if (volume := self._volumes.get(key)) and is_to_go(volume):
+            if (volume := self._volumes.get(key)) and should_delete_volume(volume):
                 await self._delete_volume(volume, writes)
             return None
         claim, begun = self._claims.get(key), self._begun.get(key)
@@ -118,7 +118,7 @@ class LocalVolumeProvisioner:
             await self._remove_orphaned_directory(key, begun)
         if claim:
             storageclass = self._classes.get(volume_matching.storage_class_name(claim))
-            if storageclass is not None and wants_volume(claim, storageclass):
+            if storageclass is not None and should_provision_volume(claim, storageclass):
                 await self._provision_volume(claim, storageclass, writes)
             volume = self._volumes.get((claim.spec and claim.spec.volumeName) or "")
             is_ours = (
@@ -195,7 +195,7 @@ class LocalVolumeProvisioner:
         # Deleted data cannot be restored, and the cache may be stale: read the volume from the server.
         live = await self._client.get(PERSISTENTVOLUMES, name)
         assert live.metadata is not None
-        if not is_to_go(live):
+        if not should_delete_volume(live):
             return
         if provisioning.is_deleted_with_claim(live):
             try:

@@ -40,7 +40,7 @@ def pod_uses_claim(pod: Pod, claim: PersistentVolumeClaim) -> bool:
         return False
     is_shut_down = pod.metadata.deletionTimestamp is not None and pod.metadata.deletionGracePeriodSeconds == 0
     return any(
-        not each.is_own or not (is_shut_down or volume_matching.ownership_error(pod, claim))
+        not each.is_own or not (is_shut_down or volume_matching.ephemeral_claim_owner_error(pod, claim))
         for each in volume_matching.pod_volume_claims(pod)
         if each.name == claim.metadata.name
     )
@@ -119,7 +119,7 @@ class AttributesClassProtectionController:
         self._classes = context.informer(VOLUMEATTRIBUTESCLASSES)
         self._users = (context.informer(PERSISTENTVOLUMECLAIMS), context.informer(PERSISTENTVOLUMES))
         for users in self._users:
-            users.add_index("attributes", _class_names)
+            users.add_index("attributes", _attributes_class_names)
 
     def watches(self) -> Iterable[Watch]:
         # The event of a claim does not have its previous class, so all classes that are being deleted are checked.
@@ -144,7 +144,7 @@ class AttributesClassProtectionController:
         return [key_of(each) for each in self._classes.items.values() if each.metadata.deletionTimestamp is not None]
 
 
-def _class_names(user: PersistentVolume | PersistentVolumeClaim) -> list[str]:
+def _attributes_class_names(user: PersistentVolume | PersistentVolumeClaim) -> list[str]:
     """Returns the classes that a volume has, or that a claim has, requests or is changing to."""
     status = user.status if isinstance(user, PersistentVolumeClaim) else None
     changing = status.modifyVolumeStatus if status else None

@@ -19,7 +19,7 @@ from minik8s.api.meta_v1 import ObjectMeta, controller_of, key_of
 from minik8s.api.syntax.cron_schedule import CronSchedule, parse_schedule, parse_time_zone
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
-from minik8s.client.independent_writes import one_by_one
+from minik8s.client.independent_writes import defer_write_errors
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.controller_refs import controller_key, owner_reference
 from minik8s.control.controllers.workloads.job_completion import find_true_condition, is_finished
@@ -129,7 +129,7 @@ class CronJobController:
         return created
 
     async def _delete_jobs(self, cronjob: CronJob, jobs: Iterable[Job], writes: Writes) -> None:
-        with one_by_one() as attempt:
+        with defer_write_errors() as attempt:
             for job in jobs:
                 assert job.metadata is not None
                 with attempt():

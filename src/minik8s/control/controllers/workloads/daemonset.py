@@ -134,7 +134,7 @@ class DaemonSetController:
         if left_s := self._pacing.pause_left_s(key):
             return left_s
         candidates = self._owners.controlled_or_adoptable(daemonset)
-        if await self._control.repeat_deletions(daemonset, candidates, writes):
+        if await self._control.retry_unconfirmed_deletions(daemonset, candidates, writes):
             return None  # the changed pods trigger another reconcile
         history = await self._history.sync_revisions(daemonset, writes)
         assert history.current is not None

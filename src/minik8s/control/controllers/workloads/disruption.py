@@ -103,8 +103,11 @@ class DisruptionController:
     def watches(self) -> Iterable[Watch]:
         return (
             Watch(PODDISRUPTIONBUDGETS, lambda budget: [key_of(budget)]),
-            Watch(COMPACT_PODS, self._selectors.selecting_keys),
-            *(Watch(kind, self._keys_in_namespace, _can_change_size) for kind in expected_pod_counts.KINDS),
+            Watch(COMPACT_PODS, self._selectors.keys_of_selecting_objects),
+            *(
+                Watch(kind, self._keys_in_namespace, _can_change_expected_pod_count)
+                for kind in expected_pod_counts.KINDS
+            ),
         )
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
@@ -119,7 +122,7 @@ class DisruptionController:
         pods = self._pods.matching_objects(budget.metadata.namespace or "", from_label_selector(selector))
         before: dict[str, Any] = msgspec.to_builtins(budget.status) if budget.status else {}
         try:
-            sizes = await self._sizes.workload_sizes(pods) if _needs_workload_scale(budget) else {}
+            sizes = await self._sizes.workload_scales_by_controller(pods) if _needs_workload_scale(budget) else {}
             counts = compute_budget_counts(budget, pods, lambda owner, _: sizes.get(owner.uid), now_s=now_s)
         except (WorkloadScaleUnknown, StatusError) as error:
             # Fail safe: allow no evictions. As upstream, observedGeneration stays unchanged.
@@ -129,7 +132,7 @@ class DisruptionController:
             self._emit_event(budget, WARNING, "CalculateExpectedPodCountFailed", message)
             again_s: float | None = _RETRY_S
         else:
-            self._report_of_pods(budget, pods)
+            self._emit_pod_selection_events(budget, pods)
             again_s = counts.again_s
             after = {
                 "currentHealthy": counts.healthy,
@@ -180,7 +183,7 @@ class DisruptionController:
     def _keys_in_namespace(self, obj: Any) -> Iterable[str]:
         return [key_of(budget) for budget in self._budgets.by_index("namespace", obj.metadata.namespace or "")]
 
-    def _report_of_pods(self, budget: PodDisruptionBudget, pods: Sequence[Pod]) -> None:
+    def _emit_pod_selection_events(self, budget: PodDisruptionBudget, pods: Sequence[Pod]) -> None:
         """Emits an event if a budget selects no pods, or needs the size of a workload for pods without a controller."""
         if not pods:
             self._emit_event(budget, NORMAL, "NoPods", "No matching pods found")
@@ -194,7 +197,7 @@ class DisruptionController:
         self._context.events.event(budget, type_, reason, message, component=_COMPONENT)
 
 
-def _can_change_size(type_: str, old: Any, new: Any) -> bool:
+def _can_change_expected_pod_count(type_: str, old: Any, new: Any) -> bool:
     """Whether an event of a workload can change the number of expected pods. A change of its status cannot."""
     return type_ != "MODIFIED" or old.spec != new.spec or old.metadata.ownerReferences != new.metadata.ownerReferences
 

@@ -32,7 +32,7 @@ class ExpectedPodCounts:
         self._informers = {(kind.group, kind.name): context.informer(kind) for kind in KINDS}
         self._targets = ScaleClient(context)
 
-    async def workload_sizes(self, pods: Iterable[Pod]) -> dict[str, Size | None]:
+    async def workload_scales_by_controller(self, pods: Iterable[Pod]) -> dict[str, Size | None]:
         """Returns the workload and its size by controller UID; None if it is gone.
 
         Raises WorkloadScaleUnknown and StatusError.
@@ -42,10 +42,12 @@ class ExpectedPodCounts:
             assert pod.metadata is not None
             owner, namespace = controller_of(pod), pod.metadata.namespace or ""
             if owner is not None and owner.uid not in sizes:
-                sizes[owner.uid] = self._cached_size(owner, namespace) or await self._read_size(owner, namespace)
+                sizes[owner.uid] = self._workload_scale_from_cache(
+                    owner, namespace
+                ) or await self._fetch_workload_scale(owner, namespace)
         return sizes
 
-    def _cached_size(self, owner: OwnerReference, namespace: str) -> Size | None:
+    def _workload_scale_from_cache(self, owner: OwnerReference, namespace: str) -> Size | None:
         owner_object = self._find_workload(owner, namespace)
         if owner_object is None:
             return None
@@ -63,7 +65,7 @@ class ExpectedPodCounts:
         workload = informer.get(f"{namespace}/{owner.name}") if informer else None
         return workload if workload is not None and workload.metadata.uid == owner.uid else None
 
-    async def _read_size(self, owner: OwnerReference, namespace: str) -> Size | None:
+    async def _fetch_workload_scale(self, owner: OwnerReference, namespace: str) -> Size | None:
         try:
             scale = await self._targets.read_scale(owner, namespace)
         except StatusError as error:

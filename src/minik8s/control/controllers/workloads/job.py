@@ -97,7 +97,7 @@ class JobController:
             return None
         if left_s := self._pacing.pause_left_s(key):
             return left_s
-        await self._let_orphans_go(key, job, writes)
+        await self._clean_up_orphaned_pods(key, job, writes)
         if job is None or _is_finished_or_deleted(job):
             self._control.forget_owner(key)
             self._pacing.start_pause(key, len(self._pods.store.indexed("job", key)))
@@ -135,7 +135,7 @@ class JobController:
         for type_, reason, message in decided.events:
             self._control.emit_event(job, type_, reason, message)
 
-    async def _let_orphans_go(self, key: str, job: Job | None, writes: Writes) -> None:
+    async def _clean_up_orphaned_pods(self, key: str, job: Job | None, writes: Writes) -> None:
         """Removes the finalizer from pods whose Job is gone or has finished, and deletes pods created too late."""
         is_running = job is not None and not _is_finished_or_deleted(job)
 
@@ -191,7 +191,7 @@ def _plan_pod_changes(
         )  # a stable sort: otherwise keeps the ranking
         actions.delete = [*repeated, *ranked[: max(0, surplus - len(repeated))]][:BURST]
         return
-    missing = min(-surplus - (len(counts.terminating) if job_pods.replaces_only_failed(job) else 0), BURST)
+    missing = min(-surplus - (len(counts.terminating) if job_pods.replaces_only_failed_pods(job) else 0), BURST)
     if missing <= 0:
         return
     if job.spec.backoffLimitPerIndex is None:
@@ -205,7 +205,8 @@ def _plan_pod_changes(
         return
     actions.replaced = counts.replaced
     waits = {
-        index: _index_in_s(counts.replaced.get(index), now_s) for index in _first_pending_indexes(job, counts, missing)
+        index: _index_backoff_remaining_s(counts.replaced.get(index), now_s)
+        for index in _first_pending_indexes(job, counts, missing)
     }
     actions.create = [str(index) for index, wait_s in waits.items() if not wait_s]
     actions.again_s = min((wait_s for wait_s in waits.values() if wait_s), default=None)
@@ -214,7 +215,7 @@ def _plan_pod_changes(
 def _first_pending_indexes(job: Job, counts: JobPodCounts, count: int) -> list[int]:
     """Returns the first `count` indexes that have not ended and have no pod."""
     assert job.spec is not None
-    busy = [*counts.active, *(counts.terminating if job_pods.replaces_only_failed(job) else ())]
+    busy = [*counts.active, *(counts.terminating if job_pods.replaces_only_failed_pods(job) else ())]
     taken = counts.indexes | counts.failed_indexes | {job_pods.completion_index_of(job, pod) for pod in busy}
     return list(islice((index for index in range(job.spec.completions or 0) if index not in taken), count))
 
@@ -242,7 +243,7 @@ def _retry_in_s(job: Job, pods: Sequence[Pod], now_s: float) -> float:
     return _backoff_s(len(recent), recent[-1], now_s) if recent else 0
 
 
-def _index_in_s(replaced: Pod | None, now_s: float) -> float:
+def _index_backoff_remaining_s(replaced: Pod | None, now_s: float) -> float:
     if replaced is None:
         return 0
     return _backoff_s(job_pods.index_failure_count(replaced) + 1, job_pods.finish_time_s(replaced), now_s)

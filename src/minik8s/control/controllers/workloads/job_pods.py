@@ -31,7 +31,7 @@ def is_indexed(job: Job) -> bool:
     return job.spec.completionMode == "Indexed"
 
 
-def replaces_only_failed(job: Job) -> bool:
+def replaces_only_failed_pods(job: Job) -> bool:
     """Whether a terminating pod must have finished before it is replaced (podReplacementPolicy Failed)."""
     assert job.spec is not None
     return job.spec.podReplacementPolicy == "Failed" or job.spec.podFailurePolicy is not None
@@ -48,7 +48,7 @@ def has_failed(job: Job, pod: Pod) -> bool:
     As upstream, a deleted pod counts as failed, because it may never report its result.
     """
     phase = pod_rules.phase(pod)
-    if phase == "Failed" or replaces_only_failed(job):
+    if phase == "Failed" or replaces_only_failed_pods(job):
         return phase == "Failed"
     return pod_rules.is_terminating(pod) and phase != "Succeeded"
 

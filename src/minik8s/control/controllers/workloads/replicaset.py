@@ -130,7 +130,7 @@ class ReplicaSetController:
             self._status_pacing.forget(key)
             return None
         counts, now_s = self._replica_counts_of(replicaset), self._context.clock.now_s()
-        if self._do_counts_suffice(replicaset, counts):
+        if self._can_sync_from_counts_alone(replicaset, counts):
             decided, examined = plan_from_counts(replicaset, counts, now_s=now_s), 0
             if _only_reports_progress(replicaset, decided) and (left_s := self._status_pacing.pause_left_s(key)):
                 return left_s
@@ -170,7 +170,7 @@ class ReplicaSetController:
     def _replica_counts_of(self, replicaset: ReplicaSet) -> ReplicaCounts:
         return self._counts.get((replicaset.metadata.namespace, replicaset.metadata.uid)) or ReplicaCounts()
 
-    def _do_counts_suffice(self, replicaset: ReplicaSet, counts: ReplicaCounts) -> bool:
+    def _can_sync_from_counts_alone(self, replicaset: ReplicaSet, counts: ReplicaCounts) -> bool:
         """Whether no pod has to be deleted, adopted or released."""
         if replicaset.metadata.deletionTimestamp is not None:
             return True

@@ -20,7 +20,7 @@ _TARGET = "DisruptionTarget"
 _TIMEOUT_S = 120.0
 
 
-def stale_in_s(pod: Pod, now_s: float) -> float | None:
+def seconds_until_condition_stale(pod: Pod, now_s: float) -> float | None:
     """Returns the seconds until the condition has to be reset, at least 0; None if there is none to reset."""
     if not pod_rules.is_active(pod):
         return None
@@ -42,11 +42,13 @@ class StaleDisruptionController:
         self._pods = context.informer(COMPACT_PODS)
 
     def watches(self) -> Iterable[Watch]:
-        return (Watch(COMPACT_PODS, lambda pod: () if stale_in_s(pod, 0.0) is None else (key_of(pod),)),)
+        return (
+            Watch(COMPACT_PODS, lambda pod: () if seconds_until_condition_stale(pod, 0.0) is None else (key_of(pod),)),
+        )
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         pod = self._pods.get(key)
-        left_s = stale_in_s(pod, self._clock.now_s()) if pod else None
+        left_s = seconds_until_condition_stale(pod, self._clock.now_s()) if pod else None
         if pod is None or left_s is None or left_s > 0:
             return left_s
         meta = pod.metadata

@@ -33,10 +33,10 @@ class StatefulSetClaimControl:
             claim = self._find_claim(document)
             if claim is None:
                 await self._create_claim(statefulset, ordinal, document, owners, writes)
-            elif claim.metadata.deletionTimestamp or _goes_with_a_pod(statefulset, name, claim):
+            elif claim.metadata.deletionTimestamp or _is_claim_owned_by_stale_pod(statefulset, name, claim):
                 return False  # being deleted with its former pod; its deletion triggers another reconcile
             else:
-                self._report_of_other_controller(statefulset, name, claim)
+                self._warn_of_conflicting_controller(statefulset, name, claim)
                 await _set_claim_owners(statefulset, name, None, claim, owners, writes)
         return True
 
@@ -68,13 +68,17 @@ class StatefulSetClaimControl:
         for document in stateful_pods.claims_for(statefulset, ordinal).values():
             if claim := self._find_claim(document):
                 if surplus:
-                    self._report_of_other_controller(statefulset, name, claim)
+                    self._warn_of_conflicting_controller(statefulset, name, claim)
                 await _set_claim_owners(statefulset, name, pod, claim, owners, writes)
 
-    def _report_of_other_controller(self, statefulset: StatefulSet, name: str, claim: PersistentVolumeClaim) -> None:
+    def _warn_of_conflicting_controller(
+        self, statefulset: StatefulSet, name: str, claim: PersistentVolumeClaim
+    ) -> None:
         """Emits a warning if the retention policy does not apply because another controller owns the claim."""
         assert claim.metadata is not None
-        if stateful_pods.deletes_claims(statefulset) and stateful_pods.has_other_controller(statefulset, name, claim):
+        if stateful_pods.retention_policy_deletes_claims(statefulset) and stateful_pods.has_other_controller(
+            statefulset, name, claim
+        ):
             self._control.emit_event(
                 statefulset,
                 WARNING,
@@ -109,7 +113,7 @@ class StatefulSetClaimControl:
         self._control.emit_event(statefulset, NORMAL, "SuccessfulCreate", f"{what} {where} success")
 
 
-def _goes_with_a_pod(statefulset: StatefulSet, name: str, claim: PersistentVolumeClaim) -> bool:
+def _is_claim_owned_by_stale_pod(statefulset: StatefulSet, name: str, claim: PersistentVolumeClaim) -> bool:
     """Whether the claim will be deleted with an earlier pod of this name, after the set was scaled down."""
     assert statefulset.spec is not None and claim.metadata is not None
     policy = statefulset.spec.persistentVolumeClaimRetentionPolicy

@@ -98,7 +98,7 @@ def claim_owners(statefulset: StatefulSet, pod: Pod | None, *, surplus: bool) ->
     return []
 
 
-def deletes_claims(statefulset: StatefulSet) -> bool:
+def retention_policy_deletes_claims(statefulset: StatefulSet) -> bool:
     """Whether persistentVolumeClaimRetentionPolicy ever deletes claims."""
     policy = statefulset.spec.persistentVolumeClaimRetentionPolicy if statefulset.spec else None
     return policy is not None and "Delete" in (policy.whenScaled, policy.whenDeleted)

@@ -122,7 +122,7 @@ class StatefulSetController:
         if left_s := self._pacing.pause_left_s(key):
             return left_s
         candidates = self._owners.controlled_or_adoptable(statefulset)
-        if await self._control.repeat_deletions(statefulset, candidates, writes):
+        if await self._control.retry_unconfirmed_deletions(statefulset, candidates, writes):
             return None  # the changed pods trigger another reconcile
         history = await self._history.sync_revisions(statefulset, writes)
         revisions = _templates_by_revision(history)

@@ -24,7 +24,7 @@ class InterPodAffinityArgs(PluginArgs, frozen=True):
     ignorePreferredTermsOfExistingPods: bool = False
 
 
-class Requirement(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
+class NodeSelectorRequirement(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     """A NodeSelectorRequirement: an expression about a node's label or field."""
 
     key: str = ""
@@ -32,30 +32,30 @@ class Requirement(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     values: tuple[str, ...] = ()
 
 
-class Term(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
+class NodeSelectorTerm(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     """A NodeSelectorTerm: expressions that a node has to match."""
 
-    matchExpressions: tuple[Requirement, ...] = ()
-    matchFields: tuple[Requirement, ...] = ()
+    matchExpressions: tuple[NodeSelectorRequirement, ...] = ()
+    matchFields: tuple[NodeSelectorRequirement, ...] = ()
 
 
-class Selector(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
+class NodeSelector(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     """A NodeSelector: a node has to match one of its terms."""
 
-    nodeSelectorTerms: tuple[Term, ...] = ()
+    nodeSelectorTerms: tuple[NodeSelectorTerm, ...] = ()
 
 
 class PreferredTerm(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     """A PreferredSchedulingTerm: a node selector term with a weight."""
 
     weight: int = 0
-    preference: Term = Term()
+    preference: NodeSelectorTerm = NodeSelectorTerm()
 
 
 class AddedAffinity(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     """A NodeAffinity that a profile adds to all pods."""
 
-    requiredDuringSchedulingIgnoredDuringExecution: Selector | None = None
+    requiredDuringSchedulingIgnoredDuringExecution: NodeSelector | None = None
     preferredDuringSchedulingIgnoredDuringExecution: tuple[PreferredTerm, ...] = ()
 
 

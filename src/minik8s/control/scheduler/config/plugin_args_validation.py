@@ -55,7 +55,7 @@ def _validate_node_affinity(args: plugin_args.NodeAffinityArgs, path: str) -> It
 _KINDS = ("required", "preferred")
 
 
-def _validate_selector_term(term: plugin_args.Term, path: str) -> Iterator[Cause]:
+def _validate_selector_term(term: plugin_args.NodeSelectorTerm, path: str) -> Iterator[Cause]:
     for at, requirement in enumerate(term.matchExpressions):
         here, operator, values = f"{path}.matchExpressions[{at}]", requirement.operator, list(requirement.values)
         if operator not in _OPERATORS:

@@ -32,7 +32,7 @@ class AllocatedDevices:
         """Removes a claim that has no devices any more."""
         self._adjust_usage(self._claims.pop(claim, ()), -1)
 
-    def is_dedicated(self, device: DeviceId) -> bool:
+    def is_exclusively_allocated(self, device: DeviceId) -> bool:
         """Whether one claim has the whole device."""
         return device in self._dedicated
 

@@ -16,7 +16,7 @@ from minik8s.api.resource_v1 import DeviceClass, ResourceClaim
 from minik8s.api.syntax.quantity import parse
 from minik8s.control.scheduler.devices import capacity
 from minik8s.control.scheduler.devices.allocated_devices import AllocatedDevices
-from minik8s.control.scheduler.devices.bipartite_matching import has_distinct_choices
+from minik8s.control.scheduler.devices.bipartite_matching import has_complete_matching
 from minik8s.control.scheduler.devices.constraints import AttributeConstraint
 from minik8s.control.scheduler.devices.inventory import (
     DeviceId,
@@ -139,7 +139,7 @@ class Allocator:
                 (name, counter): value for name, each in pool.counter_sets.items() for counter, value in each.items()
             }
             for device in self.inventory.devices_of(*key):
-                if self.allocated.is_dedicated(device.id) or self.allocated.is_shared(device.id):
+                if self.allocated.is_exclusively_allocated(device.id) or self.allocated.is_shared(device.id):
                     for place, amount in counter_consumption(device):
                         left[place] = left.get(place, Fraction()) - amount
             self._counters[key] = left
@@ -195,7 +195,7 @@ class _DeviceSearch:
         """Selects devices for all claims. Returns whether that was possible."""
         self.candidates = [(pool, device) for pool in self.pools for device in pool.devices]
         for claim, requests in zip(self.of.claims, self.of.requests, strict=True):
-            self.requests.append([self._on_this_node(alternatives) for alternatives in requests])
+            self.requests.append([self._resolve_all_mode_alternatives(alternatives) for alternatives in requests])
             least = sum(min(request.count for request in each.requests) for each in self.requests[-1])
             if least > DEVICES_MAX:
                 why = f"number of requested devices {least} exceeds the claim limit of {DEVICES_MAX}"
@@ -208,13 +208,15 @@ class _DeviceSearch:
         except _NotEnoughDevices:
             return False
 
-    def _on_this_node(self, alternatives: RequestAlternatives) -> RequestAlternatives:
+    def _resolve_all_mode_alternatives(self, alternatives: RequestAlternatives) -> RequestAlternatives:
         """Determines the devices of requests for all of them."""
         if not any(request.wants_all_devices for request in alternatives.requests):
             return alternatives
-        return RequestAlternatives([self._with_devices(each) for each in alternatives.requests], alternatives.is_list)
+        return RequestAlternatives(
+            [self._resolve_all_mode_request(each) for each in alternatives.requests], alternatives.is_list
+        )
 
-    def _with_devices(self, request: ParsedDeviceRequest) -> ParsedDeviceRequest:
+    def _resolve_all_mode_request(self, request: ParsedDeviceRequest) -> ParsedDeviceRequest:
         if not request.wants_all_devices:
             return request
         for pool in self.pools:
@@ -257,7 +259,7 @@ class _DeviceSearch:
         else:
             options = ((at, self.candidates[at][1]) for at in range(start, len(self.candidates)))
         for at, device in options:
-            self._count_step()
+            self._count_search_step()
             if id(request) in self.hopeless:
                 return _NONE
             if not self._try_select_device(claim, request, device):
@@ -270,7 +272,7 @@ class _DeviceSearch:
                 return _TOO_MANY
         return _NONE
 
-    def _count_step(self) -> None:
+    def _count_search_step(self) -> None:
         """Counts a device that is tried. Ends a long search if the node has too few devices."""
         self.of.spend_search_steps(1)
         self.tried += 1
@@ -297,7 +299,7 @@ class _DeviceSearch:
             if all(found is not None for _, found in possible):
                 union = {at for _, found in possible for at in found or ()}
                 options += [union] * min(request.count for request, _ in possible)
-        return has_distinct_choices(options)
+        return has_complete_matching(options)
 
     def _suitable_devices(self, request: ParsedDeviceRequest) -> set[int] | None:
         """Returns the candidates that a request could get, by index; None if one can be shared."""
@@ -306,7 +308,7 @@ class _DeviceSearch:
             if device.is_shareable:
                 if self.of.matches_request(request, device):
                     return None  # The search may have taken parts of it, which it can give back.
-            elif not self.of.allocated.is_dedicated(device.id) and self._is_suitable(request, device):
+            elif not self.of.allocated.is_exclusively_allocated(device.id) and self._is_suitable(request, device):
                 found.add(at)
         return found
 
@@ -328,13 +330,17 @@ class _DeviceSearch:
     def _try_select_device(self, claim: int, request: ParsedDeviceRequest, device: OfferedDevice) -> bool:
         """Selects a device for a request. Returns whether that is possible."""
         users = self.taken.get(device.id, ())
-        if claim in users if request.has_admin_access else users or self.of.allocated.is_dedicated(device.id):
+        if (
+            claim in users
+            if request.has_admin_access
+            else users or self.of.allocated.is_exclusively_allocated(device.id)
+        ):
             return False
         if not self._is_suitable(request, device) or not _is_tolerated(request, device):
             return False
         if not self._satisfies_constraints(claim, request, device):
             return False
-        if not self._take_counters(device):
+        if not self._try_consume_shared_counters(device):
             for constraint in self.constraints[claim]:
                 constraint.remove_last_device(request.name)
             return False
@@ -377,7 +383,7 @@ class _DeviceSearch:
         is_used = device.is_shareable and (self.of.allocated.is_shared(device.id) or device.id in self.shares)
         return bool(device.consumes) and not is_used
 
-    def _take_counters(self, device: OfferedDevice) -> bool:
+    def _try_consume_shared_counters(self, device: OfferedDevice) -> bool:
         """Takes what a device consumes from the shared counters of its pool. Returns whether enough is left."""
         if not self._consumes_counters(device):
             return True

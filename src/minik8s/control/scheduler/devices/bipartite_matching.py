@@ -6,15 +6,15 @@ This is the matching problem of a bipartite graph. The search for devices uses i
 from collections.abc import Hashable, Iterable
 
 
-def has_distinct_choices(options: Iterable[Iterable[Hashable]]) -> bool:
+def has_complete_matching(options: Iterable[Iterable[Hashable]]) -> bool:
     """Whether each chooser can have one of its options for itself. `options` has one entry for each chooser."""
     shared: dict[frozenset[Hashable], frozenset[Hashable]] = {}  # equal sets as one object
     sets = [shared.setdefault(each, each) for each in map(frozenset, options)]
     owners: dict[Hashable, int] = {}
-    return all(_assign_option(chooser, sets, owners) for chooser in range(len(sets)))
+    return all(_try_augment_matching(chooser, sets, owners) for chooser in range(len(sets)))
 
 
-def _assign_option(chooser: int, sets: list[frozenset[Hashable]], owners: dict[Hashable, int]) -> bool:
+def _try_augment_matching(chooser: int, sets: list[frozenset[Hashable]], owners: dict[Hashable, int]) -> bool:
     """Gives an option to one more chooser. Others may have to change theirs."""
     reached: dict[Hashable, tuple[int, Hashable]] = {}  # option → who would take it, and what that one would give up
     expanded = set()

@@ -36,7 +36,7 @@ class ExtendedResourceClaim:
         return document
 
 
-class _ContainerNeed(NamedTuple):
+class _ContainerDeviceRequest(NamedTuple):
     """The devices that one container requests."""
 
     container: str
@@ -51,7 +51,7 @@ def extended_claim(pod: Pod, classes: Mapping[str, str]) -> ExtendedResourceClai
     requests: dict[str, Any] = {}
     mappings = []
     for resource in sorted(classes):
-        counts, uses = _device_requests(_container_needs(pod, resource))
+        counts, uses = _device_requests(_container_device_requests(pod, resource))
         for name, count in counts.items():
             requests[name] = {"deviceClassName": classes[resource], "allocationMode": "ExactCount", "count": count}
         mappings += [{"containerName": user, "resourceName": resource, "requestName": name} for user, name in uses]
@@ -75,7 +75,7 @@ def owner_pod_uids(claim: ResourceClaim) -> list[str]:
     return [owner.uid] if owner and (claim.metadata.annotations or {}).get(CLAIM_ANNOTATION) == "true" else []
 
 
-def _container_needs(pod: Pod, resource: str) -> list[_ContainerNeed]:
+def _container_device_requests(pod: Pod, resource: str) -> list[_ContainerDeviceRequest]:
     assert pod.spec is not None
     inits: list[Container] = pod.spec.initContainers or []
     needs = []
@@ -84,15 +84,17 @@ def _container_needs(pod: Pod, resource: str) -> list[_ContainerNeed]:
         if amount := quantity.integer_value(str(requests.get(resource, 0))):
             name = f"container-{index}-request-{sorted(requests).index(resource)}"
             needs.append(
-                _ContainerNeed(container.name, name, amount, index < len(inits) and container.restartPolicy != "Always")
+                _ContainerDeviceRequest(
+                    container.name, name, amount, index < len(inits) and container.restartPolicy != "Always"
+                )
             )
     return needs
 
 
-def _device_requests(needs: list[_ContainerNeed]) -> tuple[dict[str, int], list[tuple[str, str]]]:
+def _device_requests(needs: list[_ContainerDeviceRequest]) -> tuple[dict[str, int], list[tuple[str, str]]]:
     """Returns the number of devices by request, and the pairs of a container and a request that it uses."""
-    borrowed: dict[_ContainerNeed, list[_ContainerNeed]] = {}
-    lacking: dict[_ContainerNeed, int] = {}
+    borrowed: dict[_ContainerDeviceRequest, list[_ContainerDeviceRequest]] = {}
+    lacking: dict[_ContainerDeviceRequest, int] = {}
     for index, need in enumerate(needs):
         if need.is_init:
             borrowed[need], lacking[need] = [], need.amount

@@ -105,7 +105,7 @@ class DeviceInventory:
             if _is_slice_for_node(slice_, node):
                 _add_slice(groups.setdefault((slice_.spec.driver, slice_.spec.pool.name), []), slice_)
         pools = [pool for key, slices in groups.items() if (pool := self._build_pool(key, slices))]
-        return sorted(pools, key=lambda pool: (_needs_preparation(pool), pool.driver, pool.name))
+        return sorted(pools, key=lambda pool: (_has_binding_conditions(pool), pool.driver, pool.name))
 
     def devices_of(self, driver: str, pool: str) -> Iterable[OfferedDevice]:
         """Returns the devices of the newest generation of a pool, for all nodes."""
@@ -202,7 +202,7 @@ def _missing_counter_error(devices: Iterable[OfferedDevice], counter_sets: Count
     return ""
 
 
-def _needs_preparation(pool: Pool) -> bool:
+def _has_binding_conditions(pool: Pool) -> bool:
     return any(device.device.bindingConditions for device in pool.devices)
 
 

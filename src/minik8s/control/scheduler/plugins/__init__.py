@@ -38,7 +38,9 @@ PARTS: Mapping[str, Callable[[Any], PluginFunctions]] = {
         noderesources.filter_ignoring_resources(args.ignoredResources, args.ignoredResourceGroups),
         score=noderesources.scorer_for_strategy(args.scoringStrategy),
     ),
-    noderesources.BALANCED: lambda args: PluginFunctions(score=noderesources.score_balance_of(args.resources)),
+    noderesources.BALANCED: lambda args: PluginFunctions(
+        score=noderesources.balanced_allocation_scorer(args.resources)
+    ),
     podtopologyspread.NAME: lambda args: PluginFunctions(
         prepare=partial(podtopologyspread.prepare_filter, defaults=podtopologyspread.default_constraints_of(args)),
         rank=partial(podtopologyspread.score_nodes, defaults=podtopologyspread.default_constraints_of(args)),

@@ -14,7 +14,7 @@ import msgspec
 from minik8s.api.policy_v1 import PodDisruptionBudget
 from minik8s.api.syntax.selectors import from_label_selector
 from minik8s.control.scheduler.pod_info import PodInfo
-from minik8s.control.scheduler.scheduling_cycle import Filter, ResolvableByPreemption, ScheduleResult
+from minik8s.control.scheduler.scheduling_cycle import Filter, PreemptionResolvableReasons, ScheduleResult
 from minik8s.control.scheduler.snapshot import NodeInfo, Snapshot
 
 NAME = "DefaultPreemption"
@@ -93,12 +93,12 @@ def find_candidates(
     """
     if info.pod.spec and info.pod.spec.preemptionPolicy == "Never":
         return CandidateSearch(outcome=PreemptionResult(message=_NEVER))
-    if isinstance(reasons.get(nominated), ResolvableByPreemption):
+    if isinstance(reasons.get(nominated), PreemptionResolvableReasons):
         there = snapshot.node(nominated).pods.values()
         if any(pod.priority < info.priority and is_leaving(pod) for pod in there):
             return CandidateSearch(outcome=PreemptionResult(nominated, message=_LEAVING, waits=True))
     node_reasons: dict[str, Sequence[str]] = dict.fromkeys(reasons, _NOT_HELPFUL)
-    occupied = [name for name, against in reasons.items() if isinstance(against, ResolvableByPreemption)]
+    occupied = [name for name, against in reasons.items() if isinstance(against, PreemptionResolvableReasons)]
     if all(priority >= info.priority for priority in snapshot.census.priorities):
         node_reasons |= dict.fromkeys(occupied, _NOBODY)
         occupied = []

@@ -66,11 +66,11 @@ class PodClaimCycleState:
         self._variants: dict[tuple[str, ...], tuple[Allocator, ExtendedResourceClaim | None]] = {(): (allocator, None)}
 
     @property
-    def is_needed(self) -> bool:
+    def is_plugin_needed(self) -> bool:
         """Whether the plugin has anything to do for the pod."""
         return bool(self.claims or self._classes or self.obsolete)
 
-    def with_class_resources(self, info: PodInfo) -> PodInfo:
+    def with_device_class_resources(self, info: PodInfo) -> PodInfo:
         """Returns the pod with the resources that DeviceClasses provide, for the plugins that count resources."""
         counters = {
             name: DeviceClassCounter(each, self._allocator).count_on_node for name, each in self._classes.items()
@@ -82,7 +82,7 @@ class PodClaimCycleState:
         allocator, _ = self._variants[self._lacking.get(node, ())]
         return list(zip(allocator.claims, self._selected.get(node, ()), strict=True))
 
-    def extended_claim_on(self, node: str) -> ExtendedResourceClaim | None:
+    def extended_resource_claim_for_node(self, node: str) -> ExtendedResourceClaim | None:
         """Returns the claim for extended resources on a node; None if the node has them itself."""
         return self._variants[self._lacking.get(node, ())][1]
 
@@ -182,7 +182,9 @@ def prepare_pod_devices(
 
 def may_need_devices(pod: Pod) -> bool:
     """Whether the pod has ResourceClaims, or requests resources that DeviceClasses can provide."""
-    return pod.spec is not None and (bool(pod.spec.resourceClaims) or extended_resources.is_requested_by(pod))
+    return pod.spec is not None and (
+        bool(pod.spec.resourceClaims) or extended_resources.pod_requests_device_resource(pod)
+    )
 
 
 def find_claims(pod: Pod, claims: Mapping[str, ResourceClaim]) -> list[ResourceClaim]:

@@ -7,16 +7,16 @@ topology domains are computed once in each cycle; nodes are then compared by the
 from collections.abc import Iterable, Sequence
 
 from minik8s.control.scheduler.affinity import AffinityTerm
-from minik8s.control.scheduler.pod_counts import REQUIRED, Hosts, PodGroup
+from minik8s.control.scheduler.pod_counts import REQUIRED, Hosts, SameLabelPodGroup
 from minik8s.control.scheduler.pod_info import EXPECTED, PodInfo
-from minik8s.control.scheduler.scheduling_cycle import Filter, ResolvableByPreemption, normalize_min_max
+from minik8s.control.scheduler.scheduling_cycle import Filter, PreemptionResolvableReasons, normalize_min_max
 from minik8s.control.scheduler.snapshot import NodeInfo, Snapshot
 
 NAME = "InterPodAffinity"
 
 _AFFINITY = ("node(s) didn't match pod affinity rules",)
-_ANTI_AFFINITY = ResolvableByPreemption(("node(s) didn't match pod anti-affinity rules",))
-_EXISTING = ResolvableByPreemption(("node(s) didn't satisfy existing pods anti-affinity rules",))
+_ANTI_AFFINITY = PreemptionResolvableReasons(("node(s) didn't match pod anti-affinity rules",))
+_EXISTING = PreemptionResolvableReasons(("node(s) didn't satisfy existing pods anti-affinity rules",))
 
 Domains = dict[str, set[str]]
 """Topology key → label values: a set of topology domains."""
@@ -29,17 +29,17 @@ def prepare_filter(info: PodInfo, snapshot: Snapshot) -> Filter | None:
     kept_away: Domains = {}
     for term, hosts in snapshot.census.apart.items():
         if term.matches_pod(info.namespace, info.labels, namespaces):
-            _add_host_domains(kept_away, snapshot, term.topology_key, hosts)
+            _add_domains_of_nodes(kept_away, snapshot, term.topology_key, hosts)
     if not near and not apart and not kept_away:
         return None
     avoided: Domains = {}
     for term in apart:
-        _add_group_domains(avoided, snapshot, [term], snapshot.census.matching_groups([term], namespaces))
+        _add_domains_of_pod_groups(avoided, snapshot, [term], snapshot.census.matching_groups([term], namespaces))
     domains: Domains = {}
     if near:
         # As upstream: a pod counts only if all terms select it. Nominated pods do not count: they may never run.
         there = [group for group in snapshot.census.matching_groups(near, namespaces) if group.presence != EXPECTED]
-        _add_group_domains(domains, snapshot, near, there)
+        _add_domains_of_pod_groups(domains, snapshot, near, there)
     # The first pod of a group with affinity to itself may run anywhere.
     is_first = not domains and all(term.matches_pod(info.namespace, info.labels, namespaces) for term in near)
 
@@ -89,15 +89,15 @@ def preferred_term_weights(
     return [sum(values.get(node.labels.get(key, ""), 0) for key, values in weights.items()) for node in nodes]
 
 
-def _add_group_domains(
-    domains: Domains, snapshot: Snapshot, terms: Iterable[AffinityTerm], groups: Iterable[PodGroup]
+def _add_domains_of_pod_groups(
+    domains: Domains, snapshot: Snapshot, terms: Iterable[AffinityTerm], groups: Iterable[SameLabelPodGroup]
 ) -> None:
     for group in groups:
         for term in terms:
-            _add_host_domains(domains, snapshot, term.topology_key, group.hosts)
+            _add_domains_of_nodes(domains, snapshot, term.topology_key, group.hosts)
 
 
-def _add_host_domains(domains: Domains, snapshot: Snapshot, key: str, hosts: Hosts) -> None:
+def _add_domains_of_nodes(domains: Domains, snapshot: Snapshot, key: str, hosts: Hosts) -> None:
     if values := snapshot.count_by_domain(key, hosts):
         domains.setdefault(key, set()).update(values)
 

@@ -58,7 +58,7 @@ def score_with_added_affinity(added: AddedAffinity | None) -> Score:
     return weigh
 
 
-def named_nodes(info: PodInfo) -> frozenset[str] | None:
+def node_names_required_by_affinity(info: PodInfo) -> frozenset[str] | None:
     """Returns the nodes that the pod's affinity names, as that of a DaemonSet's pod does; None if it names none."""
     affinity = info.pod.spec.affinity.nodeAffinity if info.pod.spec and info.pod.spec.affinity else None
     required = affinity.requiredDuringSchedulingIgnoredDuringExecution if affinity else None

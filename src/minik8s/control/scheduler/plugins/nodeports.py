@@ -3,12 +3,12 @@
 from collections.abc import Sequence
 
 from minik8s.control.scheduler.pod_info import PodInfo
-from minik8s.control.scheduler.scheduling_cycle import ResolvableByPreemption
+from minik8s.control.scheduler.scheduling_cycle import PreemptionResolvableReasons
 from minik8s.control.scheduler.snapshot import NodeInfo
 
 NAME = "NodePorts"
 
-_TAKEN = ResolvableByPreemption(("node(s) didn't have free ports for the requested pod ports",))
+_TAKEN = PreemptionResolvableReasons(("node(s) didn't have free ports for the requested pod ports",))
 _ANY = "0.0.0.0"  # noqa: S104
 
 

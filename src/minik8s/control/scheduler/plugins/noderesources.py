@@ -13,7 +13,7 @@ from minik8s.control.scheduler.config.plugin_args import (
     ShapePoint,
 )
 from minik8s.control.scheduler.pod_info import PODS, PodInfo
-from minik8s.control.scheduler.scheduling_cycle import Filter, ResolvableByPreemption, Score
+from minik8s.control.scheduler.scheduling_cycle import Filter, PreemptionResolvableReasons, Score
 from minik8s.control.scheduler.snapshot import NodeInfo
 
 FIT = "NodeResourcesFit"
@@ -27,13 +27,13 @@ Judge = Callable[[int, int], int]
 """A function (used amount, capacity) → score. The capacity is never 0."""
 
 
-class IsResourceIgnored(Protocol):
+class IgnoredResourcePredicate(Protocol):
     """A function that returns whether the scheduler has to ignore a resource."""
 
     def __call__(self, name: str) -> bool: ...
 
 
-def filter_node(info: PodInfo, node: NodeInfo, ignores: IsResourceIgnored | None = None) -> Sequence[str]:
+def filter_node(info: PodInfo, node: NodeInfo, ignores: IgnoredResourcePredicate | None = None) -> Sequence[str]:
     """Returns a reason for each resource of which the node has too little."""
     reasons = []
     is_too_small = False
@@ -46,7 +46,7 @@ def filter_node(info: PodInfo, node: NodeInfo, ignores: IsResourceIgnored | None
         if request > 0 and request > room - node.requested.get(name, 0) and not (ignores and ignores(name)):
             reasons.append(f"Insufficient {name}")
             is_too_small |= request > room
-    return reasons if is_too_small or not reasons else ResolvableByPreemption(reasons)
+    return reasons if is_too_small or not reasons else PreemptionResolvableReasons(reasons)
 
 
 def filter_ignoring_resources(resources: Collection[str], groups: Collection[str]) -> Filter:
@@ -93,7 +93,7 @@ def scorer_for_strategy(strategy: ScoringStrategy) -> Score:
     return score
 
 
-def score_balance_of(resources: Sequence[ResourceWeight]) -> Score:
+def balanced_allocation_scorer(resources: Sequence[ResourceWeight]) -> Score:
     """Returns the scoring function for balance: 75 if the pod changes nothing, 100 for the largest improvement.
 
     As upstream, the change counts, not the balance itself. Otherwise pods would gather on balanced nodes, and pods

@@ -14,12 +14,12 @@ from minik8s.api.storage_v1 import CSINode, VolumeAttachment
 from minik8s.api.volumes import volume_matching
 from minik8s.control.scheduler.plugins.volumebinding import StorageObjects
 from minik8s.control.scheduler.pod_info import PodInfo
-from minik8s.control.scheduler.scheduling_cycle import Filter, ResolvableByPreemption
+from minik8s.control.scheduler.scheduling_cycle import Filter, PreemptionResolvableReasons
 from minik8s.control.scheduler.snapshot import NodeInfo
 
 NAME = "NodeVolumeLimits"
 
-_TOO_MANY = ResolvableByPreemption(("node(s) exceed max volume count",))
+_TOO_MANY = PreemptionResolvableReasons(("node(s) exceed max volume count",))
 
 Volumes = dict[tuple[str, str], str]
 """(driver, volume handle) → driver."""

@@ -13,19 +13,19 @@ import msgspec
 
 from minik8s.api.nodes.node_selectors import pod_matches_node
 from minik8s.api.syntax.selectors import ParsedLabelSelector, from_label_selector
-from minik8s.control.scheduler.affinity import with_own_labels
+from minik8s.control.scheduler.affinity import merge_match_label_keys
 from minik8s.control.scheduler.config.plugin_args import PodTopologySpreadArgs
 from minik8s.control.scheduler.node_value_cache import cached_node_values
 from minik8s.control.scheduler.plugins import tainttoleration
 from minik8s.control.scheduler.pod_counts import Hosts
 from minik8s.control.scheduler.pod_info import HERE, PodInfo
-from minik8s.control.scheduler.scheduling_cycle import Filter, ResolvableByPreemption
+from minik8s.control.scheduler.scheduling_cycle import Filter, PreemptionResolvableReasons
 from minik8s.control.scheduler.snapshot import NodeInfo, Snapshot
 from minik8s.control.scheduler.topology_domain_counts import PodCountsByDomain
 
 NAME = "PodTopologySpread"
 
-_SKEW = ResolvableByPreemption(("node(s) didn't match pod topology spread constraints",))
+_SKEW = PreemptionResolvableReasons(("node(s) didn't match pod topology spread constraints",))
 _NO_LABEL = ("node(s) didn't match pod topology spread constraints (missing required label)",)
 _HOSTNAME = "kubernetes.io/hostname"
 
@@ -65,7 +65,7 @@ class DefaultConstraints(msgspec.Struct, frozen=True):
 SYSTEM = DefaultConstraints()
 
 
-class _SimilarPods(msgspec.Struct, frozen=True):
+class _ConstraintPodSelector(msgspec.Struct, frozen=True):
     """The pods that a constraint counts: those of a controller, or those that a selector matches in a namespace.
 
     Pods that are being deleted do not count. As upstream, an empty selector matches no pod.
@@ -122,7 +122,7 @@ def default_constraints_of(args: PodTopologySpreadArgs) -> DefaultConstraints:
 
 def prepare_filter(info: PodInfo, snapshot: Snapshot, defaults: DefaultConstraints = SYSTEM) -> Filter | None:
     """Creates the filter for one pod; None if it has no constraint with DoNotSchedule."""
-    constraints = _that_must_hold(info, snapshot, defaults)
+    constraints = _hard_spread_constraints(info, snapshot, defaults)
     if not constraints:
         return None
     keys = tuple(constraint.topology_key for constraint, _, _ in constraints)
@@ -220,9 +220,9 @@ def _weighted_domain_counts(
     return places, crowds | {place: int(total + 0.5) for place, total in sums.items()}
 
 
-def _that_must_hold(
+def _hard_spread_constraints(
     info: PodInfo, snapshot: Snapshot, defaults: DefaultConstraints
-) -> list[tuple[Constraint, _SimilarPods, bool]]:
+) -> list[tuple[Constraint, _ConstraintPodSelector, bool]]:
     """Returns the pod's DoNotSchedule constraints or the default ones.
 
     Each comes with the pods that it counts, and whether it counts the new pod itself.
@@ -245,18 +245,18 @@ def _has_constraints(info: PodInfo) -> bool:
     return bool(info.pod.spec and info.pod.spec.topologySpreadConstraints)
 
 
-def _sibling_pods(info: PodInfo, snapshot: Snapshot) -> _SimilarPods | None:
+def _sibling_pods(info: PodInfo, snapshot: Snapshot) -> _ConstraintPodSelector | None:
     """Returns the pods of the same controller, or those that match the selectors of all Services of this pod.
 
     None if the pod has neither.
     """
     if info.owner:
-        return _SimilarPods(owner=info.owner)
+        return _ConstraintPodSelector(owner=info.owner)
     labels: dict[str, str] = {}
     for selector in snapshot.services.get(info.namespace, {}).values():
         if selector.items() <= info.labels.items():
             labels |= selector
-    return _SimilarPods("", info.namespace, from_label_selector({"matchLabels": labels})) if labels else None
+    return _ConstraintPodSelector("", info.namespace, from_label_selector({"matchLabels": labels})) if labels else None
 
 
 def _parse_constraints(info: PodInfo, when_unsatisfiable: str) -> list[Constraint]:
@@ -272,22 +272,22 @@ def _parse_constraint(info: PodInfo, constraint: Any) -> Constraint:
     return Constraint(
         constraint.topologyKey,
         constraint.maxSkew,
-        with_own_labels(constraint.labelSelector, info.labels, constraint.matchLabelKeys),
+        merge_match_label_keys(constraint.labelSelector, info.labels, constraint.matchLabelKeys),
         constraint.minDomains or 1,
         constraint.nodeAffinityPolicy != "Ignore",
         constraint.nodeTaintsPolicy == "Honor",
     )
 
 
-def _selected_pods(constraint: Constraint, info: PodInfo) -> _SimilarPods:
-    return _SimilarPods("", info.namespace, constraint.selector)
+def _selected_pods(constraint: Constraint, info: PodInfo) -> _ConstraintPodSelector:
+    return _ConstraintPodSelector("", info.namespace, constraint.selector)
 
 
 def _count_pods_by_domain(
     constraint: Constraint,
     info: PodInfo,
     snapshot: Snapshot,
-    similar: _SimilarPods,
+    similar: _ConstraintPodSelector,
     keys: tuple[str, ...],
     *,
     with_empty: bool,

@@ -82,7 +82,7 @@ def pod_volume_needs(pod: Pod, storage: StorageObjects) -> PodVolumeNeeds:
         if claim is None:
             maker = "waiting for ephemeral volume controller to create the " if is_own else ""
             return PodVolumeNeeds(f'{maker}persistentvolumeclaim "{name}"{"" if is_own else " not found"}')
-        if is_own and (why := volume_matching.ownership_error(pod, claim)):
+        if is_own and (why := volume_matching.ephemeral_claim_owner_error(pod, claim)):
             return PodVolumeNeeds(why)
         assert claim.metadata is not None
         if claim.metadata.deletionTimestamp is not None:

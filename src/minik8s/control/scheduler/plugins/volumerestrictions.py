@@ -5,18 +5,18 @@ from typing import Any
 
 from minik8s.api.core_v1 import PersistentVolumeClaim, Pod
 from minik8s.control.scheduler.pod_info import PodInfo
-from minik8s.control.scheduler.scheduling_cycle import Filter, ResolvableByPreemption
+from minik8s.control.scheduler.scheduling_cycle import Filter, PreemptionResolvableReasons
 from minik8s.control.scheduler.snapshot import NodeInfo, Snapshot
 
 NAME = "VolumeRestrictions"
 
-_IN_USE = ResolvableByPreemption(
+_IN_USE = PreemptionResolvableReasons(
     (
         "node(s) unavailable due to PersistentVolumeClaim with ReadWriteOncePod access mode already in-use by another "
         "pod",
     )
 )
-_NO_DISK = ResolvableByPreemption(("node(s) had no available disk",))
+_NO_DISK = PreemptionResolvableReasons(("node(s) had no available disk",))
 
 Disk = tuple[object, ...]
 

@@ -42,7 +42,7 @@ class TlsPolicies:
         self._by_port: dict[tuple[str, str, str], BackendTlsPolicyState] = {}
         for policy in sorted(policies, key=_oldest_first_key):
             namespace = policy.metadata.namespace or ""
-            identity, resolved = _backend_identity(policy.spec.validation, namespace, config_maps)
+            identity, resolved = _resolve_expected_identity(policy.spec.validation, namespace, config_maps)
             accepted = _ACCEPTED if identity else ConditionReason(False, "NoValidCACertificate", resolved.message)
             state = self.states[key_of(policy)] = BackendTlsPolicyState(policy, accepted, resolved, identity)
             targets = [
@@ -62,7 +62,7 @@ class TlsPolicies:
         return self._by_port.get((namespace, service, port_name)) or self._by_port.get((namespace, service, ""))
 
 
-def _backend_identity(
+def _resolve_expected_identity(
     validation: TlsValidation, namespace: str, config_maps: Mapping[str, ConfigMap]
 ) -> tuple[ExpectedBackendIdentity | None, ConditionReason]:
     """Returns how backends are verified; None if there is no valid CA certificate."""

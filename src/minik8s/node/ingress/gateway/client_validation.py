@@ -18,7 +18,7 @@ class ClientCaCertificates(msgspec.Struct, frozen=True):
     """Whether clients need certificates, but no reference is valid."""
 
 
-def client_authorities(gateway: GatewayResource, port: int, objects: CertificateSources) -> ClientCaCertificates:
+def client_ca_certificates(gateway: GatewayResource, port: int, objects: CertificateSources) -> ClientCaCertificates:
     """Returns the CA certificates of which one must have issued the certificate of a client."""
     validation = _validations_by_port(gateway).get(port, _default_validation(gateway))
     if validation is None:

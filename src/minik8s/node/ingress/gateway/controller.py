@@ -33,7 +33,7 @@ from minik8s.node.ingress.gateway.nginx.configuration import render_configuratio
 from minik8s.node.ingress.gateway.nginx.process import NginxProcess
 from minik8s.node.ingress.gateway.proxy import GatewayProxy
 from minik8s.node.ingress.gateway.references import CertificateSources, ReferenceGrantIndex
-from minik8s.node.ingress.gateway.render import ClusterState, managed_gateways, render
+from minik8s.node.ingress.gateway.render import GatewayRoutingInputs, build_routes_and_statuses, managed_gateways
 from minik8s.node.ingress.gateway.routing_table import Address, GatewayTable, PortRoutes
 from minik8s.node.ingress.gateway.status_documents import ROUTES, build_statuses
 from minik8s.node.ingress.gateway.status_writer import GatewayStatusWriter
@@ -122,8 +122,8 @@ class GatewayController:
         self._addresses = assign_addresses(gateways, self._network, self._addresses)
         config_maps = {key_of(each): each for each in self._objects.items(CONFIGMAPS)}
         policies = TlsPolicies(self._objects.items(BACKENDTLSPOLICIES), config_maps)
-        self._table, reports = render(
-            ClusterState(
+        self._table, reports = build_routes_and_statuses(
+            GatewayRoutingInputs(
                 gateways=gateways,
                 listener_sets=self._objects.items(LISTENERSETS),
                 routes=routes,

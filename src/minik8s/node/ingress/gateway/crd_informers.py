@@ -25,17 +25,17 @@ class ServedVersion(msgspec.Struct):
     served: bool = False
 
 
-class CustomDefinitionSpec(msgspec.Struct):
+class PartialCrdSpec(msgspec.Struct):
     """The spec of a CustomResourceDefinition, of which only the versions are read."""
 
     versions: list[ServedVersion] = []
 
 
-class CustomDefinition(msgspec.Struct):
+class PartialCrd(msgspec.Struct):
     """A CustomResourceDefinition, with the fields that are read."""
 
     metadata: ObjectMeta
-    spec: CustomDefinitionSpec
+    spec: PartialCrdSpec
 
 
 class CrdInformers:
@@ -58,7 +58,7 @@ class CrdInformers:
         self._on_change = on_change
         self._clock = clock
         self._rng = rng
-        self._definitions = Informer(client, CUSTOMRESOURCEDEFINITIONS.read_as(CustomDefinition), clock=clock, rng=rng)
+        self._definitions = Informer(client, CUSTOMRESOURCEDEFINITIONS.read_as(PartialCrd), clock=clock, rng=rng)
         self.informers: dict[str, Informer[Any]] = {}
         """The running informers by the plural of their kind."""
         self._tasks: dict[str, asyncio.Task[None]] = {}
@@ -68,7 +68,7 @@ class CrdInformers:
         """Whether the objects of all defined kinds are listed."""
         return self._definitions.synced.is_set() and all(each.synced.is_set() for each in self.informers.values())
 
-    def has(self, kind: Kind[Any]) -> bool:
+    def has_informer_for(self, kind: Kind[Any]) -> bool:
         """Whether a kind is defined."""
         return kind.plural in self.informers
 
@@ -97,7 +97,7 @@ class CrdInformers:
 
     def _sync_informers(self, group: asyncio.TaskGroup) -> None:
         """Starts the informers of new kinds, and ends those of deleted ones."""
-        wanted = {kind.plural: kind for kind in self._kinds if self._is_defined(kind)}
+        wanted = {kind.plural: kind for kind in self._kinds if self._is_kind_served(kind)}
         if wanted:
             wanted |= {kind.plural: kind for kind in self._companions}
         for plural in self.informers.keys() - wanted.keys():
@@ -110,7 +110,7 @@ class CrdInformers:
             self.informers[plural] = informer
             self._tasks[plural] = group.create_task(self._run_informer(informer))
 
-    def _is_defined(self, kind: Kind[Any]) -> bool:
+    def _is_kind_served(self, kind: Kind[Any]) -> bool:
         definition = self._definitions.get(f"{kind.plural}.{kind.group}")
         versions = definition.spec.versions if definition and not definition.metadata.deletionTimestamp else ()
         return any(version.served and version.name == kind.version for version in versions)

@@ -31,18 +31,18 @@ from minik8s.node.ingress.gateway.schema_markers import (
     ShortText,
     Uri,
     WellKnownCertificates,
-    enum_marker,
-    integer_marker,
-    list_marker,
-    schema_marker,
-    string_marker,
+    enum_constraint,
+    integer_constraints,
+    list_constraints,
+    openapi_constraints,
+    string_constraints,
 )
 
 GROUP = "gateway.networking.k8s.io"
 
 _METHODS = ("GET", "HEAD", "POST", "PUT", "DELETE", "CONNECT", "OPTIONS", "TRACE", "PATCH")
 _EVERY_PATH = {"type": "PathPrefix", "value": "/"}
-_EVERY_REQUEST = schema_marker(default=[{"matches": [{"path": _EVERY_PATH}]}])
+_EVERY_REQUEST = openapi_constraints(default=[{"matches": [{"path": _EVERY_PATH}]}])
 
 
 class Condition(msgspec.Struct, frozen=True, kw_only=True):
@@ -67,20 +67,20 @@ class CertificateReference(msgspec.Struct, frozen=True):
 class SecretReference(CertificateReference, frozen=True):
     """A reference to an object that is a Secret by default."""
 
-    group: Annotated[GroupName, schema_marker(default="")] = ""
+    group: Annotated[GroupName, openapi_constraints(default="")] = ""
     kind: KindName = "Secret"
 
 
-ObjectReference = Annotated[CertificateReference, schema_marker(required=["group", "kind", "name"])]
-LocalReference = Annotated[ObjectReference, schema_marker(without=["namespace"])]
-Selector = Annotated[LabelSelector, schema_marker(**{"x-kubernetes-map-type": "atomic"})]
+ObjectReference = Annotated[CertificateReference, openapi_constraints(required=["group", "kind", "name"])]
+LocalReference = Annotated[ObjectReference, openapi_constraints(without=["namespace"])]
+Selector = Annotated[LabelSelector, openapi_constraints(**{"x-kubernetes-map-type": "atomic"})]
 
 
 class GatewayClassSpec(msgspec.Struct):
     """The spec of a GatewayClass: its controller, and parameters for it."""
 
-    controllerName: Annotated[ControllerName, schema_marker(cel.IMMUTABLE)]
-    description: Annotated[str, string_marker(None, 64)] = ""
+    controllerName: Annotated[ControllerName, openapi_constraints(cel.IMMUTABLE)]
+    description: Annotated[str, string_constraints(None, 64)] = ""
     parametersRef: ObjectReference | None = None
 
 
@@ -102,22 +102,22 @@ class RouteKind(msgspec.Struct, frozen=True):
 class RouteNamespaces(msgspec.Struct, frozen=True):
     """The namespaces from which routes may attach."""
 
-    from_: Annotated[str, enum_marker("All", "Selector", "Same")] = msgspec.field(default="Same", name="from")
+    from_: Annotated[str, enum_constraint("All", "Selector", "Same")] = msgspec.field(default="Same", name="from")
     selector: Selector | None = None
 
 
 class AllowedRoutes(msgspec.Struct, frozen=True):
     """The kinds and namespaces of the routes that a listener accepts."""
 
-    kinds: Annotated[tuple[RouteKind, ...] | None, list_marker(8)] = None
-    namespaces: Annotated[RouteNamespaces | None, schema_marker(default={"from": "Same"})] = None
+    kinds: Annotated[tuple[RouteKind, ...] | None, list_constraints(8)] = None
+    namespaces: Annotated[RouteNamespaces | None, openapi_constraints(default={"from": "Same"})] = None
 
 
 class ListenerTls(msgspec.Struct, frozen=True):
     """The TLS settings of a listener."""
 
-    mode: Annotated[str, enum_marker("Terminate", "Passthrough")] = "Terminate"
-    certificateRefs: Annotated[tuple[SecretReference, ...] | None, list_marker(64)] = None
+    mode: Annotated[str, enum_constraint("Terminate", "Passthrough")] = "Terminate"
+    certificateRefs: Annotated[tuple[SecretReference, ...] | None, list_constraints(64)] = None
     options: Options | None = None
 
     validations = (cel.LISTENER_TLS,)
@@ -131,28 +131,30 @@ class GatewayListener(msgspec.Struct, frozen=True):
     protocol: ProtocolName
     hostname: Hostname = ""
     tls: ListenerTls | None = None
-    allowedRoutes: Annotated[AllowedRoutes | None, schema_marker(default={"namespaces": {"from": "Same"}})] = None
+    allowedRoutes: Annotated[AllowedRoutes | None, openapi_constraints(default={"namespaces": {"from": "Same"}})] = None
 
 
-Listeners = Annotated[list[GatewayListener], list_marker(64, *cel.LISTENERS, least=1, by="name")]
+Listeners = Annotated[list[GatewayListener], list_constraints(64, *cel.LISTENERS, least=1, by="name")]
 
 
 class GatewayAddress(msgspec.Struct, frozen=True):
     """An address of a Gateway."""
 
-    value: Annotated[str, string_marker(None, 253)] = ""
+    value: Annotated[str, string_constraints(None, 253)] = ""
     type: AddressType = "IPAddress"
 
 
-_IS_ADDRESS = cel.address_marker("be empty or contain only valid characters", f"!has(self.value) || {cel.IS_HOSTNAME}")
+_IS_ADDRESS = cel.address_constraints(
+    "be empty or contain only valid characters", f"!has(self.value) || {cel.IS_HOSTNAME}"
+)
 
 
-class Infrastructure(msgspec.Struct, frozen=True):
+class GatewayInfrastructure(msgspec.Struct, frozen=True):
     """Settings for the infrastructure of a Gateway."""
 
-    annotations: Annotated[Options | None, schema_marker(*cel.metadata_key_rules("Annotation"))] = None
+    annotations: Annotated[Options | None, openapi_constraints(*cel.metadata_key_rules("Annotation"))] = None
     labels: Annotated[
-        dict[str, LabelValue] | None, schema_marker(*cel.metadata_key_rules("Label"), maxProperties=8)
+        dict[str, LabelValue] | None, openapi_constraints(*cel.metadata_key_rules("Label"), maxProperties=8)
     ] = None
     parametersRef: LocalReference | None = None
 
@@ -160,8 +162,8 @@ class Infrastructure(msgspec.Struct, frozen=True):
 class ClientValidation(msgspec.Struct, frozen=True):
     """The CA certificates that must have issued the certificates of clients."""
 
-    caCertificateRefs: Annotated[tuple[ObjectReference, ...], list_marker(16, least=1)]
-    mode: Annotated[str, enum_marker("AllowValidOnly", "AllowInsecureFallback")] = "AllowValidOnly"
+    caCertificateRefs: Annotated[tuple[ObjectReference, ...], list_constraints(16, least=1)]
+    mode: Annotated[str, enum_constraint("AllowValidOnly", "AllowInsecureFallback")] = "AllowValidOnly"
 
 
 class FrontendTls(msgspec.Struct, frozen=True):
@@ -181,7 +183,7 @@ class FrontendTlsByPort(msgspec.Struct, frozen=True):
     """The TLS settings of all HTTPS listeners."""
 
     default: FrontendTls
-    perPort: Annotated[tuple[PortTls, ...] | None, list_marker(64, cel.TLS_PORTS, by="port")] = None
+    perPort: Annotated[tuple[PortTls, ...] | None, list_constraints(64, cel.TLS_PORTS, by="port")] = None
 
 
 class BackendTls(msgspec.Struct, frozen=True):
@@ -200,14 +202,16 @@ class GatewayTls(msgspec.Struct, frozen=True):
 class ListenerNamespaces(msgspec.Struct, frozen=True):
     """The namespaces whose ListenerSets may add listeners."""
 
-    from_: Annotated[str, enum_marker("All", "Selector", "Same", "None")] = msgspec.field(default="None", name="from")
+    from_: Annotated[str, enum_constraint("All", "Selector", "Same", "None")] = msgspec.field(
+        default="None", name="from"
+    )
     selector: Selector | None = None
 
 
 class AllowedListeners(msgspec.Struct, frozen=True):
     """The ListenerSets that a Gateway accepts."""
 
-    namespaces: Annotated[ListenerNamespaces | None, schema_marker(default={"from": "None"})] = None
+    namespaces: Annotated[ListenerNamespaces | None, openapi_constraints(default={"from": "None"})] = None
 
 
 class GatewaySpec(msgspec.Struct):
@@ -215,8 +219,10 @@ class GatewaySpec(msgspec.Struct):
 
     gatewayClassName: ObjectName
     listeners: Listeners
-    addresses: Annotated[list[Annotated[GatewayAddress, _IS_ADDRESS]] | None, list_marker(16, *cel.ADDRESSES)] = None
-    infrastructure: Infrastructure | None = None
+    addresses: Annotated[list[Annotated[GatewayAddress, _IS_ADDRESS]] | None, list_constraints(16, *cel.ADDRESSES)] = (
+        None
+    )
+    infrastructure: GatewayInfrastructure | None = None
     tls: GatewayTls | None = None
     allowedListeners: AllowedListeners | None = None
 
@@ -233,21 +239,21 @@ class ParentReference(msgspec.Struct, frozen=True, omit_defaults=True):
     """A reference of a route to a Gateway, or to some of its listeners."""
 
     name: ObjectName
-    group: Annotated[GroupName | None, schema_marker(default=GROUP)] = None
-    kind: Annotated[KindName | None, schema_marker(default="Gateway")] = None
+    group: Annotated[GroupName | None, openapi_constraints(default=GROUP)] = None
+    kind: Annotated[KindName | None, openapi_constraints(default="Gateway")] = None
     namespace: NamespaceName | None = None
     sectionName: SectionName | None = None
     port: PortNumber | None = None
 
 
-Parents = Annotated[tuple[ParentReference, ...] | None, list_marker(32, *cel.PARENTS)]
-Hostnames = Annotated[tuple[Hostname, ...] | None, list_marker(16)]
+Parents = Annotated[tuple[ParentReference, ...] | None, list_constraints(32, *cel.PARENTS)]
+Hostnames = Annotated[tuple[Hostname, ...] | None, list_constraints(16)]
 
 
 class ListenerSetSpec(msgspec.Struct):
     """The spec of a ListenerSet."""
 
-    parentRef: Annotated[ParentReference, schema_marker(without=["port", "sectionName"])]
+    parentRef: Annotated[ParentReference, openapi_constraints(without=["port", "sectionName"])]
     listeners: Listeners
 
 
@@ -263,21 +269,21 @@ class HeaderValue(msgspec.Struct, frozen=True):
     """A header with a value."""
 
     name: HeaderName
-    value: Annotated[str, string_marker(1, 4096)]
+    value: Annotated[str, string_constraints(1, 4096)]
 
 
 class HeaderModifier(msgspec.Struct, frozen=True):
     """The headers to set, add and remove."""
 
-    set: Annotated[tuple[HeaderValue, ...] | None, list_marker(16, by="name")] = None
-    add: Annotated[tuple[HeaderValue, ...] | None, list_marker(16, by="name")] = None
-    remove: Annotated[tuple[str, ...] | None, list_marker(16, by="set")] = None
+    set: Annotated[tuple[HeaderValue, ...] | None, list_constraints(16, by="name")] = None
+    add: Annotated[tuple[HeaderValue, ...] | None, list_constraints(16, by="name")] = None
+    remove: Annotated[tuple[str, ...] | None, list_constraints(16, by="set")] = None
 
 
 class PathModifier(msgspec.Struct, frozen=True):
     """The path that replaces a request's path, or the matched prefix of it."""
 
-    type: Annotated[str, enum_marker("ReplaceFullPath", "ReplacePrefixMatch")]
+    type: Annotated[str, enum_constraint("ReplaceFullPath", "ReplacePrefixMatch")]
     replaceFullPath: ShortText = ""
     replacePrefixMatch: ShortText = ""
 
@@ -287,11 +293,11 @@ class PathModifier(msgspec.Struct, frozen=True):
 class RequestRedirect(msgspec.Struct, frozen=True):
     """The parts of a URL that a redirect changes."""
 
-    scheme: Annotated[str, enum_marker("http", "https")] = ""
+    scheme: Annotated[str, enum_constraint("http", "https")] = ""
     hostname: PreciseHostname = ""
     path: PathModifier | None = None
     port: PortNumber = 0
-    statusCode: Annotated[int, schema_marker(enum=[301, 302, 303, 307, 308])] = 302
+    statusCode: Annotated[int, openapi_constraints(enum=[301, 302, 303, 307, 308])] = 302
 
 
 class UrlRewrite(msgspec.Struct, frozen=True):
@@ -304,8 +310,8 @@ class UrlRewrite(msgspec.Struct, frozen=True):
 class Fraction(msgspec.Struct, frozen=True):
     """A share of the requests of a rule."""
 
-    numerator: Annotated[int, integer_marker(0)]
-    denominator: Annotated[int, integer_marker(1)] = 100
+    numerator: Annotated[int, integer_constraints(0)]
+    denominator: Annotated[int, integer_constraints(1)] = 100
 
     validations = (cel.FRACTION,)
 
@@ -315,10 +321,10 @@ class BackendReference(msgspec.Struct, frozen=True):
 
     name: ObjectName
     namespace: NamespaceName = ""
-    group: Annotated[GroupName, schema_marker(default="")] = ""
+    group: Annotated[GroupName, openapi_constraints(default="")] = ""
     kind: KindName = "Service"
     port: PortNumber = 0
-    weight: Annotated[int, integer_marker(0, 1_000_000)] = 1
+    weight: Annotated[int, integer_constraints(0, 1_000_000)] = 1
     filters: "HttpFilters" = None
 
     validations = (cel.BACKEND,)
@@ -327,8 +333,8 @@ class BackendReference(msgspec.Struct, frozen=True):
 class RequestMirror(msgspec.Struct, frozen=True):
     """A backend that gets copies of requests."""
 
-    backendRef: Annotated[BackendReference, schema_marker(without=["filters", "weight"])]
-    percent: Annotated[int | None, integer_marker(0, 100)] = None
+    backendRef: Annotated[BackendReference, openapi_constraints(without=["filters", "weight"])]
+    percent: Annotated[int | None, integer_constraints(0, 100)] = None
     fraction: Fraction | None = None
 
     validations = (cel.MIRROR,)
@@ -338,18 +344,19 @@ class CorsFilter(msgspec.Struct, frozen=True):
     """What pages of other origins may request (CORS)."""
 
     allowOrigins: Annotated[
-        tuple[Origin, ...], list_marker(64, cel.lone_wildcard_rule("AllowOrigins", "origins"), by="set")
+        tuple[Origin, ...], list_constraints(64, cel.wildcard_must_be_alone_rule("AllowOrigins", "origins"), by="set")
     ] = ()
     allowMethods: Annotated[
-        tuple[Annotated[str, enum_marker(*_METHODS, "*")], ...],
-        list_marker(9, cel.lone_wildcard_rule("AllowMethods", "methods"), by="set"),
+        tuple[Annotated[str, enum_constraint(*_METHODS, "*")], ...],
+        list_constraints(9, cel.wildcard_must_be_alone_rule("AllowMethods", "methods"), by="set"),
     ] = ()
     allowHeaders: Annotated[
-        tuple[HeaderName, ...], list_marker(64, cel.lone_wildcard_rule("AllowHeaders", "methods"), by="set")
+        tuple[HeaderName, ...],
+        list_constraints(64, cel.wildcard_must_be_alone_rule("AllowHeaders", "methods"), by="set"),
     ] = ()
-    exposeHeaders: Annotated[tuple[HeaderName, ...], list_marker(64, by="set")] = ()
+    exposeHeaders: Annotated[tuple[HeaderName, ...], list_constraints(64, by="set")] = ()
     allowCredentials: bool = False
-    maxAge: Annotated[int, integer_marker(1)] = 5
+    maxAge: Annotated[int, integer_constraints(1)] = 5
 
 
 # The field of each type of filter.
@@ -366,7 +373,7 @@ _HTTP_FILTERS = _GRPC_FILTERS | _ONLY_HTTP_FILTERS
 class RouteFilter(msgspec.Struct, frozen=True):
     """A filter of an HTTPRoute; the field of its type is set."""
 
-    type: Annotated[str, enum_marker(*_HTTP_FILTERS)]
+    type: Annotated[str, enum_constraint(*_HTTP_FILTERS)]
     requestHeaderModifier: HeaderModifier | None = None
     responseHeaderModifier: HeaderModifier | None = None
     requestRedirect: RequestRedirect | None = None
@@ -381,39 +388,39 @@ class RouteFilter(msgspec.Struct, frozen=True):
 class GrpcRouteFilter(RouteFilter, frozen=True):
     """A filter of a GRPCRoute, which has fewer types."""
 
-    type: Annotated[str, enum_marker(*_GRPC_FILTERS)]
+    type: Annotated[str, enum_constraint(*_GRPC_FILTERS)]
 
     validations = cel.filter_field_rules(_GRPC_FILTERS)
 
 
 HttpFilters = Annotated[
     tuple[RouteFilter, ...] | None,
-    list_marker(16, cel.REWRITE_OR_REDIRECT, *cel.unrepeated_filter_rules(_HTTP_FILTERS)),
+    list_constraints(16, cel.REWRITE_OR_REDIRECT, *cel.unrepeated_filter_rules(_HTTP_FILTERS)),
 ]
 GrpcFilters = Annotated[
-    tuple[Annotated[GrpcRouteFilter, schema_marker(without=[*_ONLY_HTTP_FILTERS.values()])], ...] | None,
-    list_marker(16, *cel.unrepeated_filter_rules(_GRPC_FILTERS)),
+    tuple[Annotated[GrpcRouteFilter, openapi_constraints(without=[*_ONLY_HTTP_FILTERS.values()])], ...] | None,
+    list_constraints(16, *cel.unrepeated_filter_rules(_GRPC_FILTERS)),
 ]
 
 
-class ValueMatch(msgspec.Struct, frozen=True):
+class HeaderOrQueryMatch(msgspec.Struct, frozen=True):
     """The value that a header or query parameter must have."""
 
     name: HeaderName
-    value: Annotated[str, string_marker(1, 4096)]
-    type: Annotated[str, enum_marker("Exact", "RegularExpression")] = "Exact"
+    value: Annotated[str, string_constraints(1, 4096)]
+    type: Annotated[str, enum_constraint("Exact", "RegularExpression")] = "Exact"
 
 
-class QueryMatch(ValueMatch, frozen=True):
+class QueryMatch(HeaderOrQueryMatch, frozen=True):
     """The value that a query parameter must have."""
 
-    value: Annotated[str, string_marker(1, 1024)]
+    value: Annotated[str, string_constraints(1, 1024)]
 
 
 class PathMatch(msgspec.Struct, frozen=True):
     """The paths that a rule of an HTTPRoute matches."""
 
-    type: Annotated[str, enum_marker("Exact", "PathPrefix", "RegularExpression")] = "PathPrefix"
+    type: Annotated[str, enum_constraint("Exact", "PathPrefix", "RegularExpression")] = "PathPrefix"
     value: ShortText = "/"
 
     validations = cel.PATH_MATCH
@@ -422,10 +429,10 @@ class PathMatch(msgspec.Struct, frozen=True):
 class HttpRouteMatch(msgspec.Struct, frozen=True):
     """The conditions for a request; all must hold."""
 
-    path: Annotated[PathMatch | None, schema_marker(default=_EVERY_PATH)] = None
-    headers: Annotated[tuple[ValueMatch, ...] | None, list_marker(16, by="name")] = None
-    queryParams: Annotated[tuple[QueryMatch, ...] | None, list_marker(16, by="name")] = None
-    method: Annotated[str, enum_marker(*_METHODS)] = ""
+    path: Annotated[PathMatch | None, openapi_constraints(default=_EVERY_PATH)] = None
+    headers: Annotated[tuple[HeaderOrQueryMatch, ...] | None, list_constraints(16, by="name")] = None
+    queryParams: Annotated[tuple[QueryMatch, ...] | None, list_constraints(16, by="name")] = None
+    method: Annotated[str, enum_constraint(*_METHODS)] = ""
 
 
 class Timeouts(msgspec.Struct, frozen=True):
@@ -441,10 +448,10 @@ class HttpRouteRule(msgspec.Struct, frozen=True):
     """A rule of an HTTPRoute: matches, filters, and backends with weights."""
 
     matches: Annotated[
-        tuple[HttpRouteMatch, ...] | None, list_marker(64), schema_marker(default=[{"path": _EVERY_PATH}])
+        tuple[HttpRouteMatch, ...] | None, list_constraints(64), openapi_constraints(default=[{"path": _EVERY_PATH}])
     ] = None
     filters: HttpFilters = None
-    backendRefs: Annotated[tuple[BackendReference, ...] | None, list_marker(16)] = None
+    backendRefs: Annotated[tuple[BackendReference, ...] | None, list_constraints(16)] = None
     timeouts: Timeouts | None = None
     name: SectionName = ""
 
@@ -456,7 +463,9 @@ class HttpRouteSpec(msgspec.Struct):
 
     parentRefs: Parents = None
     hostnames: Hostnames = None
-    rules: Annotated[tuple[HttpRouteRule, ...] | None, list_marker(16, cel.FEW_MATCHES, least=1), _EVERY_REQUEST] = None
+    rules: Annotated[
+        tuple[HttpRouteRule, ...] | None, list_constraints(16, cel.FEW_MATCHES, least=1), _EVERY_REQUEST
+    ] = None
 
 
 class RouteParentStatus(msgspec.Struct):
@@ -478,7 +487,7 @@ class HTTPRoute(msgspec.Struct):
 class GrpcMethodMatch(msgspec.Struct, frozen=True):
     """The gRPC methods that a rule matches, by the name of the service, of the method, or both."""
 
-    type: Annotated[str, enum_marker("Exact", "RegularExpression")] = "Exact"
+    type: Annotated[str, enum_constraint("Exact", "RegularExpression")] = "Exact"
     service: ShortText = ""
     method: ShortText = ""
 
@@ -489,7 +498,7 @@ class GrpcRouteMatch(msgspec.Struct, frozen=True):
     """The conditions for a gRPC call; all must hold."""
 
     method: GrpcMethodMatch | None = None
-    headers: Annotated[tuple[ValueMatch, ...] | None, list_marker(16, by="name")] = None
+    headers: Annotated[tuple[HeaderOrQueryMatch, ...] | None, list_constraints(16, by="name")] = None
 
 
 class GrpcBackendReference(BackendReference, frozen=True):
@@ -501,9 +510,9 @@ class GrpcBackendReference(BackendReference, frozen=True):
 class GrpcRouteRule(msgspec.Struct, frozen=True):
     """A rule of a GRPCRoute: matches, filters, and backends with weights."""
 
-    matches: Annotated[tuple[GrpcRouteMatch, ...] | None, list_marker(64)] = None
+    matches: Annotated[tuple[GrpcRouteMatch, ...] | None, list_constraints(64)] = None
     filters: GrpcFilters = None
-    backendRefs: Annotated[tuple[GrpcBackendReference, ...] | None, list_marker(16)] = None
+    backendRefs: Annotated[tuple[GrpcBackendReference, ...] | None, list_constraints(16)] = None
     name: SectionName = ""
 
 
@@ -512,7 +521,7 @@ class GrpcRouteSpec(msgspec.Struct):
 
     parentRefs: Parents = None
     hostnames: Hostnames = None
-    rules: Annotated[tuple[GrpcRouteRule, ...] | None, list_marker(16, cel.FEW_MATCHES)] = None
+    rules: Annotated[tuple[GrpcRouteRule, ...] | None, list_constraints(16, cel.FEW_MATCHES)] = None
 
 
 class GRPCRoute(msgspec.Struct):
@@ -527,29 +536,30 @@ class StreamRouteRule(GrpcRouteRule, frozen=True):
     """The rule of a TLSRoute, TCPRoute or UDPRoute, which only has backends."""
 
     backendRefs: Annotated[
-        tuple[Annotated[GrpcBackendReference, schema_marker(without=["filters"])], ...] | None, list_marker(16, least=1)
+        tuple[Annotated[GrpcBackendReference, openapi_constraints(without=["filters"])], ...] | None,
+        list_constraints(16, least=1),
     ] = None
 
 
-_ONLY_BACKENDS = schema_marker(without=["matches", "filters"], required=["backendRefs"])
+_ONLY_BACKENDS = openapi_constraints(without=["matches", "filters"], required=["backendRefs"])
 
 
 class StreamRouteSpec(msgspec.Struct):
     """The spec of a TLSRoute, TCPRoute or UDPRoute: parents, hostnames and the backends."""
 
     parentRefs: Parents = None
-    hostnames: Annotated[tuple[Hostname, ...] | None, list_marker(1024, cel.NO_IPS, least=1)] = None
-    rules: Annotated[tuple[Annotated[StreamRouteRule, _ONLY_BACKENDS], ...] | None, list_marker(1, least=1)] = None
+    hostnames: Annotated[tuple[Hostname, ...] | None, list_constraints(1024, cel.NO_IPS, least=1)] = None
+    rules: Annotated[tuple[Annotated[StreamRouteRule, _ONLY_BACKENDS], ...] | None, list_constraints(1, least=1)] = None
 
 
-PortRouteSpec = Annotated[StreamRouteSpec, schema_marker(without=["hostnames"], required=["rules"])]
+PortRouteSpec = Annotated[StreamRouteSpec, openapi_constraints(without=["hostnames"], required=["rules"])]
 
 
 class TLSRoute(msgspec.Struct):
     """Backends for TLS connections to some hosts."""
 
     metadata: ObjectMeta
-    spec: Annotated[StreamRouteSpec, schema_marker(required=["hostnames", "rules"])]
+    spec: Annotated[StreamRouteSpec, openapi_constraints(required=["hostnames", "rules"])]
     status: dict[str, Any] | None = None
 
 
@@ -578,10 +588,10 @@ class PolicyTarget(msgspec.Struct, frozen=True):
     sectionName: SectionName = ""
 
 
-class CertificateName(msgspec.Struct, frozen=True):
+class SubjectAltName(msgspec.Struct, frozen=True):
     """A host name or URI that a BackendTLSPolicy lists. The backend's certificate must have at least one of them."""
 
-    type: Annotated[str, enum_marker("Hostname", "URI")]
+    type: Annotated[str, enum_constraint("Hostname", "URI")]
     hostname: Hostname = ""
     uri: Uri = ""
 
@@ -592,9 +602,9 @@ class TlsValidation(msgspec.Struct, frozen=True):
     """How the certificate of a backend is verified."""
 
     hostname: PreciseHostname
-    caCertificateRefs: Annotated[tuple[LocalReference, ...] | None, list_marker(8)] = None
+    caCertificateRefs: Annotated[tuple[LocalReference, ...] | None, list_constraints(8)] = None
     wellKnownCACertificates: WellKnownCertificates = ""
-    subjectAltNames: Annotated[tuple[CertificateName, ...] | None, list_marker(5)] = None
+    subjectAltNames: Annotated[tuple[SubjectAltName, ...] | None, list_constraints(5)] = None
 
     validations = cel.TLS_VALIDATION
 
@@ -602,7 +612,7 @@ class TlsValidation(msgspec.Struct, frozen=True):
 class BackendTLSPolicySpec(msgspec.Struct):
     """The spec of a BackendTLSPolicy."""
 
-    targetRefs: Annotated[tuple[PolicyTarget, ...], list_marker(16, *cel.TARGETS, least=1)]
+    targetRefs: Annotated[tuple[PolicyTarget, ...], list_constraints(16, *cel.TARGETS, least=1)]
     validation: TlsValidation
     options: Options | None = None
 
@@ -634,8 +644,8 @@ class GrantTo(msgspec.Struct, frozen=True):
 class ReferenceGrantSpec(msgspec.Struct):
     """The spec of a ReferenceGrant."""
 
-    from_: Annotated[list[GrantFrom], list_marker(16, least=1)] = msgspec.field(name="from")
-    to: Annotated[list[GrantTo], list_marker(16, least=1)]
+    from_: Annotated[list[GrantFrom], list_constraints(16, least=1)] = msgspec.field(name="from")
+    to: Annotated[list[GrantTo], list_constraints(16, least=1)]
 
 
 class ReferenceGrant(msgspec.Struct):

@@ -9,7 +9,7 @@ from minik8s.node.ingress.gateway.kinds import GROUP, GatewayResource, ListenerS
 from minik8s.node.ingress.gateway.listeners import ListenerState
 
 
-def sets_by_gateway(sets: Iterable[ListenerSet]) -> dict[str, list[ListenerSet]]:
+def listener_sets_by_gateway(sets: Iterable[ListenerSet]) -> dict[str, list[ListenerSet]]:
     """Returns the ListenerSets that name each Gateway, the oldest first."""
     found: dict[str, list[ListenerSet]] = {}
     for each in sorted(sets, key=lambda each: (str(each.metadata.creationTimestamp or ""), key_of(each))):
@@ -35,7 +35,7 @@ def is_listener_set_allowed(
     return False
 
 
-def listener_set_verdict(states: list[ListenerState]) -> ConditionReason:
+def listener_set_accepted_condition(states: list[ListenerState]) -> ConditionReason:
     """Returns whether a ListenerSet is accepted. It is if at least one of its listeners can be served."""
     refused = [
         f"{state.listener.name} ({(state.resolved if state.accepted.is_true else state.accepted).reason})"

@@ -11,7 +11,7 @@ import msgspec
 
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.syntax.selectors import label_selector_matches
-from minik8s.node.ingress.gateway.client_validation import client_authorities
+from minik8s.node.ingress.gateway.client_validation import client_ca_certificates
 from minik8s.node.ingress.gateway.conditions import ConditionReason
 from minik8s.node.ingress.gateway.kinds import GROUP, GatewayListener, GatewayResource, ListenerSet, RouteKind
 from minik8s.node.ingress.gateway.references import CertificateSources
@@ -114,7 +114,7 @@ def _evaluate_listener(
         state.certificate, resolved = _resolve_certificate(owner, listener, objects)
         state.resolved = state.resolved if resolved.is_true else resolved
     if listener.protocol == "HTTPS":
-        authorities = client_authorities(gateway, listener.port, objects)
+        authorities = client_ca_certificates(gateway, listener.port, objects)
         state.client_authorities = authorities.pem
         state.resolved = authorities.error or state.resolved
         if authorities.are_missing:
@@ -175,7 +175,7 @@ def _transport_protocol(state: ListenerState) -> str:
     return state.listener.protocol.replace("HTTPS", "TLS")
 
 
-def gateway_verdict(gateway: GatewayResource, states: list[ListenerState]) -> ConditionReason:
+def gateway_accepted_condition(gateway: GatewayResource, states: list[ListenerState]) -> ConditionReason:
     """Returns whether a Gateway is accepted. It is if at least one of its listeners is."""
     if gateway.spec.infrastructure and gateway.spec.infrastructure.parametersRef:
         return ConditionReason(False, "InvalidParameters", "infrastructure.parametersRef is not supported")

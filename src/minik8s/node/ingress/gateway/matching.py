@@ -11,7 +11,13 @@ import msgspec
 import re2
 from multidict import CIMultiDict, MultiMapping
 
-from minik8s.node.ingress.gateway.kinds import GrpcMethodMatch, GrpcRouteMatch, HttpRouteMatch, PathMatch, ValueMatch
+from minik8s.node.ingress.gateway.kinds import (
+    GrpcMethodMatch,
+    GrpcRouteMatch,
+    HeaderOrQueryMatch,
+    HttpRouteMatch,
+    PathMatch,
+)
 from minik8s.node.ingress.reverse_proxy.paths import PathRule
 
 _RE2 = re2.Options()
@@ -94,8 +100,8 @@ def compile_http_match(match: HttpRouteMatch) -> HttpMatch:
         rule,
         path.type,
         match.method,
-        compile_value_tests(match.headers),
-        compile_value_tests(match.queryParams, ignores_case=False),
+        compile_header_or_query_matches(match.headers),
+        compile_header_or_query_matches(match.queryParams, ignores_case=False),
     )
 
 
@@ -103,24 +109,28 @@ def compile_grpc_match(match: GrpcRouteMatch) -> HttpMatch:
     """Returns a match of a GRPCRoute. A call is a POST request for /SERVICE/METHOD. Raises ValueError."""
     named = match.method or GrpcMethodMatch()
     service, rpc = (
-        _compile_value_test("", value, named.type) if value else None for value in (named.service, named.method)
+        _compile_header_or_query_match("", value, named.type) if value else None
+        for value in (named.service, named.method)
     )
-    return HttpMatch(PathRule("/"), method="POST", headers=compile_value_tests(match.headers), service=service, rpc=rpc)
+    return HttpMatch(
+        PathRule("/"), method="POST", headers=compile_header_or_query_matches(match.headers), service=service, rpc=rpc
+    )
 
 
-def compile_value_tests(
-    matches: tuple[ValueMatch, ...] | None, *, ignores_case: bool = True
+def compile_header_or_query_matches(
+    matches: tuple[HeaderOrQueryMatch, ...] | None, *, ignores_case: bool = True
 ) -> tuple[HeaderOrQueryMatcher, ...]:
     """Returns the conditions for headers or parameters. If a name is repeated, the first applies. Raises ValueError."""
     found: dict[str, HeaderOrQueryMatcher] = {}
     for match in matches or ():
         found.setdefault(
-            match.name.lower() if ignores_case else match.name, _compile_value_test(match.name, match.value, match.type)
+            match.name.lower() if ignores_case else match.name,
+            _compile_header_or_query_match(match.name, match.value, match.type),
         )
     return tuple(found.values())
 
 
-def _compile_value_test(name: str, value: str, type_: str) -> HeaderOrQueryMatcher:
+def _compile_header_or_query_match(name: str, value: str, type_: str) -> HeaderOrQueryMatcher:
     if is_regex := type_ == "RegularExpression":
         _compile_regex(value)
     return HeaderOrQueryMatcher(name, value, is_regex)

@@ -62,7 +62,7 @@ class GatewayProxy:
         if _is_misdirected(port, client.connection.server_name, host):
             return refusal_response(421)
         parameters = MultiDict(parse_qsl(query, keep_blank_values=True)) if query else _NO_PARAMETERS
-        entry = listener and listener.find_request_entry(
+        entry = listener and listener.find_route_for_request(
             host, RequestMatchInput(client.method, path, client.headers, parameters)
         )
         if not entry:

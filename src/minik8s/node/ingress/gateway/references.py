@@ -8,7 +8,7 @@ import msgspec
 from minik8s.api.core_v1 import ConfigMap
 from minik8s.node.ingress.gateway.conditions import ConditionReason
 from minik8s.node.ingress.gateway.kinds import GROUP, CertificateReference, ReferenceGrant
-from minik8s.node.ingress.http.backend_tls_verification import are_certificates
+from minik8s.node.ingress.http.backend_tls_verification import is_valid_pem_bundle
 
 
 class ReferenceGrantIndex:
@@ -83,7 +83,7 @@ def read_ca_certificates(config_maps: Mapping[str, ConfigMap], name: str) -> tup
     """Returns the CA certificates (PEM) in the ConfigMap `name`, or the reason why there are none."""
     config_map = config_maps.get(name)
     text = ((config_map and config_map.data) or {}).get("ca.crt", "")
-    if are_certificates(text):
+    if is_valid_pem_bundle(text):
         return text, None
     why = f"The ConfigMap {name} does not exist, or has no certificate in ca.crt"
     return "", ConditionReason(False, "InvalidCACertificateRef", why)

@@ -10,8 +10,8 @@ from minik8s.node.ingress.gateway.backend_tls import TlsPolicies
 from minik8s.node.ingress.gateway.conditions import ConditionReason
 from minik8s.node.ingress.gateway.http_routes import RESOLVED, Route, RouteRuleConverter, RouteTableEntry
 from minik8s.node.ingress.gateway.kinds import GatewayClass, GatewayResource, ListenerSet, RouteParentStatus
-from minik8s.node.ingress.gateway.listener_sets import is_listener_set_allowed, sets_by_gateway
-from minik8s.node.ingress.gateway.listeners import ListenerState, evaluate_listeners, gateway_verdict
+from minik8s.node.ingress.gateway.listener_sets import is_listener_set_allowed, listener_sets_by_gateway
+from minik8s.node.ingress.gateway.listeners import ListenerState, evaluate_listeners, gateway_accepted_condition
 from minik8s.node.ingress.gateway.references import CertificateSources
 from minik8s.node.ingress.gateway.route_attachment import Labels, ParentKey, RouteParent, attach_route, parent_key
 from minik8s.node.ingress.gateway.routing_table import Address, GatewayTable, ListenerRoutes, PortRoutes
@@ -23,7 +23,7 @@ CONTROLLER = "minik8s.io/gateway-controller"
 """The value of spec.controllerName in GatewayClasses of this controller."""
 
 
-class ClusterState(msgspec.Struct, kw_only=True):
+class GatewayRoutingInputs(msgspec.Struct, kw_only=True):
     """The objects from which routes are computed."""
 
     gateways: list[GatewayResource]
@@ -49,17 +49,17 @@ def managed_gateways(gateways: Iterable[GatewayResource], classes: Iterable[Gate
     return sorted(served, key=_oldest_first_key)
 
 
-def class_verdict(gateway_class: GatewayClass) -> ConditionReason:
+def gateway_class_accepted_condition(gateway_class: GatewayClass) -> ConditionReason:
     """Returns whether a GatewayClass of this controller is accepted."""
     if gateway_class.spec.parametersRef:
         return ConditionReason(False, "InvalidParameters", "parametersRef is not supported")
     return ConditionReason(True, "Accepted", "Served by minik8s")
 
 
-def render(cluster: ClusterState) -> tuple[GatewayTable, StatusReports]:
+def build_routes_and_statuses(cluster: GatewayRoutingInputs) -> tuple[GatewayTable, StatusReports]:
     """Returns the routes and the statuses."""
     table: GatewayTable = {}
-    sets = sets_by_gateway(cluster.listener_sets)
+    sets = listener_sets_by_gateway(cluster.listener_sets)
     states = [_evaluate_gateway(gateway, sets.get(key_of(gateway), []), cluster) for gateway in cluster.gateways]
     routes = {
         id(listener): _add_listener(table, state, listener) for state in states for listener in _all_listeners(state)
@@ -116,12 +116,12 @@ def _oldest_first_key(resource: GatewayResource | Route) -> tuple[str, str]:
     return str(resource.metadata.creationTimestamp or ""), key_of(resource)
 
 
-def _evaluate_gateway(gateway: GatewayResource, sets: list[ListenerSet], cluster: ClusterState) -> GatewayState:
+def _evaluate_gateway(gateway: GatewayResource, sets: list[ListenerSet], cluster: GatewayRoutingInputs) -> GatewayState:
     """Returns the state of a Gateway, whose listeners have no routes yet."""
     allowed = [each for each in sets if is_listener_set_allowed(gateway, each, cluster.labels)]
     own, *others = evaluate_listeners(gateway, allowed, cluster.objects)
     address, address_fault = cluster.addresses.get(key_of(gateway), ("", None))
-    accepted = gateway_verdict(gateway, own)
+    accepted = gateway_accepted_condition(gateway, own)
     not_accepted = (
         None if accepted.is_true else ConditionReason(False, "ParentNotAccepted", "The Gateway is not accepted")
     )

@@ -21,14 +21,14 @@ class ListenerRoutes(msgspec.Struct):
     """The Secret with the listener's certificate, as NAMESPACE/NAME."""
     hosts: dict[str, list[RouteTableEntry]] = msgspec.field(default_factory=dict)
 
-    def find_request_entry(self, host: str, request: RequestMatchInput) -> RouteTableEntry | None:
+    def find_route_for_request(self, host: str, request: RequestMatchInput) -> RouteTableEntry | None:
         """Returns the entry that applies to a request; None if there is none."""
         for name in matching_hostnames(host):
             if entries := self.hosts.get(name):
                 return next((entry for entry in entries if entry.match.accepts(request)), None)
         return None
 
-    def find_stream_entry(self, host: str) -> RouteTableEntry | None:
+    def find_route_for_connection(self, host: str) -> RouteTableEntry | None:
         """Returns the entry for a connection that is relayed; None if there is none."""
         return next((self.hosts[name][0] for name in matching_hostnames(host) if self.hosts.get(name)), None)
 

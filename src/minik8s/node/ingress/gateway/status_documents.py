@@ -20,7 +20,7 @@ from minik8s.node.ingress.gateway.kinds import (
     UDPROUTES,
     GatewayClass,
 )
-from minik8s.node.ingress.gateway.render import CONTROLLER, class_verdict
+from minik8s.node.ingress.gateway.render import CONTROLLER, gateway_class_accepted_condition
 from minik8s.node.ingress.gateway.status_reports import StatusReports
 
 Document = dict[str, Any]
@@ -84,7 +84,7 @@ def build_statuses(
     found: dict[tuple[str, str], Document] = {}
     for each in classes:
         if each.spec.controllerName == CONTROLLER:
-            condition = class_verdict(each).to_condition("Accepted", each.metadata.generation)
+            condition = gateway_class_accepted_condition(each).to_condition("Accepted", each.metadata.generation)
             features = [{"name": name} for name in FEATURES]
             found[GATEWAYCLASSES.plural, key_of(each)] = {
                 "conditions": [document_of(condition)],

@@ -8,7 +8,7 @@ from minik8s.api.meta_v1 import key_of
 from minik8s.node.ingress.gateway.client_validation import allows_any_client
 from minik8s.node.ingress.gateway.conditions import ConditionReason
 from minik8s.node.ingress.gateway.kinds import Condition, GatewayResource, ListenerSet, RouteParentStatus
-from minik8s.node.ingress.gateway.listener_sets import listener_set_verdict
+from minik8s.node.ingress.gateway.listener_sets import listener_set_accepted_condition
 from minik8s.node.ingress.gateway.listeners import ListenerState
 from minik8s.node.ingress.gateway.routing_table import Address
 
@@ -78,14 +78,18 @@ class GatewayState(msgspec.Struct):
             [{"type": "IPAddress", "value": self.address}] if self.address else [],
             _verdicts_to_conditions(verdicts, generation),
             [self._listener_report(state, generation) for state in self.listeners],
-            sum(1 for _, refusal, states in self.sets if refusal is None and listener_set_verdict(states).is_true),
+            sum(
+                1
+                for _, refusal, states in self.sets
+                if refusal is None and listener_set_accepted_condition(states).is_true
+            ),
         )
 
     def listener_set_reports(self) -> dict[str, ListenerSetStatusReport]:
         """Returns the statuses of the Gateway's ListenerSets by their keys."""
         reports = {}
         for each, refusal, states in self.sets:
-            accepted = refusal or listener_set_verdict(states)
+            accepted = refusal or listener_set_accepted_condition(states)
             if not accepted.is_true:
                 programmed = accepted
             elif not self._programmed_verdict().is_true:

@@ -46,7 +46,7 @@ class GatewayStatusWriter:
         self._statuses = statuses
         for plural, key in statuses:
             self._queue.add(f"{plural} {key}")
-        if self._objects.has(GATEWAYCLASSES) and not self._had_class:
+        if self._objects.has_informer_for(GATEWAYCLASSES) and not self._had_class:
             self._queue.add(CLASS)
 
     async def run(self) -> None:

@@ -109,7 +109,7 @@ class TcpTlsProxy:
     ) -> None:
         """Connects a client with a backend. Raises OSError if there is none."""
         self._turn += 1
-        entry = listener.find_stream_entry(name)
+        entry = listener.find_route_for_connection(name)
         backend = entry and entry.rule.choose_backend(self._turn * _GOLDEN_RATIO % 1)
         if not backend or not backend.target.endpoints:
             raise ConnectionRefusedError("no backend")

@@ -71,7 +71,7 @@ class DatagramRelay:
         routes = self._port()
         if (known := self._flows.get(client)) and known.routes is not routes:
             known.routes = routes
-            if not _routes_to_endpoint(_rule_for_port(routes), known.endpoint):
+            if not _rule_has_endpoint(_rule_for_port(routes), known.endpoint):
                 self._close_flow(client)
         flow = self._flows.pop(client, None)
         if flow is None:
@@ -128,10 +128,10 @@ class DatagramRelay:
 def _rule_for_port(routes: PortRoutes | None) -> HttpRule | None:
     """Returns the rule for the datagrams of a port; None if there is none."""
     listener = routes and routes.listener_for_host(EVERY_HOST)
-    entry = listener and listener.find_stream_entry(EVERY_HOST)
+    entry = listener and listener.find_route_for_connection(EVERY_HOST)
     return entry.rule if entry else None
 
 
-def _routes_to_endpoint(rule: HttpRule | None, endpoint: Endpoint) -> bool:
+def _rule_has_endpoint(rule: HttpRule | None, endpoint: Endpoint) -> bool:
     backends = rule.backends if rule else ()
     return any(backend.weight and endpoint in backend.target.endpoints for backend in backends)

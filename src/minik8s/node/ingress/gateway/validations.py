@@ -4,10 +4,16 @@ from collections.abc import Mapping
 
 from msgspec import Meta
 
-from minik8s.node.ingress.gateway.schema_markers import HOSTNAME_PATTERN, KEY_PATTERN, Rule, cel_rule, schema_marker
+from minik8s.node.ingress.gateway.schema_markers import (
+    HOSTNAME_PATTERN,
+    KEY_PATTERN,
+    Rule,
+    cel_rule,
+    openapi_constraints,
+)
 
 
-def same_field_expression(field: str) -> str:
+def cel_optional_fields_equal(field: str) -> str:
     """Returns the expression that items `a` and `b` have the same value in an optional field, or both none."""
     return f"(has(a.{field}) ? has(b.{field}) && b.{field} == a.{field} : !has(b.{field}))"
 
@@ -21,7 +27,7 @@ def _section_name_rules(field: str, what: str, same: str) -> tuple[Rule, Rule]:
         ),
         cel_rule(
             f"sectionName must be unique {when}",
-            f"self.all(a, self.exists_one(b, {same} && {same_field_expression('sectionName')}))",
+            f"self.all(a, self.exists_one(b, {same} && {cel_optional_fields_equal('sectionName')}))",
         ),
     )
 
@@ -29,13 +35,13 @@ def _section_name_rules(field: str, what: str, same: str) -> tuple[Rule, Rule]:
 PARENTS = _section_name_rules(
     "parentRefs",
     "parent",
-    f"a.name == b.name && a.kind == b.kind && a.group == b.group && {same_field_expression('__namespace__')}",
+    f"a.name == b.name && a.kind == b.kind && a.group == b.group && {cel_optional_fields_equal('__namespace__')}",
 )
 TARGETS = _section_name_rules("targetRefs", "target", "a.group == b.group && a.kind == b.kind && a.name == b.name")
 IMMUTABLE = cel_rule("Value is immutable", "oldSelf == self")
 
 
-def address_marker(requirement: str, is_valid: str) -> Meta:
+def address_constraints(requirement: str, is_valid: str) -> Meta:
     """Marks an address. `is_valid` decides about a hostname, and `requirement` completes the message."""
     is_ip = {"enum": ["IPAddress"]}
     by_type = [
@@ -43,7 +49,7 @@ def address_marker(requirement: str, is_valid: str) -> Meta:
         {"properties": {"type": {"not": is_ip}}},
     ]
     message = f"Hostname value must {requirement} (matching {HOSTNAME_PATTERN})"
-    return schema_marker(cel_rule(message, f"self.type != 'Hostname' || {is_valid}"), oneOf=by_type)
+    return openapi_constraints(cel_rule(message, f"self.type != 'Hostname' || {is_valid}"), oneOf=by_type)
 
 
 IS_HOSTNAME = f"self.value.matches(r'{HOSTNAME_PATTERN}')"
@@ -94,7 +100,7 @@ LISTENERS = (
     cel_rule(
         "Combination of port, protocol and hostname must be unique for each listener",
         "self.all(a, self.exists_one(b, a.port == b.port && a.protocol == b.protocol && "
-        f"{same_field_expression('hostname')}))",
+        f"{cel_optional_fields_equal('hostname')}))",
     ),
 )
 TLS_PORTS = cel_rule(
@@ -143,7 +149,7 @@ REWRITE_OR_REDIRECT = cel_rule(
 )
 
 
-def lone_wildcard_rule(field: str, others: str) -> Rule:
+def wildcard_must_be_alone_rule(field: str, others: str) -> Rule:
     """Returns the validation of a set in which `*` stands alone."""
     message = f"{field} cannot contain '*' alongside other {others}"
     return cel_rule(message, "size(self) <= 1 || !self.exists(each, each == '*')")
@@ -170,7 +176,7 @@ def unrepeated_filter_rules(fields: Mapping[str, str]) -> list[Rule]:
     ]
 
 
-def _path_rule(requirement: str, expression: str, types: str = "when type one of") -> Rule:
+def _non_regex_path_rule(requirement: str, expression: str, types: str = "when type one of") -> Rule:
     return cel_rule(
         f"{requirement} {types} ['Exact', 'PathPrefix']", f"self.type == 'RegularExpression' || {expression}"
     )
@@ -179,10 +185,10 @@ def _path_rule(requirement: str, expression: str, types: str = "when type one of
 _PATH = "^(?:[-A-Za-z0-9/._~!$&'()*+,;=:@]|[%][0-9a-fA-F]{2})+$"
 _NOT_IN_PATHS = ("//", "/./", "/../", "%2f", "%2F", "#")
 PATH_MATCH = (
-    _path_rule("value must be an absolute path and start with '/'", "self.value.startsWith('/')"),
-    *(_path_rule(f"must not contain '{part}'", f"!self.value.contains('{part}')") for part in _NOT_IN_PATHS),
-    *(_path_rule(f"must not end with '{end}'", f"!self.value.endsWith('{end}')") for end in ("/..", "/.")),
-    _path_rule(
+    _non_regex_path_rule("value must be an absolute path and start with '/'", "self.value.startsWith('/')"),
+    *(_non_regex_path_rule(f"must not contain '{part}'", f"!self.value.contains('{part}')") for part in _NOT_IN_PATHS),
+    *(_non_regex_path_rule(f"must not end with '{end}'", f"!self.value.endsWith('{end}')") for end in ("/..", "/.")),
+    _non_regex_path_rule(
         f"must only contain valid characters (matching {_PATH})", f'self.value.matches(r"{_PATH}")', "for types"
     ),
 )
@@ -207,7 +213,7 @@ FEW_MATCHES = cel_rule(
 )
 
 
-def _prefix_rule(start: str, field: str, *, of_backends: bool = False) -> Rule:
+def _replace_prefix_match_rule(start: str, field: str, *, of_backends: bool = False) -> Rule:
     """Returns the rule that a filter which replaces the matched prefix needs a single match by prefix."""
     change = f"f.{field}.path"
     replaces = f"has(f.{field}) && has({change}) && {change}.type == 'ReplacePrefixMatch'"
@@ -227,10 +233,10 @@ HTTP_RULE = (
         "!has(self.filters) || !self.filters.exists(f, f.type == 'RequestRedirect') || "
         "!has(self.backendRefs) || size(self.backendRefs) == 0",
     ),
-    _prefix_rule("When using RequestRedirect", "requestRedirect"),
-    _prefix_rule("When using URLRewrite", "urlRewrite"),
-    _prefix_rule("Within backendRefs, when using RequestRedirect", "requestRedirect", of_backends=True),
-    _prefix_rule("Within backendRefs, When using URLRewrite", "urlRewrite", of_backends=True),
+    _replace_prefix_match_rule("When using RequestRedirect", "requestRedirect"),
+    _replace_prefix_match_rule("When using URLRewrite", "urlRewrite"),
+    _replace_prefix_match_rule("Within backendRefs, when using RequestRedirect", "requestRedirect", of_backends=True),
+    _replace_prefix_match_rule("Within backendRefs, When using URLRewrite", "urlRewrite", of_backends=True),
 )
 TIMEOUTS = cel_rule(
     "backendRequest timeout cannot be longer than request timeout",

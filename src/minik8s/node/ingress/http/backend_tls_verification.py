@@ -25,7 +25,7 @@ class ExpectedBackendIdentity(msgspec.Struct, frozen=True):
 
 
 @functools.lru_cache(maxsize=256)
-def are_certificates(text: str) -> bool:
+def is_valid_pem_bundle(text: str) -> bool:
     """Returns whether a text contains certificates (PEM), and no invalid ones. Pure."""
     try:
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=text)

@@ -38,7 +38,7 @@ def parse_host_header(authority: str) -> str:
 
 def headers_for_backend(headers: Fields, *, client: str, authority: str, scheme: str, port: int) -> CIMultiDict[str]:
     """Returns the headers for the backend, of a request that `client` sent to `port`."""
-    own = _named_by_connection(headers)
+    own = _headers_listed_in_connection(headers)
     sent: CIMultiDict[str] = CIMultiDict()
     for name, value in headers:
         lower = name.lower()
@@ -56,22 +56,22 @@ def headers_for_backend(headers: Fields, *, client: str, authority: str, scheme:
 
 def headers_for_client(headers: Fields) -> CIMultiDict[str]:
     """Returns the headers of a response for the client."""
-    dropped = _DROPPED | _named_by_connection(headers)
+    dropped = _DROPPED | _headers_listed_in_connection(headers)
     return CIMultiDict([(name, value) for name, value in headers if name.lower() not in dropped])
 
 
-def upgrade_protocol(headers: Fields) -> str:
+def requested_upgrade_protocol(headers: Fields) -> str:
     """Returns the protocol to which a request upgrades its connection, such as `websocket`; "" if none.
 
     `h2c` is ignored: some clients offer it with every request, and expect a normal response.
     """
-    if "upgrade" not in _named_by_connection(headers):
+    if "upgrade" not in _headers_listed_in_connection(headers):
         return ""
     protocol = next((value for name, value in headers if name.lower() == "upgrade"), "")
     return "" if protocol.lower() == "h2c" else protocol
 
 
-def _named_by_connection(headers: Fields) -> Set[str]:
+def _headers_listed_in_connection(headers: Fields) -> Set[str]:
     """Returns the headers that `Connection` lists as hop-by-hop (RFC 9110 §7.6.1), except Content-Length."""
     # Most messages have no such header: comparing lengths finds that out sooner than comparing names.
     values = [value for name, value in headers if len(name) == _CONNECTION_LENGTH and name.lower() == "connection"]

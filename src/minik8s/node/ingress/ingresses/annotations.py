@@ -117,7 +117,9 @@ def _parse_origins(text: str) -> tuple[str, ...]:
     return tuple(each.strip().lower() for each in text.split(",")) if text else ("*",)
 
 
-def _pattern_parser(pattern: str, expected: str, convert: Callable[[str], Any] = str) -> Callable[[str], Any]:
+def _make_regex_checked_parser(
+    pattern: str, expected: str, convert: Callable[[str], Any] = str
+) -> Callable[[str], Any]:
     """Returns a reader of texts that match `pattern`. None of the patterns allows line breaks, which end a header."""
 
     def read(text: str) -> Any:
@@ -129,12 +131,12 @@ def _pattern_parser(pattern: str, expected: str, convert: Callable[[str], Any] =
 
 
 _URL_CHARACTER = "[!-#%-~]"  # Printable, except for `$`, with which variables of nginx begin.
-_url = _pattern_parser(
+_url = _make_regex_checked_parser(
     rf"https?://(?:{_URL_CHARACTER}|\$request_uri)+", "a URL without variables other than $request_uri"
 )
-_path = _pattern_parser(f"/{_URL_CHARACTER}*", "a path without variables")
-_names = _pattern_parser(r"[\w*, -]+", "a list of names")
-_redirect_code = _pattern_parser("30[0-8]", "a status from 300 to 308", int)
+_path = _make_regex_checked_parser(f"/{_URL_CHARACTER}*", "a path without variables")
+_names = _make_regex_checked_parser(r"[\w*, -]+", "a list of names")
+_redirect_code = _make_regex_checked_parser("30[0-8]", "a status from 300 to 308", int)
 
 _READERS: dict[str, Callable[[str], Any]] = {
     "rewrite-target": str,
@@ -151,7 +153,7 @@ _READERS: dict[str, Callable[[str], Any]] = {
     "temporal-redirect": _url,
     "temporal-redirect-code": _redirect_code,
     "app-root": _path,
-    "upstream-vhost": _pattern_parser(r"[\w.-]+(?::\d{1,5})?", "a host"),
+    "upstream-vhost": _make_regex_checked_parser(r"[\w.-]+(?::\d{1,5})?", "a host"),
     "x-forwarded-prefix": _path,
     "enable-cors": _parse_bool,
     "cors-allow-origin": _parse_origins,
@@ -159,5 +161,5 @@ _READERS: dict[str, Callable[[str], Any]] = {
     "cors-allow-headers": _names,
     "cors-expose-headers": _names,
     "cors-allow-credentials": _parse_bool,
-    "cors-max-age": _pattern_parser(r"\d{1,10}", "a number of seconds", int),
+    "cors-max-age": _make_regex_checked_parser(r"\d{1,10}", "a number of seconds", int),
 }

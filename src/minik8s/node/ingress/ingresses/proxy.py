@@ -58,7 +58,7 @@ class ReverseProxy:
         if wants_tls and not client.connection.has_tls:
             port = "" if self._https_port == 443 else f":{self._https_port}"
             return _redirect_response(308, f"https://{host}{port}{target}")
-        if redirect := _annotated_redirect(options, f"{client.scheme}://{authority}", path, target):
+        if redirect := _redirect_from_annotations(options, f"{client.scheme}://{authority}", path, target):
             return redirect
         cors = cors_headers(options, client.headers.get("Origin", "")) if options.enable_cors else None
         if cors and client.method == "OPTIONS":
@@ -92,7 +92,7 @@ class ReverseProxy:
         return await forward(client, self._upstream, backend, request)
 
 
-def _annotated_redirect(options: IngressOptions, origin: str, path: str, target: str) -> ProxyResponse | None:
+def _redirect_from_annotations(options: IngressOptions, origin: str, path: str, target: str) -> ProxyResponse | None:
     """Returns the redirect that the annotations of an Ingress request; None if there is none."""
     if options.app_root and path == "/":
         return _redirect_response(302, origin + options.app_root)

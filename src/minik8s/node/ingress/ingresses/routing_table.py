@@ -64,7 +64,7 @@ def matching_hostnames(host: str) -> Iterator[str]:
     yield EVERY_HOST
 
 
-def render(
+def build_routing_table(
     ingresses: Iterable[Ingress], backends: IngressBackends, *, certificates: Container[str] = ()
 ) -> RoutingTable:
     """Returns the table of `ingresses`, the oldest first. `certificates` are the valid ones, as NAMESPACE/NAME."""

@@ -4,7 +4,7 @@ from minik8s.kit.process.log import get_logger
 from minik8s.node.ingress.http.backend_call import BackendRequest
 from minik8s.node.ingress.http.body import PAUSE_S, RequestBody
 from minik8s.node.ingress.http.exchange import ClientRequest, ProxyResponse, refusal_response
-from minik8s.node.ingress.http.headers import headers_for_backend, headers_for_client, upgrade_protocol
+from minik8s.node.ingress.http.headers import headers_for_backend, headers_for_client, requested_upgrade_protocol
 from minik8s.node.ingress.reverse_proxy.upstream import BackendTarget, UpstreamClient
 
 log = get_logger(__name__)
@@ -25,7 +25,7 @@ def build_backend_request(
         port=client.connection.port,
     )
     body = RequestBody(client.content, size_max=body_size_max, pause_s=pause_s) if client.content else None
-    upgrade = "" if body else upgrade_protocol(client.headers.items())
+    upgrade = "" if body else requested_upgrade_protocol(client.headers.items())
     return BackendRequest(client.method, target, authority, headers, body, upgrade)
 
 

@@ -73,7 +73,7 @@ class UpstreamClient:
             try:
                 return await self._send_to_endpoint(await self.resolve_endpoint(endpoint), target, request, inform)
             except OSError as error:
-                if not _may_ask_again(request, error):
+                if not _can_retry_request(request, error):
                     raise
         return await self._send_to_endpoint(await self.resolve_endpoint(last), target, request, inform)
 
@@ -105,7 +105,7 @@ class UpstreamClient:
             try:
                 return await call(stream)
             except ConnectionError as error:  # The backend may have closed the connection at the same time.
-                if not _may_ask_again(request, error):
+                if not _can_retry_request(request, error):
                     raise
         return await call(await client.connect(address, target.connect_timeout_s))
 
@@ -136,7 +136,7 @@ def _tls_context_for(target: BackendTarget, *, is_http2: bool) -> ssl.SSLContext
     return _http2_tls_context() if is_http2 else tls.unverified_context()
 
 
-def _may_ask_again(request: BackendRequest, error: OSError) -> bool:
+def _can_retry_request(request: BackendRequest, error: OSError) -> bool:
     if request.body and request.body.has_begun:
         return False
     is_lost = not isinstance(error, TimeoutError)

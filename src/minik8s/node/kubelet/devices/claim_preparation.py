@@ -100,7 +100,7 @@ class ResourceClaimPreparer:
     def cdi_devices(self, pod: Pod, container: Container) -> Iterable[str]:
         """Returns the CDI names of the devices that a container of a prepared pod uses."""
         used = [(use.name, use.request) for use in (container.resources and container.resources.claims) or ()]
-        used += [("", request) for request in extended_resources.claim_requests(pod, container.name)]
+        used += [("", request) for request in extended_resources.container_claim_request_names(pod, container.name)]
         assert pod.metadata is not None
         for reference in resource_claims.pod_claim_references(pod):
             claim = self._claims.get(f"{pod.metadata.namespace}/{reference.claim}")
@@ -120,7 +120,7 @@ class ResourceClaimPreparer:
         for use in (container.resources and container.resources.claims) or ():
             claim = self._claims.get(keys.get(use.name, ""))
             devices = {
-                _resource_id(device): self._health.health_of((device.driver, device.pool, device.name))
+                _device_resource_id(device): self._health.health_of((device.driver, device.pool, device.name))
                 for device in (claim.devices if claim else ())
                 if device.belongs_to_request(use.request)
             }
@@ -156,9 +156,9 @@ class ResourceClaimPreparer:
         devices = []
         for driver in prepared.drivers:
             response = await self._drivers.call(
-                driver, dra.NodePrepareResourcesRequest(claims=[_claim_message(prepared)])
+                driver, dra.NodePrepareResourcesRequest(claims=[_to_dra_claim(prepared)])
             )
-            outcome = _claim_result(response, prepared, "NodePrepareResources")
+            outcome = _driver_response_for_claim(response, prepared, "NodePrepareResources")
             if outcome.error:
                 raise DraDriverError(f"NodePrepareResources failed for ResourceClaim {new.name}: {outcome.error}")
             devices += [
@@ -175,9 +175,9 @@ class ResourceClaimPreparer:
         if claim.pods == [pod_uid]:
             for driver in claim.drivers:
                 response = await self._drivers.call(
-                    driver, dra.NodeUnprepareResourcesRequest(claims=[_claim_message(claim)])
+                    driver, dra.NodeUnprepareResourcesRequest(claims=[_to_dra_claim(claim)])
                 )
-                if error := _claim_result(response, claim, "NodeUnprepareResources").error:
+                if error := _driver_response_for_claim(response, claim, "NodeUnprepareResources").error:
                     raise DraDriverError(f"NodeUnprepareResources failed for ResourceClaim {claim.name}: {error}")
             del self._claims[key]
         else:
@@ -219,7 +219,7 @@ async def _get_reserved_claim(client: Client, pod: Pod, reference: resource_clai
     return claim
 
 
-def _resource_id(device: PreparedDevice) -> str:
+def _device_resource_id(device: PreparedDevice) -> str:
     return device.cdi_ids[0] if device.cdi_ids else f"{device.driver}/{device.pool}/{device.name}"
 
 
@@ -232,11 +232,11 @@ def _claim_driver_names(claim: ResourceClaim) -> list[str]:
     return sorted({result.driver for result in (devices and devices.results) or ()})
 
 
-def _claim_message(claim: PreparedClaim) -> dra.Claim:
+def _to_dra_claim(claim: PreparedClaim) -> dra.Claim:
     return dra.Claim(namespace=claim.namespace, uid=claim.uid, name=claim.name)
 
 
-def _claim_result(
+def _driver_response_for_claim(
     response: "dra.NodePrepareResourcesResponse", claim: PreparedClaim, method: str
 ) -> "dra.NodePrepareResourceResponse":
     """Returns the part of a driver's response about a claim."""

@@ -35,7 +35,10 @@ class _CheckpointFormat(msgspec.Struct):
 
 
 def read(file: Path) -> DeviceCheckpoint:
-    """Returns the content of a checkpoint, which is empty without the file. Raises ValueError, NewerFormat."""
+    """Returns the content of a checkpoint, which is empty without the file.
+
+    Raises ValueError, DataFormatTooNewError.
+    """
     try:
         content = file.read_bytes()
     except FileNotFoundError:

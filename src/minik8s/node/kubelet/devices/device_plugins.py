@@ -95,7 +95,7 @@ class DevicePluginManager:
         self._group: asyncio.TaskGroup | None = None
 
     def load_checkpoint(self) -> set[str]:
-        """Reads the checkpoint. Returns the UIDs of the pods with devices. Raises ValueError, NewerFormat."""
+        """Reads the checkpoint. Returns the UIDs of the pods with devices. Raises ValueError, DataFormatTooNewError."""
         checkpoint = device_checkpoint.read(self._file)
         self._seen, self._assignments = checkpoint.resources, checkpoint.assignments
         return {assignment.pod for assignment in self._assignments}
@@ -132,7 +132,7 @@ class DevicePluginManager:
         """Assigns devices to a container, which keeps them when it restarts. Raises DevicesUnavailable."""
         needs = ContainerDevices()
         limits = (container.resources and container.resources.limits) or {}
-        claimed = extended_resources.claimed_resources(pod, container.name)
+        claimed = extended_resources.resources_from_pod_claim(pod, container.name)
         for resource, amount in limits.items():
             if resource in claimed:
                 continue  # A driver provides it, for example after it has replaced the plugin.

@@ -93,7 +93,11 @@ class DraDriverRegistry:
             for instance in instances.values():
                 if not instance.channel.is_ready:
                     instance.channel.connect()
-        return {name for name, instances in self._instances.items() if any(map(_is_ready, instances.values()))}
+        return {
+            name
+            for name, instances in self._instances.items()
+            if any(map(_is_driver_channel_ready, instances.values()))
+        }
 
     def check_registered(self, name: str) -> None:
         """Raises DraDriverError if the driver is not registered."""
@@ -107,7 +111,7 @@ class DraDriverRegistry:
         """
         self.check_registered(name)
         newest_first = [*self._instances[name].values()][::-1]
-        instance = next(filter(_is_ready, newest_first), newest_first[0])
+        instance = next(filter(_is_driver_channel_ready, newest_first), newest_first[0])
         try:
             return await _CALLS[instance.service].call_unary(instance.channel, request, timeout_s=_CALL_S)
         except RpcError as error:
@@ -115,5 +119,5 @@ class DraDriverRegistry:
             raise DraDriverError(f"rpc error: code = {code} desc = {error.text}") from error
 
 
-def _is_ready(instance: _DriverInstance) -> bool:
+def _is_driver_channel_ready(instance: _DriverInstance) -> bool:
     return instance.channel.is_ready

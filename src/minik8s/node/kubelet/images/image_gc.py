@@ -38,7 +38,7 @@ class UnusedImage(msgspec.Struct, frozen=True):
     used_at_s: float = 0.0  # 0: no container has used it since it was first seen
 
 
-def to_free_bytes(capacity: int, available: int, policy: ImageGcPolicy) -> int:
+def amount_to_free_bytes(capacity: int, available: int, policy: ImageGcPolicy) -> int:
     """Returns how many bytes to free to reach the low threshold; 0 while usage is below the high threshold."""
     if not capacity or policy.high_percent >= 100 or 100 - available * 100 // capacity < policy.high_percent:
         return 0
@@ -100,7 +100,7 @@ class ImageGarbageCollector:
             name: replace(image, used_at_s=now_s) if name in used else image for name, image in images.items()
         }
         disk = await asyncio.to_thread(os.statvfs, place)
-        excess_bytes = to_free_bytes(disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize, policy)
+        excess_bytes = amount_to_free_bytes(disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize, policy)
         chosen = images_to_remove(self._images.values(), excess_bytes, now_s, policy) if excess_bytes else []
         for image in chosen:
             log.info("image removed", image=image.id, size_bytes=image.size_bytes)

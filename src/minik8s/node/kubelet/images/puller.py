@@ -77,7 +77,7 @@ class ImagePuller(msgspec.Struct, frozen=True):
         try:
             logins = None
             if policy != "Always" and (view := await self.cri.image_status(image, command)).id:
-                logins = await self._read_logins(pod, image)
+                logins = await self._read_registry_credentials(pod, image)
                 repository = pull_secrets.image_repository(image)
                 if not self.records or await asyncio.to_thread(
                     self.records.allows_image_use, view.id, repository, logins
@@ -91,7 +91,7 @@ class ImagePuller(msgspec.Struct, frozen=True):
                 raise LaunchError("ErrImageNeverPull", message)
             tell(NORMAL, "Pulling", f'Pulling image "{image}"')
             if logins is None:
-                logins = await self._read_logins(pod, image)
+                logins = await self._read_registry_credentials(pod, image)
             begun_s = asyncio.get_running_loop().time()
             telling = asyncio.create_task(
                 self._report_progress(image, lambda message: tell(NORMAL, "Pulling", message))
@@ -141,7 +141,7 @@ class ImagePuller(msgspec.Struct, frozen=True):
                 return image_id
         raise AssertionError("the list of logins to try is never empty")
 
-    async def _read_logins(self, pod: Pod, image: str) -> list[RegistryLogin]:
+    async def _read_registry_credentials(self, pod: Pod, image: str) -> list[RegistryLogin]:
         """Returns the credentials to try at the image's registry. Raises LaunchError."""
         if not (references := pull_secrets.pull_secret_references(pod)):
             return []

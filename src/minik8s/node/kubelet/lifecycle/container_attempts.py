@@ -36,7 +36,7 @@ class ContainerStartHistory:
             if kill.successor == "afresh":
                 self.crash_loops.pop(kill.name, None)
 
-    def is_replacing(self, plan: PodActionPlan) -> bool:
+    def plan_replaces_killed_container(self, plan: PodActionPlan) -> bool:
         """Returns whether the plan starts a successor of a container that was stopped to be replaced.
 
         As upstream, the pod's status does not show the gap. It does if the first attempt to start the successor fails.

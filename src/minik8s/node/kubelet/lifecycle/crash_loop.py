@@ -27,7 +27,7 @@ class CrashLoopBackOffState(msgspec.Struct, frozen=True):
         return at_s - self.restarted_at_s > 2 * policy.max_s
 
 
-def eligible_at_s(
+def restart_allowed_at_s(
     loop: CrashLoopBackOffState | None, ended_at_s: float, policy: CrashLoopPolicy, *, is_replaced: bool = False
 ) -> float:
     """Returns when a container that ended at `ended_at_s` may be restarted.

@@ -67,7 +67,7 @@ class RemoveContainer(msgspec.Struct, frozen=True):
 Action = RunSandbox | StopSandbox | StartContainer | KillContainer | ResizeContainer | RemoveContainer
 
 
-class PodStage(Enum):
+class PodLifecycleStage(Enum):
     """The stages of a pod's life on its node."""
 
     STOPPING = "stopping"
@@ -86,7 +86,7 @@ class StartFailure(msgspec.Struct, frozen=True):
     at_s: float
 
     @property
-    def backs_off_at_s(self) -> float:
+    def back_off_reported_at_s(self) -> float:
         """When the reason of a failed image pull changes to ImagePullBackOff: soon after the failure, as upstream."""
         return self.at_s + PULL_ERROR_S if self.reason in PULL_ERRORS else self.at_s
 
@@ -125,7 +125,7 @@ class PodSyncInputs(msgspec.Struct, frozen=True):
 class PodActionPlan(msgspec.Struct, frozen=True):
     """The actions to carry out for a pod now, in order, and when to decide again if nothing changes."""
 
-    stage: PodStage
+    stage: PodLifecycleStage
     actions: tuple[Action, ...] = ()
     wake_at_s: float | None = None
     is_finished: bool = False  # nothing of a stopping pod is left

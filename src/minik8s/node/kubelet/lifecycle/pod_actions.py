@@ -23,13 +23,13 @@ from msgspec.structs import replace
 
 from minik8s.api.core_v1 import Container, ContainerStatus, Pod
 from minik8s.node.kubelet.lifecycle import resizing, restarts
-from minik8s.node.kubelet.lifecycle.crash_loop import eligible_at_s
+from minik8s.node.kubelet.lifecycle.crash_loop import restart_allowed_at_s
 from minik8s.node.kubelet.lifecycle.plan import (
     FAILED_HOOK,
     Action,
     KillContainer,
     PodActionPlan,
-    PodStage,
+    PodLifecycleStage,
     PodSyncInputs,
     RemoveContainer,
     ResizeContainer,
@@ -46,7 +46,7 @@ FINAL_PHASES = ("Succeeded", "Failed")
 KEPT_ATTEMPTS = 2  # of each container: the newest, and the one before it for `kubectl logs --previous`
 
 
-class _ContainerStep:
+class _ContainerActionOrWait:
     """What one container needs: an action now, a time to wait for, or nothing (both None)."""
 
     __slots__ = ("action", "at_s")
@@ -61,7 +61,11 @@ def compute_pod_actions(pod: Pod | None, view: PodView, facts: PodSyncInputs) ->
     for stage, applies, act in STAGES:
         if applies(pod, view, facts):
             plan = act(stage, pod, view, facts)
-            return plan if stage in (PodStage.STOPPING, PodStage.ENDED) else _apply_active_deadline(pod, plan, facts)
+            return (
+                plan
+                if stage in (PodLifecycleStage.STOPPING, PodLifecycleStage.ENDED)
+                else _apply_active_deadline(pod, plan, facts)
+            )
     raise AssertionError("the last stage always applies")
 
 
@@ -70,7 +74,7 @@ def is_stopping(pod: Pod | None, view: PodView, facts: PodSyncInputs) -> bool:
     return pod is None or pod.metadata is None or pod.metadata.deletionTimestamp is not None
 
 
-def has_ended(pod: Pod | None, view: PodView, facts: PodSyncInputs) -> bool:
+def has_pod_finished(pod: Pod | None, view: PodView, facts: PodSyncInputs) -> bool:
     """Returns whether no container will run again: the pod succeeded or failed."""
     assert pod is not None and pod.spec is not None
     if facts.verdict or (pod.status and pod.status.phase in FINAL_PHASES):
@@ -111,7 +115,7 @@ def is_initialized(pod: Pod, view: PodView, facts: PodSyncInputs) -> bool:
     assert pod.spec is not None
     if any(_latest_attempt_in_sandbox(view, container.name) for container in pod.spec.containers):
         return True
-    return all(_has_done_its_part(init, view, facts) for init in pod.spec.initContainers or ())
+    return all(_is_init_container_satisfied(init, view, facts) for init in pod.spec.initContainers or ())
 
 
 def failed_init_container(pod: Pod, view: PodView) -> ContainerView | None:
@@ -125,11 +129,11 @@ def failed_init_container(pod: Pod, view: PodView) -> ContainerView | None:
     return None
 
 
-def retry_at_s(name: str, ended: ContainerView | None, facts: PodSyncInputs) -> float:
+def next_container_start_at_s(name: str, ended: ContainerView | None, facts: PodSyncInputs) -> float:
     """Returns the earliest time to start or restart the container `name`."""
     loop, at_s = facts.crash_loops.get(name), 0.0
     if ended:
-        at_s = eligible_at_s(loop, ended.finished_at_s, facts.policy, is_replaced=ended.id in facts.replaced)
+        at_s = restart_allowed_at_s(loop, ended.finished_at_s, facts.policy, is_replaced=ended.id in facts.replaced)
     if failure := facts.failures.get(name):
         at_s = max(at_s, failure.at_s + (loop.delay_s if loop else facts.policy.first_s))
     return at_s
@@ -145,7 +149,7 @@ def _apply_active_deadline(pod: Pod | None, plan: PodActionPlan, facts: PodSyncI
     return replace(plan, wake_at_s=min(at_s, plan.wake_at_s or at_s))
 
 
-def _plan_stop(stage: PodStage, pod: Pod | None, view: PodView, facts: PodSyncInputs) -> PodActionPlan:
+def _plan_stop(stage: PodLifecycleStage, pod: Pod | None, view: PodView, facts: PodSyncInputs) -> PodActionPlan:
     running = view.running_containers()
     sidecars = [init.name for init in (pod.spec.initContainers if pod and pod.spec else None) or () if is_sidecar(init)]
     # Sidecars serve the other containers: they stop last, in the reverse of the order in which they started.
@@ -162,24 +166,28 @@ def _plan_stop(stage: PodStage, pod: Pod | None, view: PodView, facts: PodSyncIn
     return PodActionPlan(stage, is_finished=True)
 
 
-def _plan_release(stage: PodStage, pod: Pod | None, view: PodView, facts: PodSyncInputs) -> PodActionPlan:
+def _plan_stop_of_finished_pod(
+    stage: PodLifecycleStage, pod: Pod | None, view: PodView, facts: PodSyncInputs
+) -> PodActionPlan:
     plan = _plan_stop(stage, pod, view, facts)
     return PodActionPlan(stage, plan.actions)
 
 
-def _plan_sandbox_creation(stage: PodStage, pod: Pod | None, view: PodView, facts: PodSyncInputs) -> PodActionPlan:
+def _plan_sandbox_creation(
+    stage: PodLifecycleStage, pod: Pod | None, view: PodView, facts: PodSyncInputs
+) -> PodActionPlan:
     if lost := view.running_containers():
         # Their sandbox is gone; upstream restarts them in the new one as well.
         message = "Pod sandbox changed, it will be killed and re-created."
         return PodActionPlan(stage, tuple(_kill_action(container, message) for container in lost))
-    at_s = retry_at_s("", None, facts)
+    at_s = next_container_start_at_s("", None, facts)
     if at_s > facts.now_s:
         return PodActionPlan(stage, wake_at_s=at_s)
     attempt = view.sandboxes[0].attempt + 1 if view.sandboxes else 0
     return PodActionPlan(stage, (RunSandbox(attempt),))
 
 
-def _plan_restart_all(stage: PodStage, pod: Pod | None, view: PodView, facts: PodSyncInputs) -> PodActionPlan:
+def _plan_restart_all(stage: PodLifecycleStage, pod: Pod | None, view: PodView, facts: PodSyncInputs) -> PodActionPlan:
     """Stops and removes all containers. The one that caused the restart is removed last.
 
     So a kubelet that is restarted meanwhile still sees the cause, and continues.
@@ -196,17 +204,21 @@ def _plan_restart_all(stage: PodStage, pod: Pod | None, view: PodView, facts: Po
     return PodActionPlan(stage, tuple(RemoveContainer(container.id) for container in ended))
 
 
-def _plan_init_containers(stage: PodStage, pod: Pod | None, view: PodView, facts: PodSyncInputs) -> PodActionPlan:
+def _plan_init_containers(
+    stage: PodLifecycleStage, pod: Pod | None, view: PodView, facts: PodSyncInputs
+) -> PodActionPlan:
     assert pod is not None and pod.spec is not None
     steps = []
     for init in pod.spec.initContainers or ():
         steps.append(_container_step(pod, init, view, facts, restarts=True))
-        if not _has_done_its_part(init, view, facts):
+        if not _is_init_container_satisfied(init, view, facts):
             break
     return _plan_from_steps(stage, [*steps, *_ephemeral_container_steps(pod, view, facts)])
 
 
-def _plan_app_containers(stage: PodStage, pod: Pod | None, view: PodView, facts: PodSyncInputs) -> PodActionPlan:
+def _plan_app_containers(
+    stage: PodLifecycleStage, pod: Pod | None, view: PodView, facts: PodSyncInputs
+) -> PodActionPlan:
     assert pod is not None and pod.spec is not None
     sidecars = [init for init in pod.spec.initContainers or () if is_sidecar(init)]
     steps = [_container_step(pod, sidecar, view, facts, restarts=True) for sidecar in sidecars]
@@ -215,11 +227,11 @@ def _plan_app_containers(stage: PodStage, pod: Pod | None, view: PodView, facts:
         is_wanted = attempt is None or attempt.state != "exited" or will_restart(pod, attempt, facts.replaced)
         steps.append(_container_step(pod, container, view, facts, restarts=is_wanted))
     return _plan_from_steps(
-        stage, [*steps, *_ephemeral_container_steps(pod, view, facts)], old_attempt_removals(pod, view)
+        stage, [*steps, *_ephemeral_container_steps(pod, view, facts)], old_container_removal_actions(pod, view)
     )
 
 
-def _ephemeral_container_steps(pod: Pod, view: PodView, facts: PodSyncInputs) -> list[_ContainerStep]:
+def _ephemeral_container_steps(pod: Pod, view: PodView, facts: PodSyncInputs) -> list[_ContainerActionOrWait]:
     """Starts ephemeral containers, each once, even while the pod is initializing."""
     return [
         _container_step(pod, container, view, facts, restarts=view.latest_attempt(container.name) is None)
@@ -229,7 +241,7 @@ def _ephemeral_container_steps(pod: Pod, view: PodView, facts: PodSyncInputs) ->
 
 def _container_step(
     pod: Pod, container: Container, view: PodView, facts: PodSyncInputs, *, restarts: bool
-) -> _ContainerStep:
+) -> _ContainerActionOrWait:
     """Returns what one container needs."""
     latest = view.latest_attempt(container.name)
     current = _latest_attempt_in_sandbox(view, container.name)
@@ -237,49 +249,57 @@ def _container_step(
         return _running_container_step(pod, container, current, facts)
     if current and current.state in ("created", "unknown"):
         # An earlier kubelet exited between create and start, or the runtime lost track of the container.
-        return _ContainerStep(
+        return _ContainerActionOrWait(
             RemoveContainer(current.id) if current.state == "created" else _kill_action(current, "state unknown")
         )
     if not restarts or (current and _has_init_succeeded(container, current, pod)):
-        return _ContainerStep()
-    at_s = retry_at_s(container.name, latest, facts)
+        return _ContainerActionOrWait()
+    at_s = next_container_start_at_s(container.name, latest, facts)
     if at_s > facts.now_s:
         failure = facts.failures.get(container.name)
-        return _ContainerStep(at_s=failure.backs_off_at_s if failure and failure.backs_off_at_s > facts.now_s else at_s)
-    return _ContainerStep(
+        return _ContainerActionOrWait(
+            at_s=failure.back_off_reported_at_s if failure and failure.back_off_reported_at_s > facts.now_s else at_s
+        )
+    return _ContainerActionOrWait(
         StartContainer(
-            container.name, latest.attempt + 1 if latest else _attempt_from_status(pod, container.name, facts), latest
+            container.name,
+            latest.attempt + 1 if latest else _next_attempt_from_status(pod, container.name, facts),
+            latest,
         )
     )
 
 
 def _running_container_step(
     pod: Pod, container: Container, running: ContainerView, facts: PodSyncInputs
-) -> _ContainerStep:
+) -> _ContainerActionOrWait:
     """Returns what a running container needs."""
     assert pod.spec is not None
     is_init = container in (pod.spec.initContainers or ())
     who = f"{'Init container' if is_init else 'Container'} {container.name}"
     is_other = running.definition not in ("", restarts.container_hash(container))
     if is_other and (is_sidecar(container) or not is_init) and not restarts.is_ephemeral(pod, container.name):
-        return _ContainerStep(
+        return _ContainerActionOrWait(
             KillContainer(running.id, running.name, f"{who} definition changed, will be restarted", "afresh")
         )
     if message := facts.unhealthy.get(running.id):
         if message == FAILED_HOOK or not restarts.restarts_when_unhealthy(pod, container):
-            return _ContainerStep(_kill_action(running, message))
-        return _ContainerStep(KillContainer(running.id, running.name, f"{message}, will be restarted", "always"))
+            return _ContainerActionOrWait(_kill_action(running, message))
+        return _ContainerActionOrWait(
+            KillContainer(running.id, running.name, f"{message}, will be restarted", "always")
+        )
     has, due = facts.having.get(running.id), ""
     if has and (has.resources != container.resources or pod.spec.resources):
         due = resizing.required_resize_action(container, has, resizing.fully_actuated_resources(pod, container))
     if due and facts.resize_at_s > facts.now_s:
-        return _ContainerStep(at_s=facts.resize_at_s)
+        return _ContainerActionOrWait(at_s=facts.resize_at_s)
     if due == "restart":
-        return _ContainerStep(KillContainer(running.id, running.name, f"{who} resize requires restart", "afresh"))
-    return _ContainerStep(ResizeContainer(running.id, running.name) if due else None)
+        return _ContainerActionOrWait(
+            KillContainer(running.id, running.name, f"{who} resize requires restart", "afresh")
+        )
+    return _ContainerActionOrWait(ResizeContainer(running.id, running.name) if due else None)
 
 
-def _attempt_from_status(pod: Pod, name: str, facts: PodSyncInputs) -> int:
+def _next_attempt_from_status(pod: Pod, name: str, facts: PodSyncInputs) -> int:
     """Returns the number of an attempt if the runtime has no earlier one; the pod's status may have its count."""
     if removed := facts.removed.get(name):
         return removed.attempt + 1
@@ -299,7 +319,7 @@ def last_container_status(pod: Pod, name: str) -> ContainerStatus | None:
     return None
 
 
-def old_attempt_removals(pod: Pod, view: PodView) -> list[Action]:
+def old_container_removal_actions(pod: Pod, view: PodView) -> list[Action]:
     """Returns the removal of old attempts whose logs cannot be requested any more."""
     assert pod.spec is not None
     names = [container.name for container in [*(pod.spec.initContainers or ()), *pod.spec.containers]]
@@ -311,7 +331,9 @@ def old_attempt_removals(pod: Pod, view: PodView) -> list[Action]:
     ]
 
 
-def _plan_from_steps(stage: PodStage, steps: Iterable[_ContainerStep], extra: Iterable[Action] = ()) -> PodActionPlan:
+def _plan_from_steps(
+    stage: PodLifecycleStage, steps: Iterable[_ContainerActionOrWait], extra: Iterable[Action] = ()
+) -> PodActionPlan:
     steps = list(steps)
     actions = [step.action for step in steps if step.action]
     times = [step.at_s for step in steps if step.at_s is not None]
@@ -328,7 +350,7 @@ def _latest_attempt_in_sandbox(view: PodView, name: str) -> ContainerView | None
     return latest if latest and view.sandbox and latest.sandbox_id == view.sandbox.id else None
 
 
-def _has_done_its_part(init: Container, view: PodView, facts: PodSyncInputs) -> bool:
+def _is_init_container_satisfied(init: Container, view: PodView, facts: PodSyncInputs) -> bool:
     attempt = _latest_attempt_in_sandbox(view, init.name)
     if attempt is None:
         return False
@@ -345,13 +367,13 @@ def _has_init_succeeded(container: Container, current: ContainerView, pod: Pod) 
 
 
 _Question = Callable[[Pod | None, PodView, PodSyncInputs], bool]
-_Answer = Callable[[PodStage, Pod | None, PodView, PodSyncInputs], PodActionPlan]
+_Answer = Callable[[PodLifecycleStage, Pod | None, PodView, PodSyncInputs], PodActionPlan]
 
-STAGES: tuple[tuple[PodStage, _Question, _Answer], ...] = (
-    (PodStage.STOPPING, is_stopping, _plan_stop),
-    (PodStage.ENDED, has_ended, _plan_release),
-    (PodStage.RESTARTING, restarts_all_containers, _plan_restart_all),
-    (PodStage.STARTING, lacks_sandbox, _plan_sandbox_creation),
-    (PodStage.INITIALIZING, is_initializing, _plan_init_containers),
-    (PodStage.RUNNING, lambda pod, view, facts: True, _plan_app_containers),
+STAGES: tuple[tuple[PodLifecycleStage, _Question, _Answer], ...] = (
+    (PodLifecycleStage.STOPPING, is_stopping, _plan_stop),
+    (PodLifecycleStage.ENDED, has_pod_finished, _plan_stop_of_finished_pod),
+    (PodLifecycleStage.RESTARTING, restarts_all_containers, _plan_restart_all),
+    (PodLifecycleStage.STARTING, lacks_sandbox, _plan_sandbox_creation),
+    (PodLifecycleStage.INITIALIZING, is_initializing, _plan_init_containers),
+    (PodLifecycleStage.RUNNING, lambda pod, view, facts: True, _plan_app_containers),
 )

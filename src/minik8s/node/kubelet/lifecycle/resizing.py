@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from minik8s.api.core_v1 import Container, Pod, ResourceRequirements
 from minik8s.api.meta_v1 import document_of
 from minik8s.api.syntax import quantity
-from minik8s.node.kubelet.spec.resources import GUARANTEED, declared_amounts, qos_class
+from minik8s.node.kubelet.spec.resources import GUARANTEED, declared_requests_or_limits, qos_class
 
 PENDING, IN_PROGRESS = "PodResizePending", "PodResizeInProgress"
 DEFERRED, ERROR = "Deferred", "Error"
@@ -60,7 +60,7 @@ def requested_resources(pod: Pod) -> dict[str, ResourceRequirements | None]:
     return {"": pod.spec.resources} | {container.name: container.resources for container in everyone}
 
 
-def grant_from_status(pod: Pod) -> dict[str, ResourceRequirements | None]:
+def granted_resources_from_status(pod: Pod) -> dict[str, ResourceRequirements | None]:
     """Returns what a pod was granted before this kubelet started: all it requests, unless its status says otherwise."""
     grant = requested_resources(pod)
     if pod.status is None or not any(condition.type == PENDING for condition in pod.status.conditions or ()):
@@ -94,8 +94,10 @@ def fully_actuated_resources(pod: Pod, container: Container) -> ActuatedResource
     assert pod.spec is not None
     amounts = {}
     for name, count in (("cpu", quantity.milli_value), ("memory", quantity.integer_value)):
-        request, limit = (count(declared_amounts(container, kind).get(name, "0")) for kind in ("requests", "limits"))
-        amounts[name] = (request, limit or count(declared_amounts(pod.spec, "limits").get(name, "0")))
+        request, limit = (
+            count(declared_requests_or_limits(container, kind).get(name, "0")) for kind in ("requests", "limits")
+        )
+        amounts[name] = (request, limit or count(declared_requests_or_limits(pod.spec, "limits").get(name, "0")))
     return ActuatedResources(container.resources, amounts)
 
 
@@ -110,7 +112,7 @@ def required_resize_action(
     return "update" if changed else ""
 
 
-def status_resources(granted: ResourceRequirements | None, has: ActuatedResources | None) -> dict[str, Any]:
+def container_status_resources(granted: ResourceRequirements | None, has: ActuatedResources | None) -> dict[str, Any]:
     """Returns `resources` of a container's status: as granted, but with the actual cpu and memory of a running
     container.
     """

@@ -61,7 +61,7 @@ def container_hash(container: Container) -> str:
     return f"{crc32(msgspec.json.encode([container.name, container.image])):08x}"
 
 
-def settled_at_s(pod: Pod, view: PodView, now_s: float, settling_s: float = SETTLED_S) -> float | None:
+def quick_exit_window_end_s(pod: Pod, view: PodView, now_s: float, settling_s: float = SETTLED_S) -> float | None:
     """Returns when it is certain enough that the pod's programs do not exit at once; None if it is now.
 
     Clients attach to pods that are ready. A short command has exited by then, so it is better never reported as ready.

@@ -37,7 +37,7 @@ class LogOptions(msgspec.Struct, frozen=True):
         stamp, _, rest = entry.partition(b" ")
         _, _, rest = rest.partition(b" ")  # stdout or stderr
         tag, _, text = rest.partition(b" ")
-        if self.since_s is not None and _written_at_s(stamp) < self.since_s:
+        if self.since_s is not None and _parse_log_timestamp_s(stamp) < self.since_s:
             return b""
         if not tag.startswith(b"P"):
             text += b"\n"
@@ -53,7 +53,7 @@ class PlainTextToCriConverter:
     def line_to_entry(self, line: bytes) -> bytes:
         """Returns the entry for the next line."""
         stamp = line.partition(b" ")[0]
-        if _written_at_s(stamp):
+        if _parse_log_timestamp_s(stamp):
             self._stamp = stamp
         return self._stamp + b" stderr F " + line
 
@@ -78,7 +78,7 @@ async def stream_log(
             # Checked before the read, so that everything a container wrote before it exited is read.
             goes_on = selection.follow and await is_running()
             # Checked before the read, too: entries written before a rotation are in the old file.
-            was_replaced = selection.follow and await asyncio.to_thread(_was_replaced, path, file)
+            was_replaced = selection.follow and await asyncio.to_thread(_was_rotated_or_truncated, path, file)
             while block := await asyncio.to_thread(file.read, min(BLOCK_BYTES, end - file.tell())):
                 *entries, rest = (rest + block).split(b"\n")
                 entries = [*map(text_of_file.line_to_entry, entries)] if selection.is_plain else entries
@@ -147,7 +147,7 @@ def _line_start_offsets(data: bytes, *, is_whole: bool, is_plain: bool) -> list[
     return starts
 
 
-def _was_replaced(path: Path, file: IO[bytes]) -> bool:
+def _was_rotated_or_truncated(path: Path, file: IO[bytes]) -> bool:
     """Returns whether the path leads to another file, or the file was truncated, as full logs of components are."""
     try:
         there, here = path.stat(), os.fstat(file.fileno())
@@ -156,7 +156,7 @@ def _was_replaced(path: Path, file: IO[bytes]) -> bool:
     return (there.st_dev, there.st_ino) != (here.st_dev, here.st_ino) or here.st_size < file.tell()
 
 
-def _written_at_s(stamp: bytes) -> float:
+def _parse_log_timestamp_s(stamp: bytes) -> float:
     """Parses a time stamp, which has the runtime's time zone."""
     try:
         return datetime.fromisoformat(stamp.decode()).timestamp()

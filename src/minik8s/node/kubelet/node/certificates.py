@@ -11,12 +11,12 @@ from pathlib import Path
 from cryptography import x509
 
 from minik8s.api.errors import StatusError
-from minik8s.client.certificates import CertificateSpec, RefusedError, request_certificate
+from minik8s.client.certificates import CertificateRefusedError, CertificateSpec, request_certificate
 from minik8s.client.client import Client
 from minik8s.kit.crypto.tls import write_private_file
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.process.log import get_logger
-from minik8s.kit.time.clock import Clock, without_offset
+from minik8s.kit.time.clock import Clock, clock_without_offset
 
 log = get_logger(__name__)
 
@@ -36,7 +36,7 @@ class CertificateRotation:
         rng: random.Random,
     ) -> None:
         self._file, self._wish, self._client = file, wish, client
-        self._clock, self._rng = without_offset(clock), rng
+        self._clock, self._rng = clock_without_offset(clock), rng
 
     async def run(self) -> None:
         """Renews the certificate in time, until cancelled."""
@@ -62,7 +62,7 @@ class CertificateRotation:
         while True:
             try:
                 data = await request_certificate(self._client, self._wish)
-            except (StatusError, RefusedError) as error:
+            except (StatusError, CertificateRefusedError) as error:
                 log.warning("certificate not issued yet; retrying", signer=self._wish.signer, error=str(error))
                 await sleep(backoff.next_delay_s())
                 continue

@@ -31,7 +31,7 @@ from minik8s.node.kubelet.node.node_object import (
 )
 from minik8s.node.kubelet.pods.cgroups import Driver
 from minik8s.node.kubelet.runtime.cri import CriClient, CriError
-from minik8s.node.kubelet.runtime.runtime_view import RuntimeView
+from minik8s.node.kubelet.runtime.runtime_view import RuntimeStatusView
 
 log = get_logger(__name__)
 
@@ -74,7 +74,7 @@ class NodeHeartbeatSender:
         self._plugins = plugins
         self.problems: list[str] = ["container runtime status check may not have completed yet"]
         self.runtime_version = "unknown://unknown"
-        self.runtime = RuntimeView()
+        self.runtime = RuntimeStatusView()
         """The runtime's state in its last response."""
         self.met = asyncio.Event()
         """Set once the runtime has reported its version."""
@@ -107,7 +107,7 @@ class NodeHeartbeatSender:
             group.create_task(self._run_status_updates())
             group.create_task(self._run_lease_renewals())
 
-    async def keep_former_lease(self) -> None:
+    async def renew_lease_of_previous_run(self) -> None:
         """Renews the Lease of an earlier start until cancelled, for a kubelet that waits for its turn to run."""
         while True:
             patch = {"spec": {"renewTime": micro_timestamp(self._clock)}}
@@ -116,14 +116,14 @@ class NodeHeartbeatSender:
             except StatusError as error:
                 if error.reason == "NotFound":
                     return
-            await sleep(next_renewal_s(self._clock.monotonic_s(), self._renew_s))
+            await sleep(lease_renewal_delay_s(self._clock.monotonic_s(), self._renew_s))
 
     async def _register_node(self) -> None:
         backoff = Backoff(self._rng, first_s=0.05, max_s=2.0)
         while True:
             await self._refresh_runtime_state()  # Static pods need the runtime, but no API server.
             try:
-                await self._create_or_label()
+                await self._create_node_or_patch_labels()
             except StatusError as error:
                 if backoff.attempts > 5:
                     log.warning("node not registered yet", node=self._machine.name, error=error.message)
@@ -132,7 +132,7 @@ class NodeHeartbeatSender:
                 log.info("node registered", node=self._machine.name)
                 return
 
-    async def _create_or_label(self) -> None:
+    async def _create_node_or_patch_labels(self) -> None:
         status, now_s = self._build_node_status(), self._clock.monotonic_s()
         try:
             await self._client.create(NODES, node_document(self._machine) | {"status": status})
@@ -172,7 +172,7 @@ class NodeHeartbeatSender:
             unready_since_s = now_s if unready_since_s is None else unready_since_s
             self._node_changed.clear()
             with suppress(TimeoutError):
-                async with asyncio.timeout(unready_check_s(now_s - unready_since_s)):
+                async with asyncio.timeout(not_ready_recheck_delay_s(now_s - unready_since_s)):
                     await self._node_changed.wait()
 
     async def _wait_for_next_check(self) -> None:
@@ -202,9 +202,9 @@ class NodeHeartbeatSender:
         if not self.problems and not was_ready:
             self._on_ready()
         elif not self.problems:
-            await self._look_at_images()
+            await self._refresh_image_list()
 
-    async def _look_at_images(self) -> None:
+    async def _refresh_image_list(self) -> None:
         now_s = self._clock.monotonic_s()
         if now_s - self._images_at_s < IMAGES_S:
             return
@@ -280,7 +280,7 @@ class NodeHeartbeatSender:
                 await sleep(backoff.next_delay_s())
             else:
                 backoff.reset()
-                await cluster_timers.sleep(next_renewal_s(self._clock.monotonic_s(), self._renew_s))
+                await cluster_timers.sleep(lease_renewal_delay_s(self._clock.monotonic_s(), self._renew_s))
 
     async def _renew_lease(self) -> None:
         spec = {
@@ -309,7 +309,7 @@ class NodeHeartbeatSender:
             await self._renew_lease()
 
 
-def next_renewal_s(now_s: float, renew_s: float) -> float:
+def lease_renewal_delay_s(now_s: float, renew_s: float) -> float:
     """Returns the time until the next renewal of the Lease: `renew_s`, or up to a tenth less.
 
     So the nodes of a machine renew in ten groups, whose requests share writes to sockets and to the store's disk.
@@ -317,7 +317,7 @@ def next_renewal_s(now_s: float, renew_s: float) -> float:
     return renew_s - now_s % (renew_s / 10)
 
 
-def unready_check_s(waited_s: float) -> float:
+def not_ready_recheck_delay_s(waited_s: float) -> float:
     """Returns the time until the next check of a node that is not ready for so long.
 
     It grows, as a thousand nodes may be waiting for a busy control plane.

@@ -8,7 +8,7 @@ import msgspec
 
 from minik8s.api.compute_resources.resource_lists import add, is_extended_resource, subtract, sum_lists
 from minik8s.api.core_v1 import Node
-from minik8s.node.kubelet.runtime.runtime_view import RuntimeView
+from minik8s.node.kubelet.runtime.runtime_view import RuntimeStatusView
 
 KUBELET_VERSION = "v1.36.0+minik8s"
 UNINITIALIZED = "node.cloudprovider.kubernetes.io/uninitialized"
@@ -25,7 +25,7 @@ _DECLARED = (
 _IMAGES_MAX = 50
 _IMAGE_NAMES_MAX = 5
 
-_UNKNOWN_RUNTIME = RuntimeView()
+_UNKNOWN_RUNTIME = RuntimeStatusView()
 
 # The pressure conditions of a Node: (reason, message) when they are false, and when they are true.
 CONDITION_MESSAGES = {
@@ -111,7 +111,7 @@ def node_status(
     runtime_version: str,
     conditions: list[Document],
     images: Sequence[Document] = (),
-    runtime: RuntimeView = _UNKNOWN_RUNTIME,
+    runtime: RuntimeStatusView = _UNKNOWN_RUNTIME,
 ) -> Document:
     """Returns the complete status of the Node."""
     features = {"supplementalGroupsPolicy": runtime.has_group_policies}

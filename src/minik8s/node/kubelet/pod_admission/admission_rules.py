@@ -70,7 +70,7 @@ def missing_resources(pod: Pod, other_pods: Iterable[Pod], allocatable: Mapping[
         request = _amount_to_int(name, requests[name])
         if name not in allocatable or request <= 0:
             continue  # The scheduler or a device plugin is responsible for resources that the node does not count.
-        if name in extended_resources.claimed_resources(pod):
+        if name in extended_resources.resources_from_pod_claim(pod):
             continue  # The pod's ResourceClaim has the devices.
         taken, room = (
             sum(requested_amount(other, name) for other in other_pods),

@@ -40,7 +40,7 @@ class PodAdmission:
 
     async def admit(self, pod: Pod) -> PodRejection | None:
         """Returns why a new pod is rejected; None if it may start. Preempts other pods if that makes it fit."""
-        if refused := pressure.pressure_rejection(pod, self.pressures()):
+        if refused := pressure.pressure_admission_rejection(pod, self.pressures()):
             return refused
         if refused := sysctls.sysctl_rejection(pod, self.allowed_sysctls):
             return refused

@@ -46,10 +46,10 @@ def sysctl_rejection(pod: Pod, allowed: Iterable[str]) -> PodRejection | None:
     for sysctl in (security_context and security_context.sysctls) or ():
         name = normalize_sysctl_name(sysctl.name)
         if not any(_matches_pattern(name, pattern) for pattern in allowed):
-            return _forbidden_rejection(f'"{name}" not allowlisted')
+            return _sysctl_forbidden_rejection(f'"{name}" not allowlisted')
         kind = kernel_namespace(name)
         if {"Net": pod.spec.hostNetwork, "IPC": pod.spec.hostIPC}.get(kind):
-            return _forbidden_rejection(f'"{name}" not allowed with host {kind} enabled')
+            return _sysctl_forbidden_rejection(f'"{name}" not allowed with host {kind} enabled')
     return None
 
 
@@ -57,5 +57,5 @@ def _matches_pattern(name: str, pattern: str) -> bool:
     return name.startswith(pattern[:-1]) if pattern.endswith("*") else name == pattern
 
 
-def _forbidden_rejection(why: str) -> PodRejection:
+def _sysctl_forbidden_rejection(why: str) -> PodRejection:
     return PodRejection("SysctlForbidden", f"forbidden sysctl: {why}")

@@ -18,7 +18,11 @@ from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.node.kubelet.node.node_object import CONDITION_MESSAGES
 from minik8s.node.kubelet.pod_eviction import pressure
-from minik8s.node.kubelet.pod_eviction.local_storage import PodStorageUsage, has_storage_limit, storage_limit_eviction
+from minik8s.node.kubelet.pod_eviction.local_storage import (
+    PodStorageUsage,
+    has_storage_limit,
+    storage_limit_eviction_reason,
+)
 from minik8s.node.kubelet.pod_eviction.pressure import SIGNALS, PressureTracker, SignalObservation, Threshold
 from minik8s.node.kubelet.pods.cri_configs import log_directory
 from minik8s.node.kubelet.pods.pod_worker import PodWorker
@@ -99,7 +103,7 @@ class EvictionManager:
                 continue  # deleted meanwhile
             beside = {container.name: container.written_bytes for container in written.get(worker.uid, ())}
             use = await asyncio.to_thread(self._pod_storage_use, pod, beside)
-            if verdict := storage_limit_eviction(pod, use):
+            if verdict := storage_limit_eviction_reason(pod, use):
                 worker.evict(verdict, HARD_GRACE_S)
 
     def _pod_storage_use(self, pod: Pod, written: Mapping[str, int]) -> PodStorageUsage:
@@ -109,9 +113,9 @@ class EvictionManager:
         logs = log_directory(self._root / "logs", pod)
         volumes = {each.name: host_path(home, each) for each in pod.spec.volumes or () if each.emptyDir}
         return PodStorageUsage(
-            {name: sum(map(_file_size_bytes, tree_on_disk([place]))) for name, place in volumes.items()},
+            {name: sum(map(_file_size_bytes, walk_same_filesystem([place]))) for name, place in volumes.items()},
             {
-                name: written.get(name, 0) + sum(map(_file_size_bytes, tree_on_disk([logs / name])))
+                name: written.get(name, 0) + sum(map(_file_size_bytes, walk_same_filesystem([logs / name])))
                 # Init containers count while they run.
                 for name in {*written, *(each.name for each in pod.spec.containers)}
             },
@@ -133,7 +137,7 @@ class EvictionManager:
     async def _update_pressure(self) -> Threshold | None:
         now_s = self._clock.now_s()
         due = self._pressure.observe(await asyncio.to_thread(observe_signals, self._root), now_s)
-        before, self.conditions = self.conditions, self._pressure.true_conditions(now_s)
+        before, self.conditions = self.conditions, self._pressure.active_pressure_conditions(now_s)
         for name in sorted({*before} ^ {*self.conditions}):
             reason = CONDITION_MESSAGES[name][name in self.conditions][0].replace("Kubelet", "Node")
             message = f"Node {self._node.metadata.name if self._node.metadata else ''} status is now: {reason}"
@@ -144,7 +148,7 @@ class EvictionManager:
         """Evicts one pod. The next check shows whether that was enough."""
         resource = SIGNALS[due.signal].resource
         now_s = self._clock.now_s()
-        if self._last and self._last.is_ending and now_s - self._last_at_s < CLEANUP_S:
+        if self._last and self._last.is_kubelet_terminating_pod and now_s - self._last_at_s < CLEANUP_S:
             return
         workers = {worker.uid: worker for worker in self._workers() if worker.uses_node_resources}
         usage_by_pod = group_by_pod(await self._cri.container_usages())
@@ -167,7 +171,7 @@ class EvictionManager:
         uid = (pod.metadata and pod.metadata.uid) or ""
         grace_s = HARD_GRACE_S if due.grace_s is None else self._policy.pod_grace_s_max
         self._last, self._last_at_s = workers[uid], now_s
-        workers[uid].evict(pressure.eviction_rejection(due, amount, pod, memory.get(uid, {})), grace_s)
+        workers[uid].evict(pressure.pressure_eviction_reason(due, amount, pod, memory.get(uid, {})), grace_s)
 
     def _disk_use_by_pod(
         self, uids: Iterable[str], resource: str, running: Mapping[str, Iterable[ContainerUsage]]
@@ -177,7 +181,7 @@ class EvictionManager:
         for uid in uids:
             own = [path for path in self._root.glob(f"pods/{uid}/*") if path.name != sub_paths.DIRECTORY]
             places = [*own, *self._root.glob(f"logs/*_{uid}")]
-            sizes = [_file_size_bytes(path) for path in tree_on_disk(places)]
+            sizes = [_file_size_bytes(path) for path in walk_same_filesystem(places)]
             if resource == "inodes":
                 totals[uid] = len(sizes) + sum(container.written_inodes for container in running.get(uid, ()))
             else:
@@ -185,7 +189,7 @@ class EvictionManager:
         return totals
 
 
-def tree_on_disk(places: Iterable[Path]) -> Iterator[Path]:
+def walk_same_filesystem(places: Iterable[Path]) -> Iterator[Path]:
     """Yields all paths below some directories, except other file systems that are mounted there.
 
     Path.rglob cannot be used: it raises when a directory is deleted meanwhile.

@@ -14,7 +14,7 @@ from minik8s.api.syntax import quantity
 from minik8s.node.kubelet.lifecycle.rejections import PodRejection
 from minik8s.node.kubelet.pod_eviction.pressure import EVICTED
 from minik8s.node.kubelet.spec.critical_pods import is_critical
-from minik8s.node.kubelet.spec.resources import declared_amounts
+from minik8s.node.kubelet.spec.resources import declared_requests_or_limits
 
 STORAGE = "ephemeral-storage"
 
@@ -34,30 +34,28 @@ def has_storage_limit(pod: Pod) -> bool:
     sizes = (volume.emptyDir and volume.emptyDir.sizeLimit for volume in pod.spec.volumes or ())
     everyone = (*pod.spec.containers, *(pod.spec.initContainers or ()))
     return not is_critical(pod) and (
-        any(sizes) or any(STORAGE in declared_amounts(each, "limits") for each in everyone)
+        any(sizes) or any(STORAGE in declared_requests_or_limits(each, "limits") for each in everyone)
     )
 
 
-def storage_limit_eviction(pod: Pod, use: PodStorageUsage) -> PodRejection | None:
+def storage_limit_eviction_reason(pod: Pod, use: PodStorageUsage) -> PodRejection | None:
     """Returns why the pod has to be evicted; None if it is within its limits."""
     assert pod.spec is not None
     for volume in pod.spec.volumes or ():
         size = str((volume.emptyDir and volume.emptyDir.sizeLimit) or "0")
         if 0 < quantity.integer_value(size) < use.volumes.get(volume.name, 0):
-            return _eviction_rejection(f'Usage of EmptyDir volume "{volume.name}" exceeds the limit "{size}". ')
+            return _eviction_reason(f'Usage of EmptyDir volume "{volume.name}" exceeds the limit "{size}". ')
     on_disk = {each.name for each in pod.spec.volumes or () if each.emptyDir and not each.emptyDir.medium}
     total = sum(size for name, size in use.volumes.items() if name in on_disk) + sum(use.containers.values())
     limit = pod_requests_or_limits(document_of(pod.spec), "limits").get(STORAGE)
     if limit is not None and total > quantity.integer_value(limit):
-        return _eviction_rejection(f"Pod ephemeral local storage usage exceeds the total limit of containers {limit}. ")
+        return _eviction_reason(f"Pod ephemeral local storage usage exceeds the total limit of containers {limit}. ")
     for container in pod.spec.containers:
-        own = declared_amounts(container, "limits").get(STORAGE, "0")
+        own = declared_requests_or_limits(container, "limits").get(STORAGE, "0")
         if 0 < quantity.integer_value(own) < use.containers.get(container.name, 0):
-            return _eviction_rejection(
-                f'Container {container.name} exceeded its local ephemeral storage limit "{own}". '
-            )
+            return _eviction_reason(f'Container {container.name} exceeded its local ephemeral storage limit "{own}". ')
     return None
 
 
-def _eviction_rejection(message: str) -> PodRejection:
+def _eviction_reason(message: str) -> PodRejection:
     return PodRejection(EVICTED, message, is_disruption=True)

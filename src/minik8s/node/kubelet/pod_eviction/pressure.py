@@ -86,7 +86,7 @@ def parse_thresholds(hard: str, soft: str = "", soft_grace: str = "") -> tuple[T
     return tuple(parsed)
 
 
-def eviction_reservation(capacity: Mapping[str, str], thresholds: Iterable[Threshold]) -> dict[str, str]:
+def hard_eviction_reservation(capacity: Mapping[str, str], thresholds: Iterable[Threshold]) -> dict[str, str]:
     """Returns the part of a node's capacity that pods cannot use without reaching a hard eviction threshold."""
     names = {
         threshold.signal: SIGNALS[threshold.signal].resource for threshold in thresholds if threshold.grace_s is None
@@ -122,7 +122,7 @@ class PressureTracker:
             due, key=lambda threshold: (order.index(threshold.signal), threshold.grace_s is not None), default=None
         )
 
-    def true_conditions(self, now_s: float) -> list[str]:
+    def active_pressure_conditions(self, now_s: float) -> list[str]:
         """Returns the node's pressure conditions that are true."""
         return sorted(name for name, at_s in self._lacked_at_s.items() if now_s - at_s <= self.transition_s)
 
@@ -142,7 +142,7 @@ def rank_for_eviction(pods: Iterable[Pod], resource: str, used: Mapping[str, int
     return sorted((pod for pod in pods if not is_critical(pod)), key=place)
 
 
-def eviction_rejection(
+def pressure_eviction_reason(
     threshold: Threshold, amount: SignalObservation, pod: Pod, used: Mapping[str, int]
 ) -> PodRejection:
     """Returns the eviction of a pod with its message; `used` is by container, where it is known."""
@@ -163,7 +163,7 @@ def eviction_rejection(
     return PodRejection(EVICTED, message, is_disruption=True)
 
 
-def pressure_rejection(pod: Pod, conditions: Collection[str]) -> PodRejection | None:
+def pressure_admission_rejection(pod: Pod, conditions: Collection[str]) -> PodRejection | None:
     """Returns why a node under pressure rejects a pod; None if it accepts it."""
     if not conditions or is_critical(pod):
         return None

@@ -137,7 +137,7 @@ class PodCgroupManager(msgspec.Struct, frozen=True):
                 with suppress(OSError):
                     self._run_systemctl(verb, slice_)
         place = cgroup_path(self.driver(), steps).strip("/")
-        for directory in [self.root / place] if self._is_unified else self.root.glob(f"*/{place}"):
+        for directory in [self.root / place] if self._is_cgroup_v2 else self.root.glob(f"*/{place}"):
             with suppress(OSError):
                 directory.rmdir()
         with suppress(OSError):
@@ -158,15 +158,15 @@ class PodCgroupManager(msgspec.Struct, frozen=True):
         if self.driver() == "systemd":
             slice_ = cgroup_path("systemd", steps).rpartition("/")[2]
             self._run_systemctl(
-                "set-property", "--runtime", slice_, *systemd_properties(resources, is_unified=self._is_unified)
+                "set-property", "--runtime", slice_, *systemd_properties(resources, is_unified=self._is_cgroup_v2)
             )
             return
         place = cgroup_path("cgroupfs", steps).strip("/")
-        for file, text in cgroup_file_contents(resources, is_unified=self._is_unified).items():
+        for file, text in cgroup_file_contents(resources, is_unified=self._is_cgroup_v2).items():
             target = self.root / file.format(place)
             if not target.parent.exists():
                 target.parent.mkdir(parents=True)
-                if self._is_unified:
+                if self._is_cgroup_v2:
                     self._enable_controllers(target.parent)
             target.write_text(text)
 
@@ -176,7 +176,7 @@ class PodCgroupManager(msgspec.Struct, frozen=True):
             (self.root / above / "cgroup.subtree_control").write_text("+cpu +memory +pids")
 
     @property
-    def _is_unified(self) -> bool:
+    def _is_cgroup_v2(self) -> bool:
         return (self.root / "cgroup.controllers").exists()
 
     def _run_systemctl(self, *arguments: str) -> None:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from minik8s.api.core_v1 import Pod
 from minik8s.api.meta_v1 import key_of
-from minik8s.node.kubelet.pods.host_component import Follow, HostComponent
+from minik8s.node.kubelet.pods.host_component import Follow, HostProcessShownAsPod
 from minik8s.node.kubelet.pods.mirrors import MirrorPodManager
 from minik8s.node.kubelet.pods.static_pod_manifest import ManifestSource, static_pod
 from minik8s.node.kubelet.runtime.usage import ContainerUsage, NodeUsage
@@ -21,7 +21,7 @@ class ComponentStaticPods:
     def __init__(self, follow: Follow | None, *, node: str, ips: Sequence[str]) -> None:
         self.pods: dict[str, Pod] = {}
         self.logs: dict[str, Path] = {}
-        self._components: dict[str, HostComponent] = {}
+        self._components: dict[str, HostProcessShownAsPod] = {}
         self._follow = follow
         self._node = node
         addresses = [{"ip": ip} for ip in ips]
@@ -44,7 +44,7 @@ class ComponentStaticPods:
                 del self.pods[uid], self.logs[uid], self._components[uid]
                 mirrors.forget_pod(uid)
 
-    def _cached_pod(self, component: HostComponent) -> Pod | None:
+    def _cached_pod(self, component: HostProcessShownAsPod) -> Pod | None:
         """Returns the pod of a component whose manifest has not changed: a new one takes half a millisecond."""
         uids = (uid for uid, known in self._components.items() if known.manifest == component.manifest)
         return next((self.pods[uid] for uid in uids), None)

@@ -41,7 +41,7 @@ def container_status(
     state: Document = {"waiting": {"reason": waiting}}
     last_state: Document = {}
     if latest is not None:
-        is_over = pod_actions.is_stopping(pod, view, facts) or pod_actions.has_ended(pod, view, facts)
+        is_over = pod_actions.is_stopping(pod, view, facts) or pod_actions.has_pod_finished(pod, view, facts)
         state, previous = _container_state(pod, container, latest, facts, runtime_name, is_over=is_over)
         if previous:
             last_state = {"terminated": previous}
@@ -89,7 +89,9 @@ def _resource_status(container: Container, latest: ContainerView | None, facts: 
         return {}
     granted = container.resources
     requests = {name: str(amount) for name, amount in ((granted and granted.requests) or {}).items()}
-    resources = resizing.status_resources(granted, facts.having.get(latest.id) if latest.state == "running" else None)
+    resources = resizing.container_status_resources(
+        granted, facts.having.get(latest.id) if latest.state == "running" else None
+    )
     return {"resources": resources, "allocatedResources": requests or None}
 
 
@@ -124,7 +126,9 @@ def _container_state(
         return {"terminated": end}, None
     failure = facts.failures.get(container.name)
     loop = facts.crash_loops.get(container.name)
-    if pod_actions.retry_at_s(container.name, latest, facts) > latest.finished_at_s and (loop or failure):
+    if pod_actions.next_container_start_at_s(container.name, latest, facts) > latest.finished_at_s and (
+        loop or failure
+    ):
         delay_s = loop.delay_s if loop else facts.policy.first_s
         name = f"{container.name} pod={pod.metadata.name}_{pod.metadata.namespace}" if pod.metadata else container.name
         delay = format_duration(round(delay_s * 1e9))
@@ -142,7 +146,7 @@ def _container_state(
 
 def _start_failure_state(container: Container, failure: StartFailure, facts: PodSyncInputs) -> Document:
     """Returns why a container is not started."""
-    if failure.reason in PULL_ERRORS and failure.backs_off_at_s <= facts.now_s:
+    if failure.reason in PULL_ERRORS and failure.back_off_reported_at_s <= facts.now_s:
         why = f'Back-off pulling image "{container.image}": {failure.reason}: {failure.message}'
         return {"reason": "ImagePullBackOff", "message": why}
     return {"reason": failure.reason, "message": failure.message}

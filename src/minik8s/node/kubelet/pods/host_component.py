@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 
 
-class HostComponent(msgspec.Struct, frozen=True):
+class HostProcessShownAsPod(msgspec.Struct, frozen=True):
     """The manifest of the component's pod, the pod's status without addresses, and the file with the log.
 
     `usage` returns the CPU time in seconds and the memory in bytes that its process uses; None if that is unknown.
@@ -20,5 +20,5 @@ class HostComponent(msgspec.Struct, frozen=True):
     usage: Callable[[], tuple[float, int] | None] = lambda: None
 
 
-Follow = Callable[[], AsyncIterator[Sequence[HostComponent]]]
+Follow = Callable[[], AsyncIterator[Sequence[HostProcessShownAsPod]]]
 """Yields the components that a node shows, and yields them again after each change."""

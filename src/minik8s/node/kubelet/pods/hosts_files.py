@@ -37,7 +37,9 @@ class EtcHostsWriter:
     _changed: asyncio.Event = field(default_factory=asyncio.Event)
     _lock: asyncio.Lock = field(default_factory=asyncio.Lock)
 
-    async def write_and_mount(self, pod: Pod, container: Container, pod_ips: Sequence[str]) -> list[DirectoryMount]:
+    async def write_file_and_get_mounts(
+        self, pod: Pod, container: Container, pod_ips: Sequence[str]
+    ) -> list[DirectoryMount]:
         """Writes the pod's hosts file, and returns its mount.
 
         No mount is returned if the container mounts something else there. Raises OSError.
@@ -46,7 +48,7 @@ class EtcHostsWriter:
             return []
         host_file = await asyncio.to_thread(_read_hosts_file, _HOST_FILE) if pod.spec and pod.spec.hostNetwork else ""
         text = hosts.hosts_file(pod, pod_ips, self.cluster.domain, host_file)
-        if self._lists_services(pod):
+        if self._needs_service_entries(pod):
             text = hosts.replace_services_section(text, self._services_section(pod))
         path = self._hosts_file_path(pod)
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -67,7 +69,7 @@ class EtcHostsWriter:
             sections: dict[str, str] = {}
             for pod in pods():
                 assert pod.metadata is not None
-                if self._lists_services(pod):
+                if self._needs_service_entries(pod):
                     namespace = pod.metadata.namespace or ""
                     section = sections[namespace] = sections.get(namespace) or self._services_section(pod)
                     await self._refresh_hosts_file(pod, section)
@@ -75,13 +77,13 @@ class EtcHostsWriter:
     async def _refresh_hosts_file(self, pod: Pod, section: str) -> None:
         async with self._lock:
             try:
-                await asyncio.to_thread(_replace_services, self._hosts_file_path(pod), section)
+                await asyncio.to_thread(_rewrite_services_section, self._hosts_file_path(pod), section)
             except FileNotFoundError:
                 pass  # not started yet, or deleted
             except OSError as error:
                 log.warning("hosts file not refreshed", path=str(self._hosts_file_path(pod)), error=error.strerror)
 
-    def _lists_services(self, pod: Pod) -> bool:
+    def _needs_service_entries(self, pod: Pod) -> bool:
         return self.cluster.has_hosts_file and uses_cluster_dns(pod)
 
     def _services_section(self, pod: Pod) -> str:
@@ -109,7 +111,7 @@ def _write_in_place(path: Path, text: str) -> None:
         file.truncate()
 
 
-def _replace_services(path: Path, section: str) -> None:
+def _rewrite_services_section(path: Path, section: str) -> None:
     before = path.read_text(errors="surrogateescape")
     after = hosts.replace_services_section(before, section)
     if after != before:

@@ -42,17 +42,17 @@ from minik8s.node.kubelet.pods import cri_configs, termination_message
 from minik8s.node.kubelet.pods.cgroups import PodCgroupManager
 from minik8s.node.kubelet.pods.hosts_files import EtcHostsWriter
 from minik8s.node.kubelet.runtime.cri import CriClient, CriError
-from minik8s.node.kubelet.runtime.runtime_view import PodView, RuntimeHandlerView, RuntimeView
+from minik8s.node.kubelet.runtime.runtime_view import PodView, RuntimeHandlerView, RuntimeStatusView
 from minik8s.node.kubelet.spec import dns, env, hosts, security
 from minik8s.node.kubelet.spec.configmap_secret_refs import ObjectReference
-from minik8s.node.kubelet.spec.downward_api import ConfigError, NodeFieldValues
+from minik8s.node.kubelet.spec.downward_api import ContainerConfigError, NodeFieldValues
 from minik8s.node.kubelet.spec.pod_containers import container_field_path, ephemeral_containers, event_reference
 from minik8s.node.kubelet.spec.resources import HostResources
 from minik8s.node.kubelet.volumes import claim_volumes, sub_paths, volumes
 from minik8s.node.kubelet.volumes.csi.errors import CsiDriverError
 from minik8s.node.kubelet.volumes.csi.volumes import ClaimWithVolume, CsiVolumeMounter
 from minik8s.node.kubelet.volumes.tokens import TokenManager
-from minik8s.node.kubelet.volumes.used_volumes import with_used_volumes
+from minik8s.node.kubelet.volumes.used_volumes import without_unused_volumes
 from minik8s.wire.cri.api_pb2 import LinuxContainerResources, PodSandboxConfig
 
 log = get_logger(__name__)
@@ -75,7 +75,7 @@ class PodLauncher(msgspec.Struct, frozen=True):
     node_ips: tuple[str, ...]  # one or two, of different IP families
     allocatable: Mapping[str, str]
     host: HostResources
-    runtime: Callable[[], RuntimeView]
+    runtime: Callable[[], RuntimeStatusView]
     cgroups: PodCgroupManager | None = None  # None: the runtime chooses the cgroups of containers
     refresh_s: float = 60.0  # maximum age of files from ConfigMaps and Secrets, and of cached claims
     has_memory_volumes: bool = False  # keep Secrets and emptyDirs of medium Memory in tmpfs instead of on disk
@@ -114,12 +114,12 @@ class PodLauncher(msgspec.Struct, frozen=True):
 
     async def set_up_volumes(self, pod: Pod, pod_ips: Sequence[str] = (), *, is_refresh: bool = False) -> None:
         """Sets up the pod's volumes, or updates those that are made of API objects. Raises LaunchError."""
-        pod = with_used_volumes(pod)
+        pod = without_unused_volumes(pod)
         assert pod.metadata is not None and pod.spec is not None
         objects = await self.read_referenced_objects(pod, volumes.referenced_objects(pod))
         tokens = await self._request_volume_tokens(pod)
         behind = await self._read_claimed_volumes(pod)
-        await self._have_drivers_bring(pod, behind, is_refresh=is_refresh)
+        await self._set_up_csi_volumes(pod, behind, is_refresh=is_refresh)
         persistent = {name: claim.volume for name, claim in behind.items()}
         home, addresses = self.pod_directory(pod.metadata.uid or ""), self._field_ref_addresses(pod_ips)
         try:
@@ -203,8 +203,8 @@ class PodLauncher(msgspec.Struct, frozen=True):
                 security.check_run_as_non_root(pod, container, *await self.cri.image_user(image, command))
             variables = await self._container_environment(pod, container, pod_ips)
             mounts, devices = await self._volume_mounts_and_devices(pod, container, variables, images)
-            mounts += await self._kubelet_file_mounts(pod, container, attempt, pod_ips)
-        except (ConfigError, volumes.VolumeError, OSError) as error:
+            mounts += await self._hosts_and_termination_mounts(pod, container, attempt, pod_ips)
+        except (ContainerConfigError, volumes.VolumeError, OSError) as error:
             self.events.event(event_reference(pod), WARNING, "Failed", f"Error: {error}", field_path=path)
             raise LaunchError("CreateContainerConfigError", str(error)) from error
         except CriError as error:
@@ -252,7 +252,7 @@ class PodLauncher(msgspec.Struct, frozen=True):
             raise LaunchError("CreateContainerConfigError", message) from error
 
     async def _container_environment(self, pod: Pod, container: Container, pod_ips: Sequence[str]) -> dict[str, str]:
-        """Returns a container's environment. Raises LaunchError, ConfigError and VolumeError."""
+        """Returns a container's environment. Raises LaunchError, ContainerConfigError and VolumeError."""
         assert pod.metadata is not None
         home = self.pod_directory(pod.metadata.uid or "")
         has_files = any(each.valueFrom and each.valueFrom.fileKeyRef for each in container.env or ())
@@ -289,14 +289,14 @@ class PodLauncher(msgspec.Struct, frozen=True):
         )
         return mounts, devices
 
-    async def _kubelet_file_mounts(
+    async def _hosts_and_termination_mounts(
         self, pod: Pod, container: Container, attempt: int, pod_ips: Sequence[str]
     ) -> list[volumes.DirectoryMount]:
         """Returns the mounts of a container's hosts file and termination message. Raises OSError."""
         assert pod.metadata is not None
         home, mounts = (
             self.pod_directory(pod.metadata.uid or ""),
-            await self.hosts.write_and_mount(pod, container, pod_ips),
+            await self.hosts.write_file_and_get_mounts(pod, container, pod_ips),
         )
         return [*mounts, *await asyncio.to_thread(termination_message.create_message_mounts, home, container, attempt)]
 
@@ -347,7 +347,7 @@ class PodLauncher(msgspec.Struct, frozen=True):
             if self.resolv_conf and self.resolv_conf.exists():
                 host = resolv.parse(await asyncio.to_thread(self.resolv_conf.read_text, errors="replace"))
             hostname = hosts.kernel_hostname(pod, cluster.domain)
-        except (ConfigError, OSError) as error:
+        except (ContainerConfigError, OSError) as error:
             self.events.event(event_reference(pod), WARNING, "FailedCreatePodSandBox", f"Error: {error}")
             raise LaunchError("ContainerCreating", str(error)) from error
         dns_config, warned = dns.dns_config(pod, cluster, host)
@@ -433,7 +433,7 @@ class PodLauncher(msgspec.Struct, frozen=True):
                 raise LaunchError("ContainerCreating", message, is_passing=error.code >= 500) from error
         return tokens
 
-    async def _have_drivers_bring(self, pod: Pod, behind: Mapping[str, ClaimWithVolume], *, is_refresh: bool) -> None:
+    async def _set_up_csi_volumes(self, pod: Pod, behind: Mapping[str, ClaimWithVolume], *, is_refresh: bool) -> None:
         """Has CSI drivers set up the pod's volumes. Raises LaunchError."""
         if not self.drivers:
             return
@@ -460,20 +460,20 @@ class PodLauncher(msgspec.Struct, frozen=True):
                 claim = await self.client.get(
                     PERSISTENTVOLUMECLAIMS, claim_name, namespace=pod.metadata.namespace or ""
                 )
-                if is_own and (why := volume_matching.ownership_error(pod, claim)):
-                    raise ConfigError(why)
+                if is_own and (why := volume_matching.ephemeral_claim_owner_error(pod, claim)):
+                    raise ContainerConfigError(why)
                 # The controller that deletes claims checks only pods on nodes, so a later pod must not start to use
                 # one.
                 if claim.metadata and claim.metadata.deletionTimestamp and not self._was_volume_mounted(pod, name):
-                    raise ConfigError("PVC is being deleted")
+                    raise ContainerConfigError("PVC is being deleted")
                 if not volume_matching.is_bound(claim):
-                    raise ConfigError("PVC is not bound")
+                    raise ContainerConfigError("PVC is not bound")
                 assert claim.spec is not None
                 volume = await self.client.get(PERSISTENTVOLUMES, claim.spec.volumeName or "")
                 claim_volumes.check_binding(claim, volume)
                 claim_volumes.check_volume_mode(pod, name, volume)
-                claimed[name] = ClaimWithVolume(claim, self._on_this_node(pod, volume))
-            except (ConfigError, StatusError) as error:
+                claimed[name] = ClaimWithVolume(claim, self._volume_with_node_source(pod, volume))
+            except (ContainerConfigError, StatusError) as error:
                 is_passing = isinstance(error, StatusError) and error.code >= 500
                 message = f'MountVolume.SetUp failed for volume "{name}": error processing PVC '
                 message += f"{pod.metadata.namespace}/{claim_name}: {error}"
@@ -482,9 +482,9 @@ class PodLauncher(msgspec.Struct, frozen=True):
                 raise LaunchError("ContainerCreating", message, is_passing=is_passing) from error
         return claimed
 
-    def _on_this_node(self, pod: Pod, volume: PersistentVolume) -> PersistentVolume:
+    def _volume_with_node_source(self, pod: Pod, volume: PersistentVolume) -> PersistentVolume:
         """Returns a volume with the source that this node mounts."""
-        return claim_volumes.in_current_directory(volume, self.local_volumes)
+        return claim_volumes.volume_rebased_to_data_dir(volume, self.local_volumes)
 
     def _was_volume_mounted(self, pod: Pod, name: str) -> bool:
         """Returns whether the volume of a claim was mounted before."""

@@ -24,7 +24,7 @@ from minik8s.node.kubelet.lifecycle.plan import (
     FAILED_HOOK,
     KillContainer,
     PodActionPlan,
-    PodStage,
+    PodLifecycleStage,
     PodSyncInputs,
     RemoveContainer,
     ResizeContainer,
@@ -133,9 +133,9 @@ class PodWorker:
         before, self._last_pod = self._last_pod, pod or self._last_pod
         self.pod = self._resizer.update_pod(pod) if pod else None
         self._ending.update_pod(pod)
-        if not (before and pod and is_unchanged_for_kubelet(before, pod) and self._status.is_shown_by(pod)):
+        if not (before and pod and is_unchanged_for_kubelet(before, pod) and self._status.is_last_status_in_pod(pod)):
             self._wake.set()
-        if self._is_done and self.reappeared_pod:
+        if self._is_done and self.pod_restored_in_api:
             self._status.cancel()  # It would delete the pod that was created again.
 
     @property
@@ -151,7 +151,7 @@ class PodWorker:
         return self._resizer.deferred_resize if self.uses_node_resources else None
 
     @property
-    def is_ending(self) -> bool:
+    def is_kubelet_terminating_pod(self) -> bool:
         """Whether the kubelet is ending the pod, and has not finished."""
         phase = self.pod.status.phase if self.pod and self.pod.status else None
         return self.pod is not None and self._verdict is not None and phase not in pod_actions.FINAL_PHASES
@@ -167,7 +167,7 @@ class PodWorker:
         return self._health.checks
 
     @property
-    def reappeared_pod(self) -> Pod | None:
+    def pod_restored_in_api(self) -> Pod | None:
         """The pod of a finished worker, if it is in the API again, as after a cluster was restored from a backup."""
         is_deleted = self.pod is None or self.pod.metadata is None or self.pod.metadata.deletionTimestamp is not None
         return None if is_deleted else self._last_pod
@@ -193,7 +193,7 @@ class PodWorker:
             await self._run_sync_loop(group)
             self._prober.stop()
             self._is_done = True
-            if self.pod is not None and not self.reappeared_pod:
+            if self.pod is not None and not self.pod_restored_in_api:
                 self._status.delete_pod()
             else:
                 self._status.cancel()
@@ -207,22 +207,26 @@ class PodWorker:
                 self._prober.sync_probe_tasks(self.pod, view, self._pod_ip(view), group)
                 if not self._is_admitted and self.pod:
                     await self._check_admission(self.pod, view)
-                facts = self._pod_facts()
-                if self.pod and not self._is_deleted_or_ending and not pod_actions.has_ended(self.pod, view, facts):
+                facts = self._pod_sync_inputs()
+                if (
+                    self.pod
+                    and not self._is_deleted_or_ending
+                    and not pod_actions.has_pod_finished(self.pod, view, facts)
+                ):
                     if (
                         granted := await self._resizer.grant_pending_resize()
                     ) and self.pod:  # Otherwise it was deleted meanwhile.
                         self.pod = granted
                     if self.pod:
                         await self._resizer.update_progress(self.pod, view)
-                    facts = self._pod_facts()
+                    facts = self._pod_sync_inputs()
                 plan = pod_actions.compute_pod_actions(self.pod, view, facts)
                 if plan.is_overdue:
                     self._emit_event(NORMAL, DEADLINE_EXCEEDED.reason, DEADLINE_EXCEEDED.message)
                     self._verdict = DEADLINE_EXCEEDED
                     continue
                 settled_at_s = self._report_status(self.pod, view, plan, facts, group) if self.pod else None
-                if plan.stage in (PodStage.STOPPING, PodStage.ENDED) and not plan.actions:
+                if plan.stage in (PodLifecycleStage.STOPPING, PodLifecycleStage.ENDED) and not plan.actions:
                     # As upstream, a pod exists until its volumes are unmounted.
                     await self._launcher.release_volumes(self.uid)
                     self.stopped.set()
@@ -241,7 +245,7 @@ class PodWorker:
                 await sleep(RUNTIME_RETRY_S)
                 continue
             await self._refresh_volumes(plan, view)
-            is_over = plan.stage in (PodStage.STOPPING, PodStage.ENDED)
+            is_over = plan.stage in (PodLifecycleStage.STOPPING, PodLifecycleStage.ENDED)
             await self._wait_for_change(plan.wake_at_s, settled_at_s, None if is_over else self._resizer.retry_at_s)
 
     def _report_status(
@@ -249,12 +253,16 @@ class PodWorker:
     ) -> float | None:
         """Reports the state before this plan, if clients should see it. Returns when to ask again if it is too new."""
         self._status.start_reporter(pod, group)
-        is_replacing, has_killed, self._has_killed = self._attempts.is_replacing(plan), self._has_killed, False
-        if plan.stage is PodStage.RUNNING and (
-            settled_at_s := restarts.settled_at_s(pod, view, facts.now_s, self._reports.settling_s)
+        is_replacing, has_killed, self._has_killed = (
+            self._attempts.plan_replaces_killed_container(plan),
+            self._has_killed,
+            False,
+        )
+        if plan.stage is PodLifecycleStage.RUNNING and (
+            settled_at_s := restarts.quick_exit_window_end_s(pod, view, facts.now_s, self._reports.settling_s)
         ):
             return settled_at_s
-        is_blocked = plan.stage is PodStage.STARTING and not self._can_have_network()
+        is_blocked = plan.stage is PodLifecycleStage.STARTING and not self._is_network_ready_for_pod()
         if is_blocked or not (
             is_replacing or self._reports.skips_report(pod, view, plan, facts, has_killed=has_killed)
         ):
@@ -276,12 +284,12 @@ class PodWorker:
 
     async def _check_admission(self, pod: Pod, view: PodView) -> None:
         """Checks once whether the node admits the pod. One that has a sandbox already stays."""
-        facts = self._pod_facts()
+        facts = self._pod_sync_inputs()
         is_new = not view.sandboxes and not pod_actions.is_stopping(pod, view, facts)
-        if is_new and not pod_actions.has_ended(pod, view, facts) and (verdict := await self._admit(pod)):
+        if is_new and not pod_actions.has_pod_finished(pod, view, facts) and (verdict := await self._admit(pod)):
             self._reject_pod(verdict)
         if view.sandboxes:  # The sandbox is from an earlier kubelet, so the age of the pod's tokens is unknown.
-            self._refresh_volumes_in(pod, 0.0)
+            self._schedule_volume_refresh(pod, 0.0)
         self._is_admitted = True
 
     def _reject_pod(self, verdict: PodRejection) -> None:
@@ -302,7 +310,7 @@ class PodWorker:
     async def _execute_plan(self, plan: PodActionPlan, view: PodView) -> bool:
         """Carries out the plan. Returns False if there is nothing to do but wait. Raises CriError."""
         if kills := [action for action in plan.actions if isinstance(action, KillContainer)]:
-            is_last = plan.stage in (PodStage.STOPPING, PodStage.ENDED)
+            is_last = plan.stage in (PodLifecycleStage.STOPPING, PodLifecycleStage.ENDED)
             self._attempts.record_kills(kills)
             await self._ending.kill_containers(kills, self._pod_ip(view), is_last=is_last)
             self._has_killed = is_last
@@ -321,7 +329,7 @@ class PodWorker:
                     ):  # Changed since the plan was made: a new plan follows.
                         return True
                     case RunSandbox():
-                        if not self._can_have_network():
+                        if not self._is_network_ready_for_pod():
                             return False
                         await self._run_sandbox(pod, action, view)
                     case StartContainer():
@@ -351,7 +359,7 @@ class PodWorker:
             self._emit_event(NORMAL, "SandboxChanged", "Pod sandbox changed, it will be killed and re-created.")
         await self._launcher.run_sandbox(pod, action.attempt)
         self._attempts.record_success()
-        self._refresh_volumes_in(pod, self._launcher.refresh_s)
+        self._schedule_volume_refresh(pod, self._launcher.refresh_s)
 
     async def _start_container(self, pod: Pod, action: StartContainer, view: PodView) -> None:
         assert view.sandbox is not None
@@ -370,7 +378,7 @@ class PodWorker:
         self._attempts.record_success(action.name)
         if container.lifecycle and (hook := container.lifecycle.postStart):
             try:
-                await self._wait_unless_ending(
+                await self._await_unless_pod_terminates(
                     self._handlers.run_hook(hook, HandlerTargetContainer(container, container_id, self._pod_ip(view)))
                 )
             except HookError as error:
@@ -382,7 +390,7 @@ class PodWorker:
                 )
                 log.info("hook failed", pod=self._pod_key, container=container.name, error=str(error))
 
-    async def _wait_unless_ending(self, work: Coroutine[None, None, None]) -> None:
+    async def _await_unless_pod_terminates(self, work: Coroutine[None, None, None]) -> None:
         """Waits until the work is done, or until the pod is ending."""
         working = asyncio.ensure_future(work)
         try:
@@ -415,7 +423,7 @@ class PodWorker:
         if self._last_pod:
             await self._launcher.clean_up(self._last_pod)
 
-    def _refresh_volumes_in(self, pod: Pod, delay_s: float) -> None:
+    def _schedule_volume_refresh(self, pod: Pod, delay_s: float) -> None:
         """Schedules the next refresh, if any volume can change: those made of API objects, and those that can grow."""
         volumes = (pod.spec and pod.spec.volumes) or ()
         if any(not (volume.emptyDir or volume.hostPath or volume.image) for volume in volumes):
@@ -425,13 +433,13 @@ class PodWorker:
         if not self._refresh_at_s or self._refresh_at_s > self._clock.now_s():
             return
         self._refresh_at_s = self._clock.now_s() + self._launcher.refresh_s
-        if self.pod and plan.stage in (PodStage.INITIALIZING, PodStage.RUNNING) and view.sandbox:
+        if self.pod and plan.stage in (PodLifecycleStage.INITIALIZING, PodLifecycleStage.RUNNING) and view.sandbox:
             try:
                 await self._launcher.set_up_volumes(self.pod, view.sandbox.ips, is_refresh=True)
             except LaunchError as error:
                 log.warning("volumes not refreshed", pod=self._pod_key, error=error.message)
 
-    def _pod_facts(self) -> PodSyncInputs:
+    def _pod_sync_inputs(self) -> PodSyncInputs:
         started_at = self.pod.status.startTime if self.pod and self.pod.status else None
         return PodSyncInputs(
             now_s=self._clock.now_s(),
@@ -469,7 +477,7 @@ class PodWorker:
     def _pod_ips(self, view: PodView) -> tuple[str, ...]:
         return (view.sandbox.ips if view.sandbox else ()) or self._launcher.node_ips
 
-    def _can_have_network(self) -> bool:
+    def _is_network_ready_for_pod(self) -> bool:
         uses_node = bool(self.pod and self.pod.spec and self.pod.spec.hostNetwork)
         return uses_node or self._network_is_ready()
 

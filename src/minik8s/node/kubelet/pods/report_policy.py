@@ -26,10 +26,10 @@ class StatusReportPolicy(msgspec.Struct, frozen=True):
             return True  # As upstream, a container whose postStart hook has failed is never shown as running.
         if has_killed and any(isinstance(each, StopSandbox) for each in plan.actions):
             return True  # As upstream, stopped containers are reported together with their sandbox.
-        return self.is_short and (_is_gone_soon(pod) or (bool(plan.actions) and not facts.failures))
+        return self.is_short and (_is_deleting_without_finalizers(pod) or (bool(plan.actions) and not facts.failures))
 
 
-def _is_gone_soon(pod: Pod) -> bool:
+def _is_deleting_without_finalizers(pod: Pod) -> bool:
     """Whether the API server deletes the pod as soon as the kubelet requests it."""
     meta = pod.metadata
     return meta is not None and meta.deletionTimestamp is not None and not meta.finalizers

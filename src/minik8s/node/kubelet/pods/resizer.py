@@ -95,9 +95,9 @@ class PodResizer:
         """Takes the API's newest state of the pod, and returns the pod with the resources that it was granted."""
         self._pod = pod
         if self._grant is None:
-            self._grant = resizing.grant_from_status(pod)
+            self._grant = resizing.granted_resources_from_status(pod)
             granted = resizing.with_granted_resources(pod, self._grant)
-            self.whole = resources.shown_of_pod(granted)
+            self.whole = resources.pod_level_resource_status(granted)
             if self._set_cgroup:
                 self._cgroup = resources.pod_cgroup_resources(granted)
         return resizing.with_granted_resources(pod, self._grant)
@@ -121,7 +121,7 @@ class PodResizer:
             return None
         self._grant, self._pending, self.retry_at_s = resizing.requested_resources(pod), None, 0.0
         self._going = ResizeProgress(IN_PROGRESS, generation)
-        self.whole = self.whole | {"allocatedResources": resources.shown_of_pod(pod)["allocatedResources"]}
+        self.whole = self.whole | {"allocatedResources": resources.pod_level_resource_status(pod)["allocatedResources"]}
         self._emit_resize_event(NORMAL, "ResizeStarted", "Pod resize started", generation)
         return pod
 
@@ -156,7 +156,7 @@ class PodResizer:
             self._record_resize_error(error.message)
             return
         self._emit_resize_event(NORMAL, "ResizeCompleted", "Pod resize completed", self._going.generation)
-        self._going, self.retry_at_s, self.whole = None, 0.0, resources.shown_of_pod(pod)
+        self._going, self.retry_at_s, self.whole = None, 0.0, resources.pod_level_resource_status(pod)
 
     async def resize(self, pod: Pod, container: Container, container_id: str) -> None:
         """Updates a running container to the granted resources."""

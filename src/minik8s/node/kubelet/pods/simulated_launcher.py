@@ -15,17 +15,17 @@ from minik8s.node.kubelet.images.puller import ImagePuller
 from minik8s.node.kubelet.pods import cri_configs
 from minik8s.node.kubelet.pods.launcher import PodLauncher
 from minik8s.node.kubelet.pods.simulated_pods import (
-    is_automatic_volume,
-    starts_without_missing,
-    what_ignores_missing,
-    without_automatic_volumes,
+    describe_ignore_missing_setting,
+    ignores_missing_references,
+    is_api_access_volume,
+    without_api_access_volumes,
 )
 from minik8s.node.kubelet.runtime.runtime_view import PodView
 from minik8s.node.kubelet.spec import env
-from minik8s.node.kubelet.spec.downward_api import ConfigError
+from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 from minik8s.node.kubelet.spec.pod_containers import all_containers, event_reference
 from minik8s.node.kubelet.volumes import claim_volumes, volumes
-from minik8s.node.kubelet.volumes.used_volumes import with_used_volumes
+from minik8s.node.kubelet.volumes.used_volumes import without_unused_volumes
 
 
 class SimulatedLauncher(PodLauncher, frozen=True):
@@ -34,16 +34,16 @@ class SimulatedLauncher(PodLauncher, frozen=True):
     async def set_up_volumes(self, pod: Pod, pod_ips: Sequence[str] = (), *, is_refresh: bool = False) -> None:
         """As `PodLauncher`. Volumes with a ServiceAccount's token are only checked, and only before the start."""
         if not is_refresh:
-            await self._check_automatic_volumes(with_used_volumes(pod), pod_ips)
-        pod = without_automatic_volumes(pod)
+            await self._check_api_access_volumes(without_unused_volumes(pod), pod_ips)
+        pod = without_api_access_volumes(pod)
         assert pod.spec is not None
         if not all(volume.emptyDir for volume in pod.spec.volumes or ()):
             await super().set_up_volumes(pod, pod_ips, is_refresh=is_refresh)
 
     async def run_sandbox(self, pod: Pod, attempt: int) -> None:
         """As `PodLauncher`. An event names the missing objects that the pod starts without."""
-        if starts_without_missing(pod):
-            await self._report_missing_objects(without_automatic_volumes(pod))
+        if ignores_missing_references(pod):
+            await self._report_missing_objects(without_api_access_volumes(pod))
         await super().run_sandbox(pod, attempt)
 
     async def with_termination_messages(self, pod: Pod, view: PodView) -> PodView:
@@ -62,10 +62,10 @@ class SimulatedLauncher(PodLauncher, frozen=True):
         ):
             await super().clean_up(pod)
 
-    async def _check_automatic_volumes(self, pod: Pod, pod_ips: Sequence[str]) -> None:
+    async def _check_api_access_volumes(self, pod: Pod, pod_ips: Sequence[str]) -> None:
         """Requests the tokens of the pod's automatic volumes, and reads the cluster's CA. Raises LaunchError."""
         assert pod.spec is not None
-        for volume in filter(is_automatic_volume, pod.spec.volumes or ()):
+        for volume in filter(is_api_access_volume, pod.spec.volumes or ()):
             alone = replace(pod, spec=replace(pod.spec, volumes=[volume]))
             objects, tokens = (
                 await self.read_referenced_objects(pod, volumes.referenced_objects(alone)),
@@ -73,17 +73,17 @@ class SimulatedLauncher(PodLauncher, frozen=True):
             )
             try:
                 volumes.volume_files(pod, volume, objects, tokens, self._field_ref_addresses(pod_ips))
-            except ConfigError as error:
+            except ContainerConfigError as error:
                 message = f'MountVolume.SetUp failed for volume "{volume.name}": {error}'
                 raise self._report_mount_failure(pod, volumes.VolumeError(message)) from error
 
     async def _report_missing_objects(self, pod: Pod) -> None:
         """Emits an event that lists the missing objects that a pod starts without. Raises LaunchError."""
-        references = volumes.referenced_objects(with_used_volumes(pod)).union(
+        references = volumes.referenced_objects(without_unused_volumes(pod)).union(
             *map(env.referenced_objects, all_containers(pod))
         )
         if missing := sorted(map(str, references - (await self.read_referenced_objects(pod, references)).keys())):
-            message = f"starting without {', '.join(missing)}, because of {what_ignores_missing(pod)}"
+            message = f"starting without {', '.join(missing)}, because of {describe_ignore_missing_setting(pod)}"
             self.events.event(event_reference(pod), WARNING, "MissingIgnored", message)
 
     async def _prepare_devices(self, pod: Pod) -> None:
@@ -97,16 +97,16 @@ class SimulatedLauncher(PodLauncher, frozen=True):
     async def _volume_mounts_and_devices(
         self, pod: Pod, container: Container, variables: Mapping[str, str], images: Mapping[str, str]
     ) -> tuple[list[volumes.DirectoryMount], list[volumes.BlockDevice]]:
-        if not volumes.can_mounts_fail(container):
+        if not volumes.has_mounts_that_can_fail(container):
             return [], []
-        return await super()._volume_mounts_and_devices(without_automatic_volumes(pod), container, variables, images)
+        return await super()._volume_mounts_and_devices(without_api_access_volumes(pod), container, variables, images)
 
-    async def _kubelet_file_mounts(
+    async def _hosts_and_termination_mounts(
         self, pod: Pod, container: Container, attempt: int, pod_ips: Sequence[str]
     ) -> list[volumes.DirectoryMount]:
         return []
 
-    def _on_this_node(self, pod: Pod, volume: PersistentVolume) -> PersistentVolume:
+    def _volume_with_node_source(self, pod: Pod, volume: PersistentVolume) -> PersistentVolume:
         assert pod.metadata is not None
         return claim_volumes.simulated_volume(volume, self.pod_directory(pod.metadata.uid or ""))
 

@@ -53,13 +53,13 @@ def simulated_pod(pod: Pod, *, missing: str = "", completion: str = "", is_short
     simulate = partial(_simulated_container, annotations=annotations, is_short=is_short)
     spec = replace(
         pod.spec,
-        volumes=[_without_volume_driver(each) for each in pod.spec.volumes or ()],
+        volumes=[_empty_dir_if_needs_driver(each) for each in pod.spec.volumes or ()],
         dnsPolicy="Default",  # No program resolves names.
         containers=[simulate(each) for each in pod.spec.containers],
         initContainers=[simulate(each) for each in pod.spec.initContainers or ()],
     )
-    pod = replace(pod, spec=_with_optional_references(spec) if starts_without_missing(pod) else spec)
-    return without_automatic_volumes(pod) if is_short else pod
+    pod = replace(pod, spec=_with_optional_references(spec) if ignores_missing_references(pod) else spec)
+    return without_api_access_volumes(pod) if is_short else pod
 
 
 def _simulated_container(container: Container, annotations: Mapping[str, str], *, is_short: bool) -> Container:
@@ -83,16 +83,16 @@ def _simulated_container(container: Container, annotations: Mapping[str, str], *
     )
 
 
-def _without_volume_driver(volume: Volume) -> Volume:
+def _empty_dir_if_needs_driver(volume: Volume) -> Volume:
     """Returns an emptyDir in place of a volume that a driver or another machine provides."""
     kinds = (name for name in volume.__struct_fields__ if name != "name" and getattr(volume, name) is not None)
     return volume if _OWN_KINDS.issuperset(kinds) else _as_empty_dir(volume)
 
 
-def without_automatic_volumes(pod: Pod) -> Pod:
-    """Returns the pod with an emptyDir in place of each volume that `is_automatic_volume`."""
+def without_api_access_volumes(pod: Pod) -> Pod:
+    """Returns the pod with an emptyDir in place of each volume that `is_api_access_volume`."""
     assert pod.spec is not None
-    volumes = [_as_empty_dir(volume) if is_automatic_volume(volume) else volume for volume in pod.spec.volumes or ()]
+    volumes = [_as_empty_dir(volume) if is_api_access_volume(volume) else volume for volume in pod.spec.volumes or ()]
     return replace(pod, spec=replace(pod.spec, volumes=volumes))
 
 
@@ -100,7 +100,7 @@ def _as_empty_dir(volume: Volume) -> Volume:
     return Volume(name=volume.name, emptyDir=EmptyDirVolumeSource())
 
 
-def is_automatic_volume(volume: Volume) -> bool:
+def is_api_access_volume(volume: Volume) -> bool:
     """Returns whether a volume has only what the API server adds to pods: a token, the cluster's CA, the namespace."""
     sources = (volume.projected and volume.projected.sources) or ()
     return any(source.serviceAccountToken for source in sources) and all(
@@ -109,13 +109,13 @@ def is_automatic_volume(volume: Volume) -> bool:
     )
 
 
-def starts_without_missing(pod: Pod) -> bool:
+def ignores_missing_references(pod: Pod) -> bool:
     """Returns whether a pod starts without ConfigMaps and Secrets that do not exist."""
     assert pod.metadata is not None
     return (pod.metadata.annotations or {}).get(MISSING) in ("ignore", MISSING_BY_SETTING)
 
 
-def what_ignores_missing(pod: Pod) -> str:
+def describe_ignore_missing_setting(pod: Pod) -> str:
     """Returns the setting or annotation that makes a pod start without them, for its events."""
     assert pod.metadata is not None
     is_set = (pod.metadata.annotations or {}).get(MISSING) == MISSING_BY_SETTING

@@ -19,7 +19,7 @@ from minik8s.node.kubelet.images import pull_secrets
 from minik8s.node.kubelet.pods import cri_configs
 from minik8s.node.kubelet.spec import env
 from minik8s.node.kubelet.spec.critical_pods import HASH
-from minik8s.node.kubelet.spec.downward_api import ConfigError, NodeFieldValues
+from minik8s.node.kubelet.spec.downward_api import ContainerConfigError, NodeFieldValues
 from minik8s.node.kubelet.spec.pod_containers import all_containers
 from minik8s.node.kubelet.spec.resources import HostResources
 from minik8s.node.kubelet.volumes import volumes
@@ -63,8 +63,8 @@ def static_pod(document: Any, place: ManifestSource) -> Pod:
         raise ManifestError("; ".join(errors))
     try:
         _stringify_quantities(pod)
-        _check_conversions(pod)
-    except (ConfigError, ValueError) as error:
+        _check_pod_converts_to_cri(pod)
+    except (ContainerConfigError, ValueError) as error:
         raise ManifestError(str(error)) from None
     content = msgspec.json.encode([place.node, place.file, document], order="deterministic")
     meta.uid = meta.uid or hashlib.sha256(content).hexdigest()[:32]
@@ -108,10 +108,10 @@ def _stringify_quantities(pod: Pod) -> None:
                 amounts[name] = quantity.canonicalize_quantity(str(amount))
 
 
-def _check_conversions(pod: Pod) -> None:
+def _check_pod_converts_to_cri(pod: Pod) -> None:
     """Runs all pure conversions once: no API server has validated the pod, and later an error would end the kubelet.
 
-    Raises ConfigError or ValueError.
+    Raises ContainerConfigError or ValueError.
     """
     assert pod.spec is not None
     nowhere = NodeFieldValues(pod_ip="", host_ip="", allocatable={})

@@ -53,8 +53,8 @@ def pod_status(
     due_phase = _compute_phase(pod, view, facts, inits, containers, initialized=initialized, is_final=is_final)
     phase = _reported_phase(pod, view, facts, due_phase, is_final=is_final)
     if phase in pod_actions.FINAL_PHASES:
-        inits = _mark_waiting_terminated(inits, _started_init_count(inits))
-        containers = _mark_waiting_terminated(containers, len(containers) if initialized else 0)
+        inits = _mark_waiting_as_terminated(inits, _started_init_count(inits))
+        containers = _mark_waiting_as_terminated(containers, len(containers) if initialized else 0)
     pod_ips = _pod_ips(pod, view, facts, node_ips)
     conditions = _pod_conditions(pod, view, facts, due_phase, inits, containers, initialized=initialized)
     reason, message = _failure_reason(pod, facts, phase)
@@ -76,7 +76,7 @@ def pod_status(
     }
 
 
-def with_former_times(status: Document, former: Document) -> Document:
+def with_previous_transition_times(status: Document, former: Document) -> Document:
     """Returns the status with the transition times of an earlier one, for conditions that have not changed since."""
     known = {(each["type"], each.get("status")): each for each in former.get("conditions", ())}
     conditions = [
@@ -124,7 +124,7 @@ def _pod_ips(pod: Pod, view: PodView, facts: PodSyncInputs, node_ips: Sequence[s
         return node_ips
     if sandbox := view.ready_sandbox:
         return (sandbox.ips or node_ips) if view.containers or facts.failures or facts.removed or shown else ()
-    is_over = pod_actions.is_stopping(pod, view, facts) or pod_actions.has_ended(pod, view, facts)
+    is_over = pod_actions.is_stopping(pod, view, facts) or pod_actions.has_pod_finished(pod, view, facts)
     return (facts.pod_ips or shown) if is_over else ()
 
 
@@ -179,7 +179,7 @@ def _started_init_count(inits: list[Document]) -> int:
     return max(ran, default=0) + 1
 
 
-def _mark_waiting_terminated(statuses: list[Document], count: int) -> list[Document]:
+def _mark_waiting_as_terminated(statuses: list[Document], count: int) -> list[Document]:
     """Marks the first `count` containers as terminated, as nothing is started in a pod that has ended.
 
     Their exit code is unknown, so they do not count as successful.

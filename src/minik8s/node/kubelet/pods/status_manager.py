@@ -26,19 +26,19 @@ WAITING_MAX = 8
 """The number of statuses of a pod that can wait to be sent. If there are more, the oldest is dropped."""
 
 
-class _RevisionMetadata(msgspec.Struct):
+class _ResourceVersionMetadata(msgspec.Struct):
     """The resourceVersion in the metadata of a pod."""
 
     resourceVersion: str = ""
 
 
-class _PodRevision(msgspec.Struct):
+class _StatusPatchResponse(msgspec.Struct):
     """The only part of the response to a status patch that a StatusManager needs."""
 
-    metadata: _RevisionMetadata
+    metadata: _ResourceVersionMetadata
 
 
-_POD_REVISIONS = PODS.read_as(_PodRevision)
+_POD_REVISIONS = PODS.read_as(_StatusPatchResponse)
 
 
 class StatusReporter(Protocol):

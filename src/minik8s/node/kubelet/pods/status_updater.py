@@ -14,7 +14,7 @@ from minik8s.kit.time.clock import Clock
 from minik8s.node.kubelet.lifecycle.plan import PodSyncInputs, StartFailure
 from minik8s.node.kubelet.lifecycle.pod_actions import FINAL_PHASES
 from minik8s.node.kubelet.pods.launcher import PodLauncher
-from minik8s.node.kubelet.pods.status import Document, has_reported_status, pod_status, with_former_times
+from minik8s.node.kubelet.pods.status import Document, has_reported_status, pod_status, with_previous_transition_times
 from minik8s.node.kubelet.pods.status_manager import StatusReporter
 from minik8s.node.kubelet.probes.probes import ContainerHealth
 from minik8s.node.kubelet.runtime.runtime_view import PodView
@@ -49,7 +49,7 @@ class StatusUpdater:
         """The number of running containers in the last status."""
         return sum(each.state == "running" for each in self._basis[0].containers) if self._basis else 0
 
-    def is_shown_by(self, pod: Pod) -> bool:
+    def is_last_status_in_pod(self, pod: Pod) -> bool:
         """Returns whether a pod from the API has the phase and conditions of the last status."""
         return has_reported_status(pod, self._newest)
 
@@ -120,7 +120,7 @@ class StatusUpdater:
         status = pod_status(pod, view, facts, node_ips=node_ips, runtime_name=runtime_name, is_final=is_final)
         if not (self._reporter and self._reporter.is_status_in_api(pod)):
             # The pod does not have the last status yet, from which `pod_status` takes the times of conditions.
-            status = with_former_times(status, self._newest)
+            status = with_previous_transition_times(status, self._newest)
         self._newest = status
         return status
 

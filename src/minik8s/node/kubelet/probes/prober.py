@@ -46,7 +46,7 @@ class Prober:
             container = find_container(pod, attempt.name)
             if container is None or container_id in self._tasks or not probes.has_probes(container):
                 continue
-            was_started, was_ready = _last_started_and_ready(pod, attempt)
+            was_started, was_ready = _started_and_ready_from_status(pod, attempt)
             probes.set_initial_results(
                 container, container_id, self._health, was_started=was_started, was_ready=was_ready
             )
@@ -72,7 +72,7 @@ class Prober:
         )
 
 
-def _last_started_and_ready(pod: Pod | None, running: ContainerView) -> tuple[bool, bool]:
+def _started_and_ready_from_status(pod: Pod | None, running: ContainerView) -> tuple[bool, bool]:
     """Returns whether this very container was started and ready in its last status in the API."""
     pod_status = pod.status if pod else None
     for status in [

@@ -23,7 +23,7 @@ from minik8s.node.kubelet.runtime.runtime_view import (
     ImageView,
     PodView,
     RuntimeHandlerView,
-    RuntimeView,
+    RuntimeStatusView,
     SandboxView,
 )
 from minik8s.node.kubelet.runtime.usage import ContainerUsage, NodeUsage
@@ -101,7 +101,7 @@ class CriClient:
         response = await self._call(cri.VersionRequest(version="0.1.0"))
         return f"{response.runtime_name}://{response.runtime_version}"
 
-    async def runtime_status(self) -> RuntimeView:
+    async def runtime_status(self) -> RuntimeStatusView:
         """Returns the runtime's conditions and features."""
         response = await self._call(cri.StatusRequest())
         unmet = [condition for condition in response.status.conditions if not condition.status]
@@ -111,7 +111,7 @@ class CriClient:
             )
             for handler in response.runtime_handlers
         }
-        return RuntimeView(
+        return RuntimeStatusView(
             tuple((each.type, each.message or each.reason) for each in unmet if each.type in CONDITIONS),
             handlers,
             response.features.supplemental_groups_policy if response.HasField("features") else None,

@@ -93,7 +93,7 @@ class RuntimeHandlerView(msgspec.Struct, frozen=True):
     has_user_namespaces: bool = False
 
 
-class RuntimeView(msgspec.Struct, frozen=True):
+class RuntimeStatusView(msgspec.Struct, frozen=True):
     """The conditions and features of the container runtime."""
 
     unmet: tuple[tuple[str, str], ...] = ()

@@ -95,9 +95,9 @@ class KubeletMetrics:
 
     def record_runtime_call(self, request: str, duration_s: float, has_failed: bool) -> None:
         """Counts a runtime call by the type of its request, such as RunPodSandboxRequest."""
-        self._durations.observe((operation_type(request),), duration_s)
+        self._durations.observe((cri_operation_label(request),), duration_s)
         if has_failed:
-            self._failures.labels(operation_type(request)).inc()
+            self._failures.labels(cri_operation_label(request)).inc()
 
     def instrument_reporter(self, pod: Pod, reports: StatusReporter) -> StatusReporter:
         """Wraps a pod's status reports so that they are counted. `pod` has the status from before."""
@@ -105,7 +105,7 @@ class KubeletMetrics:
 
     def record_status_change(self, old: Document, new: Document, age_s: float) -> None:
         """Counts the changes from one status to the next. `age_s`: how long the kubelet has known the pod."""
-        for type_, exit_code, reason in new_terminations(old, new):
+        for type_, exit_code, reason in newly_terminated_containers(old, new):
             self._terminated.labels(type_, exit_code, reason).inc()
         if old.get("phase", "Pending") == "Pending" and new["phase"] == "Running":
             self._starts.observe((), age_s)
@@ -130,7 +130,7 @@ class _InstrumentedReporter:
         self._reports.set_status(status)
 
 
-def new_terminations(old: Document, new: Document) -> Iterator[tuple[str, str, str]]:
+def newly_terminated_containers(old: Document, new: Document) -> Iterator[tuple[str, str, str]]:
     """Yields (type, exit code, reason) of each container that has exited since the old status. Pure."""
     for field, type_ in _TYPES.items():
         ended = {status["name"] for status in _terminated_statuses(old.get(field))}
@@ -141,7 +141,7 @@ def new_terminations(old: Document, new: Document) -> Iterator[tuple[str, str, s
 
 
 @cache
-def operation_type(request: str) -> str:
+def cri_operation_label(request: str) -> str:
     """Returns the metric's label for a request type: `run_podsandbox` for RunPodSandboxRequest. Pure."""
     name = request.removesuffix("Request").replace("PodSandbox", "Podsandbox")
     return re.sub("(?<!^)(?=[A-Z])", "_", name).lower()

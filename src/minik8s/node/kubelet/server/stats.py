@@ -79,7 +79,7 @@ class KubeletStatsHandler:
 
     async def _serve_resource_metrics(self, request: web.Request) -> web.Response:
         containers, has_failed = await self._scrape_container_usages()
-        return _registry_response(
+        return _metrics_registry_response(
             _FixedMetricsRegistry(
                 [*resource_metrics(self._machine_usage(), containers), _scrape_error_metric(has_failed)]
             )
@@ -91,12 +91,12 @@ class KubeletStatsHandler:
             "container_scrape_error", "1 if there was an error while getting container metrics, 0 otherwise"
         )
         failure.add_metric((), int(has_failed))
-        return _registry_response(
+        return _metrics_registry_response(
             _FixedMetricsRegistry([*cadvisor_metrics(self._machine_usage(), containers), failure])
         )
 
     async def _serve_probe_metrics(self, request: web.Request) -> web.Response:
-        return _registry_response(_FixedMetricsRegistry([probe_metric(self._probes())]))
+        return _metrics_registry_response(_FixedMetricsRegistry([probe_metric(self._probes())]))
 
     async def _scrape_container_usages(self) -> tuple[list[ContainerUsage], bool]:
         """Returns the usage of containers, and whether the runtime failed to report it."""
@@ -179,11 +179,11 @@ def resource_metrics(machine: NodeUsage, containers: Sequence[ContainerUsage]) -
     started = GaugeMetricFamily(
         "container_start_time_seconds", "Start time of the container since unix epoch in seconds", labels=labels
     )
-    metrics = [started, *_cpu_and_memory_families("node", "node", ())]
+    metrics = [started, *_cpu_and_memory_metric_families("node", "node", ())]
     _add_usage_samples(metrics[1:], (), machine)
     container_pair, pod_pair = (
-        _cpu_and_memory_families("container", "container", labels),
-        _cpu_and_memory_families("pod", "pod", pod_labels),
+        _cpu_and_memory_metric_families("container", "container", labels),
+        _cpu_and_memory_metric_families("pod", "pod", pod_labels),
     )
     for members in group_by_pod(containers).values():
         for container in members:
@@ -235,19 +235,19 @@ def stats_summary(
                 {
                     "name": container.name,
                     "startTime": rfc3339(container.started_at_s),
-                    **_processor_and_memory(container.usage),
+                    **_cpu_and_memory_stats(container.usage),
                 }
                 | ({"rootfs": _root_file_system(container)} if has_disks else {})
                 for container in members
             ],
-            **_processor_and_memory(sum_usages([container.usage for container in members])),
+            **_cpu_and_memory_stats(sum_usages([container.usage for container in members])),
         }
         for uid, members in group_by_pod(containers).items()
     ]
-    return {"node": {"nodeName": node_name, **_processor_and_memory(machine)}, "pods": pods}
+    return {"node": {"nodeName": node_name, **_cpu_and_memory_stats(machine)}, "pods": pods}
 
 
-def _cpu_and_memory_families(prefix: str, whose: str, labels: Sequence[str]) -> list[Metric]:
+def _cpu_and_memory_metric_families(prefix: str, whose: str, labels: Sequence[str]) -> list[Metric]:
     return [
         CounterMetricFamily(
             f"{prefix}_cpu_usage_seconds_total",
@@ -271,7 +271,7 @@ def _scrape_error_metric(has_failed: bool) -> Metric:
     return GaugeMetricFamily("resource_scrape_error", text, value=int(has_failed))
 
 
-def _processor_and_memory(usage: NodeUsage) -> Document:
+def _cpu_and_memory_stats(usage: NodeUsage) -> Document:
     at = rfc3339(usage.at_s)
     return {
         "cpu": {"time": at, "usageCoreNanoSeconds": usage.cpu_ns},
@@ -291,7 +291,7 @@ def _root_file_system(container: ContainerUsage) -> Document:
     return {"time": at, "usedBytes": container.written_bytes, "inodesUsed": container.written_inodes}
 
 
-def _registry_response(registry: Any) -> web.Response:
+def _metrics_registry_response(registry: Any) -> web.Response:
     return _metrics_response(generate_latest(registry))
 
 

@@ -16,7 +16,7 @@ _SUBSCRIPT = re.compile(r"metadata\.(annotations|labels)\['(.+)'\]")
 _UNLIMITED = ("cpu", "memory", "ephemeral-storage")
 
 
-class ConfigError(Exception):
+class ContainerConfigError(Exception):
     """A reference in the pod's spec that does not exist or is not supported; shown as CreateContainerConfigError."""
 
 
@@ -46,26 +46,29 @@ _FIELDS: dict[str, Callable[[Pod, NodeFieldValues], str | None]] = {
 
 
 def field_ref_value(pod: Pod, path: str, addresses: NodeFieldValues) -> str:
-    """Returns the value of a fieldPath. Raises ConfigError."""
+    """Returns the value of a fieldPath. Raises ContainerConfigError."""
     if match := _SUBSCRIPT.fullmatch(path):
         values = (pod.metadata and getattr(pod.metadata, match[1])) or {}
         return str(values.get(match[2], ""))
     if path not in _FIELDS:
-        raise ConfigError(f"unsupported fieldPath: {path}")
+        raise ContainerConfigError(f"unsupported fieldPath: {path}")
     return _FIELDS[path](pod, addresses) or ""
 
 
 def resource_field_ref_value(
     pod: Pod, selector: ResourceFieldSelector, container_name: str, addresses: NodeFieldValues
 ) -> str:
-    """Returns the value of a resourceFieldRef: the amount divided by its divisor, rounded up. Raises ConfigError."""
+    """Returns the value of a resourceFieldRef: the amount divided by its divisor, rounded up.
+
+    Raises ContainerConfigError.
+    """
     kind, _, resource = selector.resource.partition(".")
     assert pod.spec is not None
     name = selector.containerName or container_name
     everyone = [*pod.spec.containers, *(pod.spec.initContainers or ())]
     container = next((candidate for candidate in everyone if candidate.name == name), None)
     if container is None or kind not in ("limits", "requests") or not resource:
-        raise ConfigError(f"unsupported container resource: {selector.resource} of container {name!r}")
+        raise ContainerConfigError(f"unsupported container resource: {selector.resource} of container {name!r}")
     amount = quantity.parse(_resource_amount(container, kind, resource))
     if kind == "limits" and not amount and resource in _UNLIMITED:
         of_pod = quantity.parse(_resource_amount(pod.spec, kind, resource))

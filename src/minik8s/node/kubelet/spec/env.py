@@ -19,7 +19,7 @@ from minik8s.node.kubelet.spec.configmap_secret_refs import (
     secret_reference,
 )
 from minik8s.node.kubelet.spec.downward_api import (
-    ConfigError,
+    ContainerConfigError,
     NodeFieldValues,
     field_ref_value,
     resource_field_ref_value,
@@ -52,7 +52,7 @@ def container_environment(
     addresses: NodeFieldValues,
     files: EnvFiles = MappingProxyType({}),
 ) -> dict[str, str]:
-    """Returns all variables, in order. Raises ConfigError."""
+    """Returns all variables, in order. Raises ContainerConfigError."""
     env = service_variables(pod, services)
     env["POD_IP"] = addresses.pod_ip
     for source in container.envFrom or ():
@@ -62,7 +62,7 @@ def container_environment(
                 values = data_as_text(source_object).items()
                 env |= {(source.prefix or "") + key: value for key, value in values if not _NAME_WRONG.search(key)}
             elif not named.optional:
-                raise ConfigError(f"{reference} not found")
+                raise ContainerConfigError(f"{reference} not found")
     for variable in container.env or ():
         value = _variable_value(pod, container, variable, env, objects, addresses, files)
         if value is not None:
@@ -130,20 +130,20 @@ def _variable_value(
         return _value_from_key_ref(pod, objects, secret_reference(key.name), key.key, is_optional=bool(key.optional))
     if source.fileKeyRef:
         return _value_from_file(source.fileKeyRef, files)
-    raise ConfigError(f"variable {variable.name}: a source of this kind is not supported yet")
+    raise ContainerConfigError(f"variable {variable.name}: a source of this kind is not supported yet")
 
 
 def _value_from_file(key: FileKeySelector, files: EnvFiles) -> str | None:
     text = files.get((key.volumeName, key.path))
     if text is None:
-        raise ConfigError("couldn't parse env file")
+        raise ContainerConfigError("couldn't parse env file")
     try:
         value = env_file_value(text, key.key)
     except ValueError as error:
-        raise ConfigError("couldn't parse env file") from error
+        raise ContainerConfigError("couldn't parse env file") from error
     if value or key.optional:
         return value or None
-    raise ConfigError(f'environment variable key "{key.key}" not found in file "{key.path}"')
+    raise ContainerConfigError(f'environment variable key "{key.key}" not found in file "{key.path}"')
 
 
 def _value_from_key_ref(
@@ -154,9 +154,9 @@ def _value_from_key_ref(
     if value is not None or is_optional:
         return value
     if source_object is None:
-        raise ConfigError(f"{reference} not found")
+        raise ContainerConfigError(f"{reference} not found")
     namespace = pod.metadata.namespace if pod.metadata else ""
-    raise ConfigError(f"couldn't find key {key} in {reference.kind} {namespace}/{reference.name}")
+    raise ContainerConfigError(f"couldn't find key {key} in {reference.kind} {namespace}/{reference.name}")
 
 
 def _namespace_and_name(service: Service) -> tuple[str, str]:

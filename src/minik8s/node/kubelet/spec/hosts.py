@@ -9,7 +9,7 @@ from collections.abc import Iterable
 
 from minik8s.api.core_v1 import Pod, Service
 from minik8s.api.discovery_v1 import Endpoint, EndpointSlice
-from minik8s.node.kubelet.spec.downward_api import ConfigError
+from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 
 PATH = "/etc/hosts"
 SERVICE_NAME = "kubernetes.io/service-name"
@@ -40,7 +40,7 @@ def hostname_and_domain(pod: Pod, domain: str) -> tuple[str, str]:
 
 
 def kernel_hostname(pod: Pod, domain: str) -> str:
-    """Returns the kernel's hostname in the pod; "" for the node's. Raises ConfigError if it is too long."""
+    """Returns the kernel's hostname in the pod; "" for the node's. Raises ContainerConfigError if it is too long."""
     assert pod.spec is not None
     if pod.spec.hostNetwork:
         return ""
@@ -50,7 +50,7 @@ def kernel_hostname(pod: Pod, domain: str) -> str:
     fqdn = f"{name}.{within}"
     if len(fqdn) > FQDN_MAX:
         why = f"FQDN {fqdn} is too long ({FQDN_MAX} is the max, {len(fqdn)} characters requested)"
-        raise ConfigError(f"failed to construct FQDN from pod hostname and cluster domain, {why}")
+        raise ContainerConfigError(f"failed to construct FQDN from pod hostname and cluster domain, {why}")
     return fqdn
 
 

@@ -44,9 +44,9 @@ def cpu_quota_us(milli: int) -> int:
 def container_resources(pod: Pod, container: Container, host: HostResources) -> cri.LinuxContainerResources:
     """Returns the resources of a container, for CreateContainer and UpdateContainerResources."""
     assert pod.spec is not None
-    requests, own = declared_amounts(container, "requests"), declared_amounts(container, "limits")
+    requests, own = declared_requests_or_limits(container, "requests"), declared_requests_or_limits(container, "limits")
     # A limit of zero counts as none.
-    limits = declared_amounts(pod.spec, "limits") | {
+    limits = declared_requests_or_limits(pod.spec, "limits") | {
         name: amount for name, amount in own.items() if quantity.parse(amount)
     }
     limit_milli = quantity.milli_value(limits.get("cpu", "0"))
@@ -76,8 +76,10 @@ def pod_cgroup_resources(pod: Pod) -> cri.LinuxContainerResources:
     resources = cri.LinuxContainerResources(cpu_shares=cpu_shares(requested_milli_cpu(pod)), cpu_period=CPU_PERIOD_US)
     if qos_class(pod) == BEST_EFFORT:
         return resources
-    limits, own = pod_total_amounts(pod, "limits"), declared_amounts(pod.spec, "limits")
-    everyone = [declared_amounts(each, "limits") for each in (*pod.spec.containers, *(pod.spec.initContainers or ()))]
+    limits, own = pod_total_requests_or_limits(pod, "limits"), declared_requests_or_limits(pod.spec, "limits")
+    everyone = [
+        declared_requests_or_limits(each, "limits") for each in (*pod.spec.containers, *(pod.spec.initContainers or ()))
+    ]
     if own.get("cpu", "0") != "0" or all(each.get("cpu", "0") != "0" for each in everyone):
         resources.cpu_quota = cpu_quota_us(quantity.milli_value(limits.get("cpu", "0")))
     if own.get("memory", "0") != "0" or all(each.get("memory", "0") != "0" for each in everyone):
@@ -102,7 +104,7 @@ def max_resources(one: cri.LinuxContainerResources, other: cri.LinuxContainerRes
 def requested_milli_cpu(pod: Pod) -> int:
     """Returns the cpu request of a pod in thousandths."""
     assert pod.spec is not None
-    return quantity.milli_value(pod_total_amounts(pod, "requests").get("cpu", "0"))
+    return quantity.milli_value(pod_total_requests_or_limits(pod, "requests").get("cpu", "0"))
 
 
 def qos_class(pod: Pod) -> str:
@@ -139,29 +141,32 @@ def oom_score_adj(pod: Pod, container: Container, memory_bytes: int) -> int:
     return min(OOM_BEST_EFFORT - 1, max(1000 + OOM_GUARANTEED, adjusted))
 
 
-def pod_total_amounts(pod: Pod, kind: str) -> Amounts:
+def pod_total_requests_or_limits(pod: Pod, kind: str) -> Amounts:
     """Returns `requests` or `limits` of a pod as a whole."""
     assert pod.spec is not None
 
     def part(container: Container) -> dict[str, object]:
-        return {"restartPolicy": container.restartPolicy, "resources": {kind: declared_amounts(container, kind)}}
+        return {
+            "restartPolicy": container.restartPolicy,
+            "resources": {kind: declared_requests_or_limits(container, kind)},
+        }
 
     # Converting the whole spec to a document takes ten times as long.
     spec = {
-        "resources": {kind: declared_amounts(pod.spec, kind)},
+        "resources": {kind: declared_requests_or_limits(pod.spec, kind)},
         "containers": [part(each) for each in pod.spec.containers],
         "initContainers": [part(each) for each in pod.spec.initContainers or ()],
     }
     return pod_requests_or_limits(spec, kind)
 
 
-def shown_of_pod(pod: Pod) -> dict[str, object]:
+def pod_level_resource_status(pod: Pod) -> dict[str, object]:
     """Returns the pod-level fields of its status: granted resources, and the limits of its cgroup."""
     if qos_class(pod) == BEST_EFFORT:
-        return {"resources": {}, "allocatedResources": pod_total_amounts(pod, "requests") or None}
+        return {"resources": {}, "allocatedResources": pod_total_requests_or_limits(pod, "requests") or None}
     requests, limits, whole = (
-        pod_total_amounts(pod, "requests"),
-        pod_total_amounts(pod, "limits"),
+        pod_total_requests_or_limits(pod, "requests"),
+        pod_total_requests_or_limits(pod, "limits"),
         pod_cgroup_resources(pod),
     )
     holding = {"cpu": whole.cpu_quota, "memory": whole.memory_limit_in_bytes}
@@ -175,7 +180,7 @@ def shown_of_pod(pod: Pod) -> dict[str, object]:
     }
 
 
-def declared_amounts(part: object, kind: str) -> dict[str, str]:
+def declared_requests_or_limits(part: object, kind: str) -> dict[str, str]:
     """Returns `requests` or `limits` of a container, or of a pod's spec."""
     resources = getattr(part, "resources", None)
     return {name: str(amount) for name, amount in (getattr(resources, kind, None) or {}).items()}
@@ -183,23 +188,27 @@ def declared_amounts(part: object, kind: str) -> dict[str, str]:
 
 def _cpu_and_memory_amounts(part: object, kind: str) -> dict[str, object]:
     quantities = {
-        name: quantity.parse(amount) for name, amount in declared_amounts(part, kind).items() if name in _COMPUTE
+        name: quantity.parse(amount)
+        for name, amount in declared_requests_or_limits(part, kind).items()
+        if name in _COMPUTE
     }
     return {name: amount for name, amount in quantities.items() if amount}
 
 
 def _memory_request_bytes(container: Container) -> int:
-    return quantity.integer_value(declared_amounts(container, "requests").get("memory", "0"))
+    return quantity.integer_value(declared_requests_or_limits(container, "requests").get("memory", "0"))
 
 
 def _spare_memory_share_bytes(pod: Pod) -> int:
     """Returns each container's share of the memory that the pod requests beyond its containers' requests."""
     assert pod.spec is not None
-    requests = declared_amounts(pod.spec, "requests")
+    requests = declared_requests_or_limits(pod.spec, "requests")
     if not requests:
         return 0
     own = quantity.integer_value(
-        pod_total_amounts(replace(pod, spec=replace(pod.spec, resources=None)), "requests").get("memory", "0")
+        pod_total_requests_or_limits(replace(pod, spec=replace(pod.spec, resources=None)), "requests").get(
+            "memory", "0"
+        )
     )
     members = len(pod.spec.containers) + len(pod.spec.initContainers or ())
     return max(0, quantity.integer_value(requests.get("memory", "0")) - own) // members

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from minik8s.api.core_v1 import AppArmorProfile, Container, Pod, SeccompProfile, SELinuxOptions
 from minik8s.api.nodes.sysctls import normalize_sysctl_name
-from minik8s.node.kubelet.spec.downward_api import ConfigError
+from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 from minik8s.node.kubelet.spec.pod_containers import all_containers
 from minik8s.wire.cri import api_pb2 as cri
 
@@ -89,7 +89,7 @@ def apparmor_profile(pod: Pod, container: Container) -> AppArmorProfile | None:
     return (own and own.appArmorProfile) or (pods and pods.appArmorProfile) or None
 
 
-def common_user_id(pod: Pod) -> int | None:
+def uid_shared_by_all_containers(pod: Pod) -> int | None:
     """Returns the user id of all the pod's containers; None if they differ, or if an image defines it."""
     users = {_run_as_user(pod, container) for container in all_containers(pod)}
     return users.pop() if len(users) == 1 else None
@@ -104,7 +104,7 @@ def must_not_be_root(pod: Pod, container: Container) -> bool:
 
 
 def check_run_as_non_root(pod: Pod, container: Container, uid: int | None, username: str) -> None:
-    """Checks that a container does not run as root. Raises ConfigError.
+    """Checks that a container does not run as root. Raises ContainerConfigError.
 
     `uid` and `username` are those of its image.
     """
@@ -112,12 +112,12 @@ def check_run_as_non_root(pod: Pod, container: Container, uid: int | None, usern
     place = f'(pod: "{pod.metadata.name}_{pod.metadata.namespace}({pod.metadata.uid})", container: {container.name})'
     user = _run_as_user(pod, container)
     if user == 0:
-        raise ConfigError(f"container's runAsUser breaks non-root policy {place}")
+        raise ContainerConfigError(f"container's runAsUser breaks non-root policy {place}")
     if user is None and uid == 0:
-        raise ConfigError(f"container has runAsNonRoot and image will run as root {place}")
+        raise ContainerConfigError(f"container has runAsNonRoot and image will run as root {place}")
     if user is None and uid is None and username:
         reason = f"image has non-numeric user ({username}), cannot verify user is non-root"
-        raise ConfigError(f"container has runAsNonRoot and {reason} {place}")
+        raise ContainerConfigError(f"container has runAsNonRoot and {reason} {place}")
 
 
 def _run_as_user(pod: Pod, container: Container) -> int | None:

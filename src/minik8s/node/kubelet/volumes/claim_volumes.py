@@ -14,10 +14,10 @@ import msgspec
 from minik8s.api.core_v1 import HostPathVolumeSource, PersistentVolume, PersistentVolumeClaim, Pod
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.volumes import volume_matching
-from minik8s.node.kubelet.spec.downward_api import ConfigError
+from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 from minik8s.node.kubelet.spec.pod_containers import all_containers
 from minik8s.node.kubelet.volumes import csi_paths, nfs
-from minik8s.node.kubelet.volumes.ownership import change_group_below
+from minik8s.node.kubelet.volumes.ownership import change_group_recursively
 
 Claimed = Mapping[str, PersistentVolume]
 """PersistentVolumes by the name of the pod's volume."""
@@ -26,7 +26,7 @@ Claimed = Mapping[str, PersistentVolume]
 def check_binding(claim: PersistentVolumeClaim, volume: PersistentVolume) -> None:
     """Checks that claim and volume are bound to each other: a pod must never get a volume of another claim.
 
-    Raises ConfigError.
+    Raises ContainerConfigError.
     """
     assert volume.spec is not None and volume.metadata is not None
     if (
@@ -34,21 +34,21 @@ def check_binding(claim: PersistentVolumeClaim, volume: PersistentVolume) -> Non
         or not volume.spec.claimRef.uid
         or not volume_matching.is_reserved_for_claim(volume, claim)
     ):
-        raise ConfigError(f'volume "{volume.metadata.name}" is not bound to claim "{key_of(claim)}"')
+        raise ContainerConfigError(f'volume "{volume.metadata.name}" is not bound to claim "{key_of(claim)}"')
 
 
 def check_volume_mode(pod: Pod, name: str, volume: PersistentVolume) -> None:
-    """Checks that containers use the pod's volume `name` according to its volumeMode. Raises ConfigError."""
+    """Checks that containers use the pod's volume `name` according to its volumeMode. Raises ContainerConfigError."""
     assert volume.spec is not None
     mode = volume.spec.volumeMode or "Filesystem"
     for container in all_containers(pod):
         wrong = (container.volumeDevices if mode == "Filesystem" else container.volumeMounts) or ()
         if any(container.name == name for container in wrong):
             field = "volumeDevices" if mode == "Filesystem" else "volumeMounts"
-            raise ConfigError(f"volume {name} has volumeMode {mode}, but is specified in {field}")
+            raise ContainerConfigError(f"volume {name} has volumeMode {mode}, but is specified in {field}")
 
 
-def in_current_directory(volume: PersistentVolume, local_volumes: Path | None) -> PersistentVolume:
+def volume_rebased_to_data_dir(volume: PersistentVolume, local_volumes: Path | None) -> PersistentVolume:
     """Returns a volume of the cluster's own provisioner with its path in the current data directory.
 
     The data directory may have been moved or copied since the volume was created: the old path is then that of another
@@ -81,7 +81,7 @@ def volume_source_path(volume: PersistentVolume, home: Path, network: Path | Non
     """Returns the directory or device of a PersistentVolume, for the pod with the directory `home`.
 
     Creates the directory if the volume has type DirectoryOrCreate. Storage servers are reached from the namespace
-    `network`; None: from this process's. Blocking. Raises ConfigError or OSError.
+    `network`; None: from this process's. Blocking. Raises ContainerConfigError or OSError.
     """
     assert volume.spec is not None and volume.metadata is not None
     spec, name = volume.spec, volume.metadata.name or ""
@@ -98,20 +98,20 @@ def volume_source_path(volume: PersistentVolume, home: Path, network: Path | Non
         path = home / "volumes/kubernetes.io~nfs" / name
         nfs.mount(path, spec.nfs, spec.mountOptions or (), network=network)
     else:
-        raise ConfigError(
+        raise ContainerConfigError(
             f'volume "{name}" has an unsupported type: only csi, hostPath, iscsi, local and nfs are supported'
         )
     if not path.exists():
-        raise ConfigError(f'path "{path}" does not exist')
+        raise ContainerConfigError(f'path "{path}" does not exist')
     if is_block and not path.is_block_device():
-        raise ConfigError(f'path "{path}" of volume "{name}" is not a block device')
+        raise ContainerConfigError(f'path "{path}" of volume "{name}" is not a block device')
     return path
 
 
-def link_volume(
+def symlink_volume_into_pod(
     place: Path, volume: PersistentVolume, home: Path, network: Path | None = None, *, writer: Pod | None = None
 ) -> None:
-    """Makes `place` a link to a volume, for the pod with the directory `home`. Blocking. Raises ConfigError or
+    """Makes `place` a link to a volume, for the pod with the directory `home`. Blocking. Raises ContainerConfigError or
     OSError.
 
     `writer` is the pod, unless it may only read the volume. The files get its group before the link exists, so that
@@ -121,7 +121,7 @@ def link_volume(
     if _is_link_to(place, target):
         return
     if writer is not None:
-        give_to_group(target, volume, writer, home)
+        apply_fs_group(target, volume, writer, home)
     place.parent.mkdir(parents=True, exist_ok=True)
     place.unlink(missing_ok=True)
     place.symlink_to(target)
@@ -134,7 +134,7 @@ def _is_link_to(place: Path, target: Path) -> bool:
         return False
 
 
-def give_to_group(target: Path, volume: PersistentVolume, pod: Pod, home: Path) -> None:
+def apply_fs_group(target: Path, volume: PersistentVolume, pod: Pod, home: Path) -> None:
     """Changes the group of a local volume's files to the pod's fsGroup, unless a pod uses the volume already. Blocking.
 
     Volumes of other kinds keep their files as they are, or a driver's rules apply. So do those of the cluster's own
@@ -150,4 +150,4 @@ def give_to_group(target: Path, volume: PersistentVolume, pod: Pod, home: Path) 
         return
     with suppress(PermissionError):
         is_lazy = security.fsGroupChangePolicy == "OnRootMismatch"
-        change_group_below(target, security.fsGroup, only_if_root_differs=is_lazy)
+        change_group_recursively(target, security.fsGroup, only_if_root_differs=is_lazy)

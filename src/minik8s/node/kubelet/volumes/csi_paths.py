@@ -71,7 +71,7 @@ def device_path(home: Path, name: str) -> Path:
     return home / "volumeDevices" / PLUGIN / name
 
 
-def record_use(root: Path, use: PodVolumeUseRecord) -> None:
+def write_volume_use_record(root: Path, use: PodVolumeUseRecord) -> None:
     """Records a use, and creates the directories that drivers expect. Raises OSError."""
     staging, target = staging_path(root, use), target_path(root, use)
     target.parent.mkdir(parents=True, exist_ok=True, mode=0o750)
@@ -89,12 +89,12 @@ def record_use(root: Path, use: PodVolumeUseRecord) -> None:
         link.symlink_to(target)
 
 
-def clear_target(root: Path, use: PodVolumeUseRecord) -> None:
+def remove_target_path(root: Path, use: PodVolumeUseRecord) -> None:
     """Removes the target path after a driver has unpublished. Raises OSError if it still contains files."""
     _remove_mount_point(target_path(root, use))
 
 
-def clear_staging(root: Path, use: PodVolumeUseRecord) -> None:
+def remove_staging_path(root: Path, use: PodVolumeUseRecord) -> None:
     """Removes the staging path after a driver has unstaged, or has never staged. Raises OSError if it is not empty."""
     staging = staging_path(root, use)
     _remove_mount_point(staging)
@@ -116,7 +116,7 @@ def delete_use_record(root: Path, use: PodVolumeUseRecord) -> None:
     _remove_mount_point(place)
 
 
-def recorded_uses(root: Path) -> list[PodVolumeUseRecord]:
+def read_volume_use_records(root: Path) -> list[PodVolumeUseRecord]:
     """Returns all recorded uses."""
     files = [(file, file.parents[3].name) for file in (root / "pods").glob(f"*/volumes/{PLUGIN}/*/{_DATA}")]
     for link in (root / "pods").glob(f"*/volumeDevices/{PLUGIN}/*"):

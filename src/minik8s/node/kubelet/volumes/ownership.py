@@ -11,7 +11,7 @@ from pathlib import Path
 _FILE, _DIRECTORY = 0o660, stat.S_ISGID | 0o770
 
 
-def change_group_below(root: Path, group: int, *, only_if_root_differs: bool = False) -> None:
+def change_group_recursively(root: Path, group: int, *, only_if_root_differs: bool = False) -> None:
     """Changes group and permissions of everything below `root`. Raises OSError.
 
     `root` itself comes last: it shows that the change is complete.

@@ -35,7 +35,7 @@ def open_sub_path(volume: Path, sub_path: str, *, create: bool = False) -> Itera
         stack.callback(os.close, parent)
         mode = stat.S_IMODE(os.fstat(parent).st_mode)
         for name in _resolve_links(volume, sub_path).parts:
-            parent = _open_entry(name, parent, mode if create else None)
+            parent = _open_or_create_path_component(name, parent, mode if create else None)
             stack.callback(os.close, parent)
             if stat.S_ISLNK(os.fstat(parent).st_mode):
                 raise SubPathEscapesVolume
@@ -52,7 +52,7 @@ def bind_sub_path(volume: Path, sub_path: str, place: Path) -> None:
         kernel.mount("", place, flags=kernel.MS_SLAVE | kernel.MS_REC)
 
 
-def marked_sub_path(volume: Path, sub_path: str) -> str:
+def sub_path_with_dot_separator(volume: Path, sub_path: str) -> str:
     """Returns a path in a volume as `VOLUME/./PATH`, and creates it if it is missing. Raises SubPathEscapesVolume,
     OSError.
 
@@ -78,7 +78,7 @@ def _resolve_links(volume: Path, sub_path: str) -> Path:
     return path.relative_to(root)
 
 
-def _open_entry(name: str, parent: int, mode: int | None) -> int:
+def _open_or_create_path_component(name: str, parent: int, mode: int | None) -> int:
     """Opens an entry of a directory, or the link with that name. With `mode`, a missing one becomes a directory."""
     with suppress(FileNotFoundError):
         return os.open(name, os.O_PATH | os.O_NOFOLLOW, dir_fd=parent)
@@ -87,7 +87,7 @@ def _open_entry(name: str, parent: int, mode: int | None) -> int:
     try:
         os.mkdir(name, dir_fd=parent)
     except FileExistsError:  # Another pod uses the same volume.
-        return _open_entry(name, parent, None)
+        return _open_or_create_path_component(name, parent, None)
     directory = os.open(name, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=parent)
     try:
         os.fchmod(directory, mode)  # As upstream. New files get the volume's group, if it has the setgid bit.

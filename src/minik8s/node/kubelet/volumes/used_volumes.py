@@ -9,7 +9,7 @@ from minik8s.api.core_v1 import Pod
 from minik8s.node.kubelet.spec.pod_containers import all_containers
 
 
-def with_used_volumes(pod: Pod) -> Pod:
+def without_unused_volumes(pod: Pod) -> Pod:
     """Returns the pod with only those volumes that a container mounts, or uses as a device."""
     assert pod.spec is not None
     used = {each.name for container in all_containers(pod) for each in container.volumeMounts or ()}

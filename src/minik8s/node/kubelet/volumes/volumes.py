@@ -32,7 +32,7 @@ from minik8s.node.kubelet.spec.configmap_secret_refs import (
     secret_reference,
 )
 from minik8s.node.kubelet.spec.downward_api import (
-    ConfigError,
+    ContainerConfigError,
     NodeFieldValues,
     field_ref_value,
     resource_field_ref_value,
@@ -146,13 +146,13 @@ def set_up(
             elif volume.name in persistent:
                 is_readonly = volume.persistentVolumeClaim is not None and volume.persistentVolumeClaim.readOnly
                 writer = None if is_readonly else pod
-                claim_volumes.link_volume(
+                claim_volumes.symlink_volume_into_pod(
                     host_path(home, volume), persistent[volume.name], home, network, writer=writer
                 )
             else:
                 write_files(host_path(home, volume), volume_files(pod, volume, objects, tokens, addresses), group)
                 _create_nested_mount_points(host_path(home, volume), pod, volume.name)
-        except (OSError, ConfigError) as error:
+        except (OSError, ContainerConfigError) as error:
             raise VolumeError(f'MountVolume.SetUp failed for volume "{volume.name}": {error}') from error
 
 
@@ -234,7 +234,7 @@ def container_mounts(
                 source_path = str(home / sub_paths.DIRECTORY / container.name / str(index))
                 sub_paths.bind_sub_path(path, sub_path, Path(source_path))
             elif sub_path:
-                marked = sub_paths.marked_sub_path(path, sub_path)
+                marked = sub_paths.sub_path_with_dot_separator(path, sub_path)
                 # Only the kubelet makes links in volumes of API objects, and each update changes their targets.
                 source_path = str(path / sub_path) if has_generated_content else marked
         except sub_paths.SubPathEscapesVolume:
@@ -246,7 +246,7 @@ def container_mounts(
     return directory_mounts
 
 
-def can_mounts_fail(container: Container) -> bool:
+def has_mounts_that_can_fail(container: Container) -> bool:
     """Returns whether `container_mounts` or `container_block_devices` may fail although all volumes are set up."""
     return bool(container.volumeDevices) or any(
         mount.subPath or mount.subPathExpr or mount.recursiveReadOnly for mount in container.volumeMounts or ()
@@ -302,12 +302,14 @@ def sub_path_of(mount: VolumeMount, env: Mapping[str, str]) -> str:
 
 
 def volume_files(pod: Pod, volume: Volume, objects: Objects, tokens: Tokens, addresses: NodeFieldValues) -> Files:
-    """Returns the files of a volume that is made of API objects. Raises ConfigError."""
+    """Returns the files of a volume that is made of API objects. Raises ContainerConfigError."""
     if source := volume.configMap:
         mode = _mode_or_default(source.defaultMode)
-        return _files_of_keys(configmap_reference(source.name), source.items, bool(source.optional), mode, objects)
+        return _configmap_or_secret_files(
+            configmap_reference(source.name), source.items, bool(source.optional), mode, objects
+        )
     if kept := volume.secret:
-        return _files_of_keys(
+        return _configmap_or_secret_files(
             secret_reference(kept.secretName),
             kept.items,
             bool(kept.optional),
@@ -324,7 +326,7 @@ def volume_files(pod: Pod, volume: Volume, objects: Objects, tokens: Tokens, add
     for part in volume.projected.sources or ():
         if named := part.configMap or part.secret:
             reference = configmap_reference(named.name) if part.configMap else secret_reference(named.name)
-            files |= _files_of_keys(reference, named.items, bool(named.optional), mode, objects)
+            files |= _configmap_or_secret_files(reference, named.items, bool(named.optional), mode, objects)
         elif part.downwardAPI:
             files |= _downward_api_files(pod, part.downwardAPI.items or (), mode, addresses)
         elif part.serviceAccountToken:
@@ -332,7 +334,7 @@ def volume_files(pod: Pod, volume: Volume, objects: Objects, tokens: Tokens, add
             files[_check_relative_path(path)] = _token_file(pod, tokens[volume.name, path], mode)
         else:
             kinds = [name for name in part.__struct_fields__ if getattr(part, name) is not None]
-            raise ConfigError(f"projected {', '.join(kinds)} is not supported yet")
+            raise ContainerConfigError(f"projected {', '.join(kinds)} is not supported yet")
     return files
 
 
@@ -342,7 +344,7 @@ def _token_file(pod: Pod, token: str, mode: int) -> VolumeFile:
     Only root can change the owner of files.
     """
     assert pod.spec is not None
-    user, security_context = security.common_user_id(pod), pod.spec.securityContext
+    user, security_context = security.uid_shared_by_all_containers(pod), pod.spec.securityContext
     has_group = security_context is not None and security_context.fsGroup is not None
     if os.geteuid() != 0 or (user is None and not has_group):
         return VolumeFile(token.encode(), mode)
@@ -370,7 +372,7 @@ def _create_empty_dir(directory: Path, group: int | None, *, is_new: bool) -> No
         directory.chmod((0o1777 if is_new else 0o777) | (0 if group is None else 0o2000))
 
 
-def _files_of_keys(
+def _configmap_or_secret_files(
     reference: ObjectReference, items: Iterable[KeyToPath] | None, is_optional: bool, mode: int, objects: Objects
 ) -> Files:
     """Returns all keys of an object as files, or only `items` at their paths."""
@@ -378,7 +380,7 @@ def _files_of_keys(
     if source_object is None:
         if is_optional:
             return {}
-        raise ConfigError(f"{reference} not found")
+        raise ContainerConfigError(f"{reference} not found")
     content = configmap_secret_refs.data_as_bytes(source_object)
     if not items:
         return {key: VolumeFile(value, mode) for key, value in content.items()}
@@ -388,7 +390,7 @@ def _files_of_keys(
             files[_check_relative_path(item.path)] = VolumeFile(content[item.key], _mode_or_default(item.mode, mode))
         elif not is_optional:
             kind = "config" if reference.kind == "ConfigMap" else "secret"
-            raise ConfigError(f"references non-existent {kind} key: {item.key}")
+            raise ContainerConfigError(f"references non-existent {kind} key: {item.key}")
     return files
 
 
@@ -412,7 +414,7 @@ def _mode_or_default(mode: int | None, fallback: int = _MODE) -> int:
 
 def _check_relative_path(path: str) -> str:
     if path.startswith("/") or ".." in PurePosixPath(path).parts:
-        raise ConfigError(f'path "{path}" must stay within its volume')
+        raise ContainerConfigError(f'path "{path}" must stay within its volume')
     return str(PurePosixPath(path))
 
 
@@ -429,4 +431,4 @@ def _check_host_path(path: Path, type_: str) -> None:
     }
     tests["BlockDevice"] = path.is_block_device
     if type_ in tests and not tests[type_]():
-        raise ConfigError(f"hostPath type check failed: {path} is not a {type_}")
+        raise ContainerConfigError(f"hostPath type check failed: {path} is not a {type_}")

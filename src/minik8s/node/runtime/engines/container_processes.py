@@ -12,7 +12,7 @@ from pathlib import Path
 import msgspec
 
 from minik8s.node.runtime.engines.engine import ContainerResourceUsage
-from minik8s.node.runtime.engines.shim import ProcessIdentity, read_identity
+from minik8s.node.runtime.engines.shim import ProcessIdentity, read_process_identity
 
 MARK = "MINIK8S_CONTAINER"  # environment variable of all processes of a container: the container's directory
 
@@ -87,7 +87,7 @@ def list_container_processes(programs: Programs) -> Iterator[ContainerProcess]:
 def _still_owns_session_id(program: ProcessIdentity) -> bool:
     # The kernel does not reuse a session ID while the session has processes. So if another process has this ID now, the
     # session of the container is empty.
-    return read_identity(Path(f"/proc/{program.pid}/stat")) in (program, None)
+    return read_process_identity(Path(f"/proc/{program.pid}/stat")) in (program, None)
 
 
 def _container_directory_in_env(environ: bytes) -> str:

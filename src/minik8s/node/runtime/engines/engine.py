@@ -41,7 +41,7 @@ class ContainerExit(msgspec.Struct, frozen=True):
     reason: str = ""  # "": derived from the exit code
 
 
-class ContainerBundle(msgspec.Struct, frozen=True):
+class EngineContainerSpec(msgspec.Struct, frozen=True):
     """A container as engines see it: its ID, directory and configuration, and its sandbox."""
 
     id: str
@@ -96,7 +96,7 @@ class EngineOptions(msgspec.Struct, frozen=True):
     image_limits: ImageLimits = LIMITS
 
 
-class ProgramOutput(Protocol):
+class ContainerOutputStream(Protocol):
     """The interface of an output stream of a container's program."""
 
     async def read(self) -> bytes:
@@ -106,11 +106,11 @@ class ProgramOutput(Protocol):
         """Closes the stream. Do not call it during a read. Can be called twice."""
 
 
-class RunningProgram(Protocol):
+class RunningContainerProcess(Protocol):
     """The interface of a container's running program, which container.py monitors."""
 
     @property
-    def outputs(self) -> Mapping[str, ProgramOutput]:
+    def outputs(self) -> Mapping[str, ContainerOutputStream]:
         """The streams stdout and stderr; only stdout on a terminal."""
 
     async def wait(self) -> None:
@@ -173,38 +173,38 @@ class Engine(Protocol):
     def remove_orphans(self, container_ids: Collection[str]) -> None:
         """Releases what an earlier server kept for containers other than these."""
 
-    def prepare_container(self, bundle: ContainerBundle) -> PreparedContainer:
+    def prepare_container(self, bundle: EngineContainerSpec) -> PreparedContainer:
         """Creates the container's files.
 
         Raises CriCallError if the container can never run, and OSError. Call `discard_container` after a failure, too.
         """
 
-    def discard_container(self, bundle: ContainerBundle) -> None:
+    def discard_container(self, bundle: EngineContainerSpec) -> None:
         """Releases everything that the container uses, whether or not it is running, except for its directory."""
 
-    async def start(self, bundle: ContainerBundle) -> RunningProgram:
+    async def start(self, bundle: EngineContainerSpec) -> RunningContainerProcess:
         """Starts the program. Raises ProgramStartError or OSError, and leaves nothing behind then."""
 
-    def adopt_program(self, bundle: ContainerBundle) -> RunningProgram | None:
+    def adopt_program(self, bundle: EngineContainerSpec) -> RunningContainerProcess | None:
         """Returns the program that an earlier server started, if it is running. Raises OSError."""
 
-    def exec_spec(self, bundle: ContainerBundle, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
+    def exec_spec(self, bundle: EngineContainerSpec, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
         """Returns the specification for an additional command in the running container. Raises CriCallError."""
 
-    def terminate(self, bundle: ContainerBundle) -> bool:
+    def terminate(self, bundle: EngineContainerSpec) -> bool:
         """Sends the stop signal to the program. Returns False if the program is known to ignore it."""
 
-    def kill(self, bundle: ContainerBundle) -> None:
+    def kill(self, bundle: EngineContainerSpec) -> None:
         """Sends SIGKILL to all processes of the container."""
 
-    def collect_exit(self, bundle: ContainerBundle) -> ContainerExit | None:
+    def collect_exit(self, bundle: EngineContainerSpec) -> ContainerExit | None:
         """Returns how the program ended, if that is known. Ends remaining processes of the container. Never fails."""
 
-    def update_resources(self, bundle: ContainerBundle, resources: LinuxContainerResources) -> None:
+    def update_resources(self, bundle: EngineContainerSpec, resources: LinuxContainerResources) -> None:
         """Changes the resource limits of a running container. Raises CriCallError."""
 
-    def usage(self, bundles: Sequence[ContainerBundle]) -> Mapping[str, ContainerResourceUsage]:
+    def usage(self, bundles: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
         """Returns the resource usage of running containers by ID. Containers that have just ended may be missing."""
 
-    def writable_layer_usage(self, bundle: ContainerBundle) -> DiskUsage:
+    def writable_layer_usage(self, bundle: EngineContainerSpec) -> DiskUsage:
         """Returns the size of the container's writable layer. Blocks while it examines all files."""

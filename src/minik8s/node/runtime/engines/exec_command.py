@@ -157,7 +157,9 @@ async def run_to_completion(task: ExecSpec, timeout_s: float) -> CommandResult:
     assert command.stderr
     try:
         async with asyncio.timeout(timeout_s or None):
-            outputs = await asyncio.gather(_read_bounded(command.stdout), _read_bounded(command.stderr))
+            outputs = await asyncio.gather(
+                _read_output_up_to_limit(command.stdout), _read_output_up_to_limit(command.stderr)
+            )
             await command.wait_without_reaping()
     except BaseException as error:
         command.kill()
@@ -181,12 +183,12 @@ def _spawn(task: ExecSpec, *before: str, **streams: Any) -> "subprocess.Popen[by
         return subprocess.Popen(argv, bufsize=0, cwd=task.cwd, env=task.env, **streams)
 
     try:
-        return signal_guard.call_with_filter(start) if task.is_guarded else start()
+        return signal_guard.call_with_seccomp_filter(start) if task.is_guarded else start()
     except OSError as error:
         raise operation_failed(f'exec: "{task.argv[0]}": {error.strerror}') from error
 
 
-async def _read_bounded(source: PipeReader) -> bytes:
+async def _read_output_up_to_limit(source: PipeReader) -> bytes:
     """Reads all output, and drops what exceeds the limit, so that the command can end."""
     kept = bytearray()
     while data := await source.read():

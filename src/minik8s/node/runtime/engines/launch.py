@@ -16,7 +16,7 @@ START_TIMEOUT_S = 10.0
 
 
 class ShimmedProgram:
-    """A container's program that runs under a shim, with its output pipes. Implements `RunningProgram`."""
+    """A container's program that runs under a shim, with its output pipes. Implements `RunningContainerProcess`."""
 
     def __init__(self, home: Path, *, has_terminal: bool) -> None:
         """Opens the pipes in the container's directory. Raises OSError."""
@@ -47,7 +47,7 @@ class ShimmedProgram:
 
 def find_running_program(home: Path, *, has_terminal: bool) -> ShimmedProgram | None:
     """Returns the program of the container in `home` if its shim is running. Raises OSError."""
-    owner = shim.read_identity(home / "shim")
+    owner = shim.read_process_identity(home / "shim")
     if owner is None or not owner.is_alive():
         return None
     try:
@@ -95,7 +95,7 @@ async def _spawn_shim(home: Path, task: ExecSpec, *, has_terminal: bool) -> shim
         raise ProgramStartError("the shim did not report the program's pid in time") from error
     finally:
         os.close(reader)
-    owner = shim.read_identity(home / "shim")
+    owner = shim.read_process_identity(home / "shim")
     if owner is None or owner.pid != shim_pid:
         raise ProgramStartError("the shim did not start; is /bin/sh a POSIX shell?")
     return owner
@@ -116,7 +116,7 @@ def _kill_shim_and_program(home: Path, shim_pid: int) -> None:
     A program that has not started yet ends by itself, as the pipe on which it reports its start is closed.
     """
     os.kill(shim_pid, signal.SIGKILL)
-    if (program := shim.read_identity(home / "pid")) and program.is_alive():
+    if (program := shim.read_process_identity(home / "pid")) and program.is_alive():
         with contextlib.suppress(ProcessLookupError):
             os.killpg(program.pid, signal.SIGKILL)
     with contextlib.suppress(ChildProcessError):  # the shim of an earlier server is not our child

@@ -15,7 +15,7 @@ from pathlib import Path
 import msgspec
 
 from minik8s.node.runtime.engines.container_paths import ContainerPaths
-from minik8s.node.runtime.engines.engine import ContainerBundle
+from minik8s.node.runtime.engines.engine import EngineContainerSpec
 from minik8s.node.runtime.engines.oci.etc_files import render_resolv_conf
 from minik8s.node.runtime.errors import invalid_argument
 
@@ -42,7 +42,7 @@ class BindMount(msgspec.Struct, frozen=True):
     restrictions: Sequence[str] = ()  # such as nosuid
 
 
-def prepare_rootfs(bundle: ContainerBundle, *, has_proc: bool) -> None:
+def prepare_rootfs(bundle: EngineContainerSpec, *, has_proc: bool) -> None:
     """Creates `rootfs` and the table of mounts. With `has_proc`, /proc shows only the container's processes.
 
     Raises OSError, CriCallError.
@@ -75,12 +75,12 @@ def prepare_rootfs(bundle: ContainerBundle, *, has_proc: bool) -> None:
     (bundle.home / TABLE).write_bytes(b"".join(lines))
 
 
-def is_laid_out(home: Path) -> bool:
+def uses_mount_namespace(home: Path) -> bool:
     """Returns whether the container in this directory was created for a mount namespace."""
     return (home / TABLE).exists()
 
 
-def container_paths(bundle: ContainerBundle) -> ContainerPaths:
+def container_paths(bundle: EngineContainerSpec) -> ContainerPaths:
     """Returns the working directory and paths of the container's programs."""
     mounts = _sorted_bind_mounts(bundle)
 
@@ -120,7 +120,7 @@ def mirror_host_directory(source: Path, place: Path, rooms: Mapping[Path, bool])
             yield entry, place / name
 
 
-def _sorted_bind_mounts(bundle: ContainerBundle) -> list[BindMount]:
+def _sorted_bind_mounts(bundle: EngineContainerSpec) -> list[BindMount]:
     """Returns the mounts of the container, outer ones first."""
     resolver = bundle.home / "resolv.conf"
     mounts = {RESOLV_CONF: BindMount(resolver, RESOLV_CONF, RESOLV_CONF.resolve())} if resolver.exists() else {}
@@ -166,7 +166,7 @@ def _mount_options(mount: BindMount) -> str:
     return ",".join(["rbind,rprivate", access, *restrictions])
 
 
-def _proc_mount_lines(bundle: ContainerBundle, place: Path) -> Iterator[bytes]:
+def _proc_mount_lines(bundle: EngineContainerSpec, place: Path) -> Iterator[bytes]:
     """Yields the mounts for /proc.
 
     The paths that CRI marks as read-only could change the machine or end all its processes.

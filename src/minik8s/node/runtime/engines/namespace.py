@@ -15,7 +15,7 @@ from pathlib import Path
 import msgspec
 
 from minik8s.node.runtime.engines import join_pid_namespace, mount_namespace
-from minik8s.node.runtime.engines.engine import ContainerBundle
+from minik8s.node.runtime.engines.engine import EngineContainerSpec
 from minik8s.node.runtime.engines.shim import TOOLS
 from minik8s.wire.cri.api_pb2 import ContainerConfig, Mount, PodSandboxConfig
 
@@ -59,7 +59,7 @@ class NamespaceSupport(msgspec.Struct, frozen=True):
 
     def mount_setup_script(self, home: Path) -> str:
         """Returns the shell commands that set up the mounts before the container's program starts."""
-        return _VIEW if mount_namespace.is_laid_out(home) else _PROC if self.has_proc else ""
+        return _VIEW if mount_namespace.uses_mount_namespace(home) else _PROC if self.has_proc else ""
 
     @property
     def drop_privileges_prefix(self) -> list[str]:
@@ -75,7 +75,7 @@ def detect_namespaces(scratch: Path, *, has_view: bool) -> NamespaceSupport | st
     errors = []
     for has_proc, is_user in itertools.product((True, False), (False, True)):
         namespaces = NamespaceSupport(has_view, has_proc, is_user)
-        if not (error := _trial_run_error(namespaces, scratch)):
+        if not (error := _test_container_error(namespaces, scratch)):
             return namespaces
         errors.append(error)
     return errors[1]
@@ -115,7 +115,7 @@ def _tool_path(name: str) -> str:
     return shutil.which(name, path=TOOLS) or name
 
 
-def _trial_run_error(namespaces: NamespaceSupport, scratch: Path) -> str:
+def _test_container_error(namespaces: NamespaceSupport, scratch: Path) -> str:
     """Returns the reason why a test container with a volume cannot run in these namespaces; "" if it can."""
     shutil.rmtree(scratch, ignore_errors=True)
     scratch.mkdir()
@@ -123,7 +123,7 @@ def _trial_run_error(namespaces: NamespaceSupport, scratch: Path) -> str:
     sandbox = PodSandboxConfig(hostname="probe")
     try:
         if namespaces.has_view:
-            bundle = ContainerBundle("", scratch, ContainerConfig(mounts=mounts), "", sandbox)
+            bundle = EngineContainerSpec("", scratch, ContainerConfig(mounts=mounts), "", sandbox)
             mount_namespace.prepare_rootfs(bundle, has_proc=namespaces.has_proc)
         script = f'dir=$1; shift; {namespaces.mount_setup_script(scratch)}exec "$@"'
         line = [

@@ -12,7 +12,7 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-from minik8s.node.runtime.engines.shim import TOOLS, ProcessIdentity, read_identity
+from minik8s.node.runtime.engines.shim import TOOLS, ProcessIdentity, read_process_identity
 from minik8s.node.runtime.errors import operation_failed
 
 _HOLD = """\
@@ -48,7 +48,7 @@ def was_started(home: Path) -> bool:
 
 def find_process(home: Path) -> ProcessIdentity | None:
     """Returns the pause process if it is running."""
-    first = read_identity(home / "pause")
+    first = read_process_identity(home / "pause")
     return first if first and first.is_alive() else None
 
 

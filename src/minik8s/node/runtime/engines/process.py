@@ -24,9 +24,9 @@ from minik8s.node.runtime.engines import mount_namespace, namespace, pause, shim
 from minik8s.node.runtime.engines.container_paths import ContainerPaths
 from minik8s.node.runtime.engines.container_processes import MARK, list_container_processes
 from minik8s.node.runtime.engines.engine import (
-    ContainerBundle,
     ContainerExit,
     ContainerResourceUsage,
+    EngineContainerSpec,
     EngineOptions,
     PreparedContainer,
     ProgramStartError,
@@ -35,7 +35,7 @@ from minik8s.node.runtime.engines.exec_command import ExecSpec
 from minik8s.node.runtime.engines.kill import kill_processes
 from minik8s.node.runtime.engines.launch import ShimmedProgram, find_running_program, launch, read_exit
 from minik8s.node.runtime.engines.loopback import LoopbackAddressAllocator
-from minik8s.node.runtime.engines.writable_layer import DiskUsage, usage_since
+from minik8s.node.runtime.engines.writable_layer import DiskUsage, disk_usage_of_changed_files
 from minik8s.node.runtime.errors import invalid_argument, operation_failed, unimplemented
 from minik8s.node.runtime.images.stub_image_service import StubImageService, image_id
 from minik8s.node.runtime.state import RuntimeStateStore, SandboxRecord
@@ -118,9 +118,9 @@ class ProcessEngine:
     def remove_orphans(self, container_ids: Collection[str]) -> None:
         pass
 
-    def prepare_container(self, bundle: ContainerBundle) -> PreparedContainer:
-        check_profiles(bundle)
-        check_hooks(bundle)
+    def prepare_container(self, bundle: EngineContainerSpec) -> PreparedContainer:
+        reject_localhost_profiles(bundle)
+        reject_cdi_hooks_and_mounts(bundle)
         shim.make_pipes(bundle.home, has_stdin=bundle.config.stdin, has_terminal=bundle.config.tty)
         if any(mount.image.image for mount in bundle.config.mounts):
             raise unimplemented('ImageVolumeMountFailed: the engine "process" has no images to mount')
@@ -129,13 +129,13 @@ class ProcessEngine:
             mount_namespace.prepare_rootfs(bundle, has_proc=self._namespaces.has_proc)
         else:
             volume_links.link_volumes(bundle)
-        check_supported(bundle)
+        check_container_has_command(bundle)
         return PreparedContainer(image_id(bundle.config.image.image))
 
-    def discard_container(self, bundle: ContainerBundle) -> None:
+    def discard_container(self, bundle: EngineContainerSpec) -> None:
         self._cpu.pop(bundle.id, None)
 
-    async def start(self, bundle: ContainerBundle) -> ShimmedProgram:
+    async def start(self, bundle: EngineContainerSpec) -> ShimmedProgram:
         config = bundle.config
         try:
             command_spec = replace(
@@ -143,7 +143,7 @@ class ProcessEngine:
             )
         except OSError as error:
             raise ProgramStartError(f'chdir "{config.working_dir}": {error.strerror}') from error
-        if mount_namespace.is_laid_out(bundle.home) and not (self._namespaces and self._namespaces.has_view):
+        if mount_namespace.uses_mount_namespace(bundle.home) and not (self._namespaces and self._namespaces.has_view):
             raise ProgramStartError(
                 "the container was created for a mount namespace, which this runtime does not support"
             )
@@ -156,10 +156,10 @@ class ProcessEngine:
             )
         return await launch(bundle.home, command_spec, has_terminal=config.tty)
 
-    def adopt_program(self, bundle: ContainerBundle) -> ShimmedProgram | None:
+    def adopt_program(self, bundle: EngineContainerSpec) -> ShimmedProgram | None:
         return find_running_program(bundle.home, has_terminal=bundle.config.tty)
 
-    def exec_spec(self, bundle: ContainerBundle, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
+    def exec_spec(self, bundle: EngineContainerSpec, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
         try:
             command_spec = replace(_command_exec_spec(bundle, argv), is_guarded=self._is_guarded)
             if (program := _main_process(bundle)) and (
@@ -170,7 +170,7 @@ class ProcessEngine:
             raise operation_failed(f'chdir "{bundle.config.working_dir}": {error.strerror}') from error
         return replace(command_spec, env={"TERM": "xterm", **command_spec.env}) if has_terminal else command_spec
 
-    def terminate(self, bundle: ContainerBundle) -> bool:
+    def terminate(self, bundle: EngineContainerSpec) -> bool:
         # As in containerd, only the program gets the signal.
         program = _main_process(bundle)
         if program is None or not program.is_alive():
@@ -179,18 +179,18 @@ class ProcessEngine:
             os.kill(program.pid, signal.SIGTERM)
         return namespace.is_affected_by_signal(program.pid, signal.SIGTERM)
 
-    def kill(self, bundle: ContainerBundle) -> None:
+    def kill(self, bundle: EngineContainerSpec) -> None:
         kill_processes(member.pid for member in list_container_processes({str(bundle.home): _main_process(bundle)}))
 
-    def collect_exit(self, bundle: ContainerBundle) -> ContainerExit | None:
+    def collect_exit(self, bundle: EngineContainerSpec) -> ContainerExit | None:
         end = read_exit(bundle.home)
         self.kill(bundle)
         return end
 
-    def update_resources(self, bundle: ContainerBundle, resources: LinuxContainerResources) -> None:
+    def update_resources(self, bundle: EngineContainerSpec, resources: LinuxContainerResources) -> None:
         """Does nothing, as this engine has no limits."""
 
-    def usage(self, bundles: Sequence[ContainerBundle]) -> Mapping[str, ContainerResourceUsage]:
+    def usage(self, bundles: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
         usages: dict[str, ContainerResourceUsage] = {}
         names = {str(bundle.home): bundle.id for bundle in bundles}
         for member in list_container_processes({str(bundle.home): _main_process(bundle) for bundle in bundles}):
@@ -198,11 +198,11 @@ class ProcessEngine:
             usages[name] = process_usage + usages[name] if name in usages else process_usage
         return {name: replace(usage, cpu_ns=self._total_cpu_ns(name, usage.cpu_ns)) for name, usage in usages.items()}
 
-    def writable_layer_usage(self, bundle: ContainerBundle) -> DiskUsage:
+    def writable_layer_usage(self, bundle: EngineContainerSpec) -> DiskUsage:
         """Counts only files that are deleted with the container; others belong to the machine."""
-        return usage_since(bundle.home / "pid", bundle.home / "rootfs")
+        return disk_usage_of_changed_files(bundle.home / "pid", bundle.home / "rootfs")
 
-    def _pid_namespace_target(self, bundle: ContainerBundle) -> int | None:
+    def _pid_namespace_target(self, bundle: EngineContainerSpec) -> int | None:
         """Returns a process whose PID namespace the container joins, or None for a new namespace.
 
         Raises ProgramStartError.
@@ -212,7 +212,7 @@ class ProcessEngine:
         if self._namespaces is None:
             return None
         if options.pid == NamespaceMode.TARGET:
-            first = shim.read_identity(self._state.container_directory(options.target_id) / "pid")
+            first = shim.read_process_identity(self._state.container_directory(options.target_id) / "pid")
             if first is None or not first.is_alive():
                 raise ProgramStartError(f'target container "{options.target_id}" is not running')
         elif options.pid == NamespaceMode.POD and pause.was_started(home):
@@ -231,7 +231,7 @@ class ProcessEngine:
         return total
 
 
-def check_profiles(bundle: ContainerBundle) -> None:
+def reject_localhost_profiles(bundle: EngineContainerSpec) -> None:
     """Raises CriCallError if the container needs a profile of the node, as this engine cannot apply any."""
     security = bundle.config.linux.security_context
     for name, profile in {"seccomp": security.seccomp, "AppArmor": security.apparmor}.items():
@@ -242,7 +242,7 @@ def check_profiles(bundle: ContainerBundle) -> None:
             )
 
 
-def check_hooks(bundle: ContainerBundle) -> None:
+def reject_cdi_hooks_and_mounts(bundle: EngineContainerSpec) -> None:
     """Raises CriCallError if the container's devices need hooks or file systems, which need an OCI runtime."""
     if bundle.edits.hooks or bundle.edits.file_systems:
         what = "run hooks" if bundle.edits.hooks else f"mount a {bundle.edits.file_systems[0]['type']}"
@@ -251,7 +251,7 @@ def check_hooks(bundle: ContainerBundle) -> None:
         )
 
 
-def check_supported(bundle: ContainerBundle) -> None:
+def check_container_has_command(bundle: EngineContainerSpec) -> None:
     """Raises CriCallError if this engine can never run the container.
 
     Call it after the container's files are created.
@@ -275,7 +275,7 @@ def check_supported(bundle: ContainerBundle) -> None:
     )
 
 
-def container_environment(bundle: ContainerBundle, place: ContainerPaths) -> dict[str, str]:
+def container_environment(bundle: EngineContainerSpec, place: ContainerPaths) -> dict[str, str]:
     """Returns the complete environment of a container's processes."""
     env = {"PATH": PATH, **place.env}
     if bundle.sandbox.hostname:
@@ -309,12 +309,14 @@ def resolve_program(program: str, env: Mapping[str, str], place: ContainerPaths)
     raise ProgramStartError(f'exec: "{program}": executable file not found in $PATH')
 
 
-def _command_exec_spec(bundle: ContainerBundle, command: Sequence[str]) -> ExecSpec:
+def _command_exec_spec(bundle: EngineContainerSpec, command: Sequence[str]) -> ExecSpec:
     """Returns the specification for a command with the container's environment and working directory.
 
     Raises ProgramStartError, OSError.
     """
-    place = (mount_namespace if mount_namespace.is_laid_out(bundle.home) else volume_links).container_paths(bundle)
+    place = (mount_namespace if mount_namespace.uses_mount_namespace(bundle.home) else volume_links).container_paths(
+        bundle
+    )
     env = container_environment(bundle, place)
     return ExecSpec([resolve_program(command[0], env, place), *command[1:]], place.cwd, env)
 
@@ -323,5 +325,5 @@ def _shares_processes(config: PodSandboxConfig) -> bool:
     return config.linux.security_context.namespace_options.pid == NamespaceMode.POD
 
 
-def _main_process(bundle: ContainerBundle) -> shim.ProcessIdentity | None:
-    return shim.read_identity(bundle.home / "pid")
+def _main_process(bundle: EngineContainerSpec) -> shim.ProcessIdentity | None:
+    return shim.read_process_identity(bundle.home / "pid")

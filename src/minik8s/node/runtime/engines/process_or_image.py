@@ -10,16 +10,21 @@ from pathlib import Path
 
 from minik8s.kit.time.clock import Clock
 from minik8s.node.runtime.engines.engine import (
-    ContainerBundle,
     ContainerExit,
     ContainerResourceUsage,
     Engine,
+    EngineContainerSpec,
     EngineOptions,
     PreparedContainer,
-    RunningProgram,
+    RunningContainerProcess,
 )
 from minik8s.node.runtime.engines.exec_command import ExecSpec
-from minik8s.node.runtime.engines.process import PATH, ProcessEngine, check_hooks, check_profiles
+from minik8s.node.runtime.engines.process import (
+    PATH,
+    ProcessEngine,
+    reject_cdi_hooks_and_mounts,
+    reject_localhost_profiles,
+)
 from minik8s.node.runtime.engines.rootless_images import bundle as bundles
 from minik8s.node.runtime.engines.rootless_images.engine import RootlessImageEngine
 from minik8s.node.runtime.engines.rootless_images.pod_network import PodNetworkSettings
@@ -32,7 +37,7 @@ from minik8s.node.runtime.state import RuntimeStateStore, SandboxRecord
 from minik8s.wire.cri.api_pb2 import LinuxContainerResources, PodSandboxConfig
 
 
-def process_engine(state: RuntimeStateStore, options: EngineOptions, clock: Clock) -> Engine:
+def create_process_engine(state: RuntimeStateStore, options: EngineOptions, clock: Clock) -> Engine:
     """Returns the engine `process`, with support for images if there is an image directory."""
     programs = ProcessEngine(state, options, clock)
     if options.image_dir is None:
@@ -74,7 +79,7 @@ class ProcessOrImageEngine:
             return False
         self._pods[record.id] = _pod_network_settings(record.ip, PodSandboxConfig.FromString(record.config))
         if self._rooted.has_pod(record.id):
-            await self._rooted.open_pod(record.id, self._pods[record.id])
+            await self._rooted.ensure_pod_first_process(record.id, self._pods[record.id])
         return True
 
     async def start_sandbox(self, record: SandboxRecord, config: PodSandboxConfig) -> Sequence[str]:
@@ -83,7 +88,7 @@ class ProcessOrImageEngine:
         return addresses
 
     async def stop_sandbox(self, record: SandboxRecord, config: PodSandboxConfig) -> None:
-        self._rooted.close_pod(record.id)
+        self._rooted.stop_pod_process_and_network(record.id)
         self._pods.pop(record.id, None)
         await self._programs.stop_sandbox(record, config)
 
@@ -98,51 +103,51 @@ class ProcessOrImageEngine:
     def remove_orphans(self, container_ids: Collection[str]) -> None:
         self._rooted.remove_orphans(container_ids)
 
-    def prepare_container(self, bundle: ContainerBundle) -> PreparedContainer:
+    def prepare_container(self, bundle: EngineContainerSpec) -> PreparedContainer:
         if self._is_from_image(bundle):
-            check_profiles(bundle)
-            check_hooks(bundle)
+            reject_localhost_profiles(bundle)
+            reject_cdi_hooks_and_mounts(bundle)
             return PreparedContainer(self._rooted.prepare_container(bundle, self._pods[bundle.sandbox_id].ip))
         return self._programs.prepare_container(bundle)
 
-    def discard_container(self, bundle: ContainerBundle) -> None:
+    def discard_container(self, bundle: EngineContainerSpec) -> None:
         self._engine_for(bundle).discard_container(bundle)
 
-    async def start(self, bundle: ContainerBundle) -> RunningProgram:
-        if bundles.is_laid_out(bundle.home):
+    async def start(self, bundle: EngineContainerSpec) -> RunningContainerProcess:
+        if bundles.is_image_container(bundle.home):
             return await self._rooted.start(bundle, self._pods[bundle.sandbox_id])
         return await self._programs.start(bundle)
 
-    def adopt_program(self, bundle: ContainerBundle) -> RunningProgram | None:
+    def adopt_program(self, bundle: EngineContainerSpec) -> RunningContainerProcess | None:
         return self._engine_for(bundle).adopt_program(bundle)
 
-    def exec_spec(self, bundle: ContainerBundle, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
+    def exec_spec(self, bundle: EngineContainerSpec, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
         return self._engine_for(bundle).exec_spec(bundle, argv, has_terminal=has_terminal)
 
-    def terminate(self, bundle: ContainerBundle) -> bool:
+    def terminate(self, bundle: EngineContainerSpec) -> bool:
         return self._engine_for(bundle).terminate(bundle)
 
-    def kill(self, bundle: ContainerBundle) -> None:
+    def kill(self, bundle: EngineContainerSpec) -> None:
         self._engine_for(bundle).kill(bundle)
 
-    def collect_exit(self, bundle: ContainerBundle) -> ContainerExit | None:
+    def collect_exit(self, bundle: EngineContainerSpec) -> ContainerExit | None:
         return self._engine_for(bundle).collect_exit(bundle)
 
-    def update_resources(self, bundle: ContainerBundle, resources: LinuxContainerResources) -> None:
+    def update_resources(self, bundle: EngineContainerSpec, resources: LinuxContainerResources) -> None:
         """Does nothing, as this engine has no limits."""
 
-    def usage(self, containers: Sequence[ContainerBundle]) -> Mapping[str, ContainerResourceUsage]:
-        rooted = [bundle for bundle in containers if bundles.is_laid_out(bundle.home)]
-        programs = [bundle for bundle in containers if not bundles.is_laid_out(bundle.home)]
+    def usage(self, containers: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
+        rooted = [bundle for bundle in containers if bundles.is_image_container(bundle.home)]
+        programs = [bundle for bundle in containers if not bundles.is_image_container(bundle.home)]
         return {**self._rooted.usage(rooted), **self._programs.usage(programs)}
 
-    def writable_layer_usage(self, bundle: ContainerBundle) -> DiskUsage:
+    def writable_layer_usage(self, bundle: EngineContainerSpec) -> DiskUsage:
         return self._engine_for(bundle).writable_layer_usage(bundle)
 
-    def _engine_for(self, bundle: ContainerBundle) -> "RootlessImageEngine | ProcessEngine":
-        return self._rooted if bundles.is_laid_out(bundle.home) else self._programs
+    def _engine_for(self, bundle: EngineContainerSpec) -> "RootlessImageEngine | ProcessEngine":
+        return self._rooted if bundles.is_image_container(bundle.home) else self._programs
 
-    def _is_from_image(self, bundle: ContainerBundle) -> bool:
+    def _is_from_image(self, bundle: EngineContainerSpec) -> bool:
         """Returns whether the container runs from its image.
 
         Programs in its volumes count as programs of this machine.

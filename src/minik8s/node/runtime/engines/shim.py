@@ -88,10 +88,10 @@ class ProcessIdentity(msgspec.Struct, frozen=True):
 
     def is_alive(self) -> bool:
         """Returns whether the process is running. Zombies do not count."""
-        return read_identity(Path(f"/proc/{self.pid}/stat")) == self
+        return read_process_identity(Path(f"/proc/{self.pid}/stat")) == self
 
 
-def read_identity(path: Path) -> ProcessIdentity | None:
+def read_process_identity(path: Path) -> ProcessIdentity | None:
     """Reads a process from a file with a line of /proc/PID/stat; None if the file does not exist or it is a zombie."""
     try:
         text = path.read_text()
@@ -114,12 +114,12 @@ def make_pipes(home: Path, *, has_stdin: bool, has_terminal: bool) -> None:
 
 def open_reader(home: Path, name: str) -> IO[bytes]:
     """Opens the FIFO `name` for reading, even if it has no writer. Raises OSError."""
-    return open(home / name, "rb", 0, opener=_open_at_once)
+    return open(home / name, "rb", 0, opener=_open_nonblocking)
 
 
 def open_writer(home: Path, name: str) -> IO[bytes]:
     """Opens the FIFO `name` for writing. Raises OSError if it has no reader or does not exist."""
-    return open(home / name, "wb", 0, opener=_open_at_once)
+    return open(home / name, "wb", 0, opener=_open_nonblocking)
 
 
 def write_control_fifo(home: Path, name: str, what: bytes) -> None:
@@ -153,7 +153,7 @@ def spawn(home: Path, task: ExecSpec, started_fd: int, *, has_terminal: bool) ->
         )
 
     try:
-        return signal_guard.call_with_filter(start) if task.is_guarded else start()
+        return signal_guard.call_with_seccomp_filter(start) if task.is_guarded else start()
     finally:
         if has_terminal:
             os.close(master)
@@ -180,5 +180,5 @@ def _terminal_file_actions(home: Path, master: int, slave: int) -> list[tuple[An
     ]
 
 
-def _open_at_once(path: str, flags: int) -> int:
+def _open_nonblocking(path: str, flags: int) -> int:
     return os.open(path, flags & ~(os.O_CREAT | os.O_TRUNC) | os.O_NONBLOCK | os.O_CLOEXEC)

@@ -34,23 +34,23 @@ def unsupported_reason() -> str:
     if machine not in _CALLS:
         return f"no filter for {machine}"
     try:
-        call_with_filter(lambda: None)
+        call_with_seccomp_filter(lambda: None)
     except OSError as error:
         return str(error)
     return ""
 
 
-def call_with_filter(function: Callable[[], T]) -> T:
+def call_with_seccomp_filter(function: Callable[[], T]) -> T:
     """Calls `function`; processes that it starts have the filter. Raises OSError if the filter does not work."""
 
     def call() -> T:
-        kernel.install_seccomp_filter(signal_filter(os.uname().machine))
+        kernel.install_seccomp_filter(build_seccomp_filter(os.uname().machine))
         return function()
 
-    return kernel.in_new_thread(call)
+    return kernel.call_in_new_thread(call)
 
 
-def signal_filter(machine: str) -> bytes:
+def build_seccomp_filter(machine: str) -> bytes:
     """Returns the seccomp filter as a BPF program."""
     number, calls = _CALLS[machine]
     ends = [(_RETURN, 0, 0, _ALLOW), (_RETURN, 0, 0, _REFUSE)]

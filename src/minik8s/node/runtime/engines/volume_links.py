@@ -8,11 +8,11 @@ import os
 from pathlib import Path, PurePosixPath
 
 from minik8s.node.runtime.engines.container_paths import ContainerPaths
-from minik8s.node.runtime.engines.engine import ContainerBundle
+from minik8s.node.runtime.engines.engine import EngineContainerSpec
 from minik8s.node.runtime.errors import invalid_argument
 
 
-def link_volumes(bundle: ContainerBundle) -> None:
+def link_volumes(bundle: EngineContainerSpec) -> None:
     """Creates the container's root directory with links to its volumes. Raises OSError, CriCallError."""
     root = bundle.home / "rootfs"
     (root / "tmp").mkdir(parents=True, mode=0o700)
@@ -29,7 +29,7 @@ def link_volumes(bundle: ContainerBundle) -> None:
         place.symlink_to(mount.host_path)
 
 
-def container_paths(bundle: ContainerBundle) -> ContainerPaths:
+def container_paths(bundle: EngineContainerSpec) -> ContainerPaths:
     """Returns the working directory and paths of the container's programs. May create the directory. Raises OSError."""
     root = bundle.home / "rootfs"
     env = {"HOME": str(root), "TMPDIR": str(root / "tmp"), "CONTAINER_ROOT": str(root)}

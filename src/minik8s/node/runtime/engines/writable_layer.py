@@ -22,7 +22,7 @@ def directory_usage(directory: Path) -> DiskUsage:
     return _total_usage(_stat_files(directory))
 
 
-def usage_since(marker: Path, directory: Path) -> DiskUsage:
+def disk_usage_of_changed_files(marker: Path, directory: Path) -> DiskUsage:
     """Returns the disk usage of the files in a directory that changed after the file `marker` was written.
 
     Returns zero if `marker` does not exist.

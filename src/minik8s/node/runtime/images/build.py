@@ -48,7 +48,7 @@ class HostPathInImage(msgspec.Struct, frozen=True):
     target: str  # without a leading slash; "" for the root directory
 
 
-def parse_item(text: str) -> HostPathInImage:
+def parse_host_path_argument(text: str) -> HostPathInImage:
     """Parses `PATH[:TARGET]`, or the name of a program.
 
     By default a directory becomes the root, and a program keeps its path.
@@ -78,7 +78,7 @@ def build_image(output: Path, name: str, items: Sequence[HostPathInImage], comma
         config = _encode_json(
             architecture=image_architecture(os.uname().machine),
             os="linux",
-            config={"Env": [f"PATH={_search_path(items)}"], "Cmd": list(command) or programs[:1]},
+            config={"Env": [f"PATH={_image_path_env_value(items)}"], "Cmd": list(command) or programs[:1]},
             rootfs={"type": "layers", "diff_ids": [diff_id]},
         )
         manifest = _encode_json(
@@ -111,7 +111,7 @@ def build_image(output: Path, name: str, items: Sequence[HostPathInImage], comma
             scratch.unlink(missing_ok=True)
 
 
-def _search_path(items: Sequence[HostPathInImage]) -> str:
+def _image_path_env_value(items: Sequence[HostPathInImage]) -> str:
     """Returns the PATH of the image: the usual directories, and those of its programs."""
     programs = [item for item in items if item.source.is_file() and os.access(item.source, os.X_OK)]
     return ":".join(
@@ -132,16 +132,16 @@ def _add_image_files(tar: tarfile.TarFile, items: Sequence[HostPathInImage]) -> 
     libraries: set[str] = set()
     for item in items:
         if item.source.is_dir():
-            tar.add(item.source, item.target or ".", filter=_owned_by_root)
+            tar.add(item.source, item.target or ".", filter=_set_owner_to_root)
             if item.target:  # a root directory contains its own libraries
                 libraries.update(_shared_libraries(*item.source.rglob("*.so")))
             continue
-        tar.add(item.source.resolve(), item.target, filter=_owned_by_root)
+        tar.add(item.source.resolve(), item.target, filter=_set_owner_to_root)
         libraries.update(_shared_libraries(item.source))
         for applet in _busybox_applets(item.source):
             _add_link(tar, str(Path(item.target).with_name(applet)), Path(item.target).name)
     for library in sorted(libraries):
-        tar.add(Path(library).resolve(), library.strip("/"), filter=_owned_by_root)
+        tar.add(Path(library).resolve(), library.strip("/"), filter=_set_owner_to_root)
 
 
 def _usr_merged_path(target: str) -> str:
@@ -163,7 +163,7 @@ def _command_output(*command: str) -> str:
     return subprocess.run(command, capture_output=True, text=True, timeout=_TOOL_TIMEOUT_S, check=False).stdout
 
 
-def _owned_by_root(entry: tarfile.TarInfo) -> tarfile.TarInfo:
+def _set_owner_to_root(entry: tarfile.TarInfo) -> tarfile.TarInfo:
     entry.uid = entry.gid = 0
     entry.uname = entry.gname = "root"
     return entry

@@ -48,11 +48,11 @@ class ContentStore:
         return data if hashlib.sha256(data).hexdigest() == digest_hex(digest) else None
 
     def save_document(self, document: bytes) -> None:
-        """Stores a document. Call it within `prevent_collection`."""
+        """Stores a document. Call it within `prevent_garbage_collection`."""
         write_atomically(self.root / "documents" / hashlib.sha256(document).hexdigest(), document)
 
     @contextlib.contextmanager
-    def prevent_collection(self, store: Path) -> Iterator[None]:
+    def prevent_garbage_collection(self, store: Path) -> Iterator[None]:
         """Prevents garbage collection within the context, so that content without an image is kept."""
         self.root.mkdir(parents=True, exist_ok=True, mode=0o700)
         if os.geteuid() == 0 and not kernel.is_in_user_namespace():
@@ -84,11 +84,14 @@ class ContentStore:
             yield
 
     def make_scratch_directory(self) -> Path:
-        """Returns a new directory for unfinished work, within `prevent_collection` or `try_collection_lock`."""
+        """Returns a new directory for unfinished work.
+
+        Call it within `prevent_garbage_collection` or `try_garbage_collection_lock`.
+        """
         return Path(tempfile.mkdtemp(dir=self.root / "work"))
 
     @contextlib.contextmanager
-    def try_collection_lock(self) -> Iterator[bool]:
+    def try_garbage_collection_lock(self) -> Iterator[bool]:
         """Yields whether garbage can be collected.
 
         If another process is adding content, that process collects it afterwards.
@@ -104,7 +107,7 @@ class ContentStore:
             else:
                 yield True
 
-    def linked_stores(self) -> list[Path]:
+    def linked_image_stores(self) -> list[Path]:
         """Returns the image stores that use this content. Removes the links to deleted stores."""
         stores = [self.root]
         for link in (self.root / "stores").glob("*"):
@@ -114,8 +117,8 @@ class ContentStore:
                 link.unlink(missing_ok=True)
         return stores
 
-    def move_unneeded_away(self, needed: Collection[str]) -> list[Path]:
-        """Moves all content except `needed` (file names) away, within `try_collection_lock`.
+    def move_garbage_to_scratch(self, needed: Collection[str]) -> list[Path]:
+        """Moves all content except `needed` (file names) away, within `try_garbage_collection_lock`.
 
         The caller deletes the returned paths.
         """
@@ -128,7 +131,7 @@ class ContentStore:
         return list((self.root / "work").iterdir())
 
 
-def own_subdirectory(pool: Path) -> Path:
+def current_user_subdirectory(pool: Path) -> Path:
     """Returns the current user's part of a shared directory: only stores with the same file owners share content."""
     return pool / subdirectory_name(os.geteuid(), Path("/proc/self/uid_map").read_text())
 

@@ -57,7 +57,7 @@ class _DockerConfig(msgspec.Struct, rename="camel"):
     cred_helpers: dict[str, str] = {}
 
 
-class _HelperOutput(msgspec.Struct, rename="pascal"):
+class _CredentialHelperOutput(msgspec.Struct, rename="pascal"):
     """The output of a credential helper."""
 
     username: str = ""
@@ -92,7 +92,7 @@ class DockerCredentialStore:
         return nobody
 
 
-def host_of(address: str) -> str:
+def registry_host_of(address: str) -> str:
     """Returns the host and port of a URL or repository name. Docker Hub's host names all become one."""
     host = urlsplit(address if "://" in address else f"//{address}").netloc
     return DEFAULT_DOMAIN if host in _DOCKER_HUB_HOSTS else host
@@ -116,7 +116,7 @@ def _longest_matching_key(entries: Iterable[str], name: str) -> str:
         with contextlib.suppress(ValueError):  # ignore invalid addresses
             part = urlsplit(key if "://" in key else f"//{key}").path.strip("/")
             part = "" if part in ("v1", "v2") else part
-            if host_of(key) == host and (not part or f"{path}/".startswith(f"{part}/")):
+            if registry_host_of(key) == host and (not part or f"{path}/".startswith(f"{part}/")):
                 fitting.append((part, key))
     return max(fitting)[1]
 
@@ -148,7 +148,7 @@ def _run_credential_helper(helper: str, address: str) -> RegistryCredentials:
             message = (done.stdout or done.stderr).decode(errors="replace").strip()[:200]
             is_unknown = "credentials not found" in message  # the message of all helpers
             return ANONYMOUS if is_unknown else RegistryCredentials(error=f"{program}: {message or done.returncode}")
-        answer = msgspec.json.decode(done.stdout, type=_HelperOutput)
+        answer = msgspec.json.decode(done.stdout, type=_CredentialHelperOutput)
     except FileNotFoundError:
         return RegistryCredentials(error=f"{program}: executable file not found in $PATH")
     except (OSError, subprocess.TimeoutExpired, msgspec.DecodeError) as error:

@@ -37,7 +37,7 @@ class _ImageRecord(msgspec.Struct):
     documents: list[str] = []  # digests of its manifest, indexes and configuration
 
 
-class _NameRecord(msgspec.Struct):
+class _ImageNameRecord(msgspec.Struct):
     """An image name as it is stored on disk."""
 
     reference: str
@@ -51,7 +51,7 @@ class ImageRecords:
     """
 
     def __init__(self, root: Path, pool: Path | None = None) -> None:
-        """`pool` is the directory in which a new store shares its content with others. Raises NewerFormat."""
+        """`pool` is the directory in which a new store shares its content with others. Raises DataFormatTooNewError."""
         self._root = root
         if (root / "shared").is_symlink():
             pool = (root / "shared").resolve()
@@ -63,14 +63,14 @@ class ImageRecords:
                 format_versions.check_format_version(place, int((place / "format").read_text()), FORMAT)
 
     @contextlib.contextmanager
-    def prevent_collection(self) -> Iterator[None]:
+    def prevent_garbage_collection(self) -> Iterator[None]:
         """Prevents garbage collection within the context, so that layers without an image are kept."""
         for name in _DIRECTORIES:
             (self._root / name).mkdir(parents=True, exist_ok=True, mode=0o700)
         if self.content.root != self._root:
             with contextlib.suppress(FileExistsError):
                 (self._root / "shared").symlink_to(relative_link_target(self.content.root, self._root))
-        with self.content.prevent_collection(self._root):
+        with self.content.prevent_garbage_collection(self._root):
             yield
 
     def save(
@@ -80,13 +80,13 @@ class ImageRecords:
 
     def assign_name(self, reference: str, image_id: str) -> None:
         """Assigns a name to this image, and removes it from any other."""
-        _write_record(self._name_path(reference), _NameRecord(reference, image_id))
+        _write_record(self._name_path(reference), _ImageNameRecord(reference, image_id))
 
     def find(self, image_id: str) -> Image | None:
         return next(iter(self._load_images([image_id])), None)
 
     def find_by_name(self, reference: str) -> Image | None:
-        record = _read_record(self._name_path(reference), _NameRecord)
+        record = _read_record(self._name_path(reference), _ImageNameRecord)
         return self.find(record.image) if record else None
 
     def images(self) -> list[Image]:
@@ -99,7 +99,10 @@ class ImageRecords:
         self._image_path(image_id).unlink(missing_ok=True)
 
     def hold_layers(self, holder: str, image: Image) -> None:
-        """Keeps the image's layers for `holder`. Call it within `prevent_collection`, or they could be deleted."""
+        """Keeps the image's layers for `holder`.
+
+        Call it within `prevent_garbage_collection`, or they could be deleted.
+        """
         _write_record(self._root / "holds" / holder, [layer.name for layer in image.layers])
 
     def release_layers(self, holder: str) -> None:
@@ -110,14 +113,16 @@ class ImageRecords:
 
     def collect_garbage(self) -> None:
         """Deletes the content that no store needs, unless a newer release uses one of the stores."""
-        with self.content.try_collection_lock() as may:
+        with self.content.try_garbage_collection_lock() as may:
             if not may:
                 return
             try:
-                needed = set().union(*(ImageRecords(store).needed_content() for store in self.content.linked_stores()))
-            except format_versions.NewerFormat:
+                needed = set().union(
+                    *(ImageRecords(store).needed_content() for store in self.content.linked_image_stores())
+                )
+            except format_versions.DataFormatTooNewError:
                 return
-            surplus = self.content.move_unneeded_away(needed)
+            surplus = self.content.move_garbage_to_scratch(needed)
         for path in surplus:
             shutil.rmtree(path, ignore_errors=True)
 
@@ -151,9 +156,9 @@ class ImageRecords:
                     layers=layers,
                 )
 
-    def _load_name_records(self) -> Iterator[tuple[Path, _NameRecord]]:
+    def _load_name_records(self) -> Iterator[tuple[Path, _ImageNameRecord]]:
         for path in (self._root / "names").glob("*.json"):
-            if record := _read_record(path, _NameRecord):
+            if record := _read_record(path, _ImageNameRecord):
                 yield path, record
 
     def _image_path(self, image_id: str) -> Path:

@@ -21,7 +21,7 @@ from minik8s.api.syntax.image_names import DEFAULT_DOMAIN
 from minik8s.kit.crypto.tls import context_trusting_ca, system_trust_context
 from minik8s.kit.net.proxies import NO_PROXIES, ProxySettings
 from minik8s.node.runtime.errors import invalid_argument, operation_failed
-from minik8s.node.runtime.images.logins import host_of
+from minik8s.node.runtime.images.logins import registry_host_of
 
 
 class RegistriesConfig(msgspec.Struct, frozen=True):
@@ -92,10 +92,10 @@ def hosts_for_domain(domain: str, mirrors: Iterable[str] = (), directories: Iter
 
     `mirrors` are URLs, `directories` are configuration directories.
     """
-    servers = [RegistryHost(f"{url.rstrip('/')}/v2", is_own=host_of(url) == domain) for url in mirrors]
+    servers = [RegistryHost(f"{url.rstrip('/')}/v2", is_own=registry_host_of(url) == domain) for url in mirrors]
     for directory in directories:
         for name in (_domain_directory_name(domain), domain, "_default"):
-            if _has_settings(directory / name):
+            if _is_accessible_directory(directory / name):
                 return [*servers, *_configured_hosts(domain, directory / name)]
     return [*servers, *_default_hosts(domain)]
 
@@ -129,7 +129,7 @@ def is_loopback(url: str) -> bool:
         return host == "localhost"
 
 
-def _has_settings(directory: Path) -> bool:
+def _is_accessible_directory(directory: Path) -> bool:
     try:
         return directory.is_dir()
     except PermissionError:
@@ -185,7 +185,7 @@ def _host_from_settings(url: str, settings: _HostSettings, directory: Path, doma
     clients = [settings.client] if isinstance(settings.client, str) else settings.client
     return RegistryHost(
         url,
-        is_own=host_of(url) == domain,
+        is_own=registry_host_of(url) == domain,
         resolves="resolve" in can,
         pulls="pull" in can,
         headers={key: each if isinstance(each, str) else ", ".join(each) for key, each in settings.header.items()},

@@ -14,7 +14,7 @@ from minik8s.kit.linux import kernel
 from minik8s.kit.time.clock import Clock
 from minik8s.node.runtime.errors import invalid_argument
 from minik8s.node.runtime.images.image import Image
-from minik8s.node.runtime.images.logins import RegistryCredentials, host_of
+from minik8s.node.runtime.images.logins import RegistryCredentials, registry_host_of
 from minik8s.node.runtime.images.progress import PullProgress
 from minik8s.node.runtime.images.reference import parse_reference
 from minik8s.node.runtime.images.store import ImageStore
@@ -38,7 +38,7 @@ class ImageService:
         progress = self._pulls[name] = PullProgress()
         try:
             if self._network:
-                image = await self._pull_in_namespace(self._network, name, credentials, progress)
+                image = await self._pull_in_network_namespace(self._network, name, credentials, progress)
             else:
                 image = await self._store.pull(name, credentials, progress)
         finally:
@@ -46,12 +46,12 @@ class ImageService:
                 del self._pulls[name]
         return cri.PullImageResponse(image_ref=image.id)
 
-    async def _pull_in_namespace(
+    async def _pull_in_network_namespace(
         self, network: Path, name: str, credentials: RegistryCredentials, progress: PullProgress
     ) -> Image:
         if not self._elsewhere:
             # A separate store object, as asyncio locks belong to one event loop.
-            self._elsewhere = self._store.copy_for_other_loop(), _start_loop_in_namespace(network)
+            self._elsewhere = self._store.clone_for_other_event_loop(), _start_event_loop_in_netns(network)
         store, loop = self._elsewhere
         pull = store.pull(name, credentials, progress)
         return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(pull, loop))
@@ -83,7 +83,7 @@ class ImageService:
         return cri.ImageFsInfoResponse(image_filesystems=[usage])
 
 
-def _start_loop_in_namespace(network: Path) -> asyncio.AbstractEventLoop:
+def _start_event_loop_in_netns(network: Path) -> asyncio.AbstractEventLoop:
     """Starts an event loop in that network namespace, in a thread that runs until the process ends. Raises OSError."""
     loop, entered = asyncio.new_event_loop(), Future[None]()
 
@@ -103,7 +103,7 @@ def _start_loop_in_namespace(network: Path) -> asyncio.AbstractEventLoop:
 
 def credentials_for(domain: str, auth: cri.AuthConfig) -> RegistryCredentials:
     """Returns the credentials in `auth` if they are for this registry. Raises CriCallError."""
-    if auth.server_address and host_of(auth.server_address) != host_of(domain):
+    if auth.server_address and registry_host_of(auth.server_address) != registry_host_of(domain):
         return RegistryCredentials()
     username, password = auth.username, auth.password
     if auth.auth and not username and not auth.identity_token:

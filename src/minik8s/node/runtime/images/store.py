@@ -64,7 +64,7 @@ class ImageStore:
         self._layers = LayerFetcher(self._content, limits)
         self._cleaner = ThreadPoolExecutor(1, "collect")  # runs one collection at a time
 
-    def copy_for_other_loop(self) -> "ImageStore":
+    def clone_for_other_event_loop(self) -> "ImageStore":
         """Returns an object for the same store that can be used in another event loop."""
         return ImageStore(self.root, self.registries, self.content_directory, self.limits)
 
@@ -144,7 +144,7 @@ class ImageStore:
 
         Holds survive restarts.
         """
-        with self._records.prevent_collection():
+        with self._records.prevent_garbage_collection():
             image = self.find(name)
             if not image:
                 raise not_found("image", name)
@@ -172,7 +172,7 @@ class ImageStore:
     async def _scratch_directory(self) -> AsyncIterator[Path]:
         """Yields a directory for unfinished work. Deletes it afterwards, and collects garbage."""
         try:
-            with self._records.prevent_collection():
+            with self._records.prevent_garbage_collection():
                 scratch = self._content.make_scratch_directory()
                 try:
                     yield scratch

@@ -15,7 +15,7 @@ from minik8s.api.volumes.attachments import attachment_name
 from minik8s.client.client import Client
 from minik8s.client.csi_connection import CsiConnectionError
 from minik8s.kit.linux import kernel
-from minik8s.node.kubelet.pod_eviction.eviction_manager import tree_on_disk
+from minik8s.node.kubelet.pod_eviction.eviction_manager import walk_same_filesystem
 from minik8s.node.kubelet.spec.downward_api import NodeFieldValues
 from minik8s.node.kubelet.volumes import csi_paths, volumes
 from minik8s.node.kubelet.volumes.csi import sources
@@ -184,7 +184,7 @@ def test_volume_setup_and_teardown_recover_from_a_driver_or_kubelet_crash_at_any
                     assert error.is_passing
                 except Crash:
                     node.start()
-                    assert await node.volumes.load_records() <= {"u1"}
+                    assert await node.volumes.load_volume_use_records() <= {"u1"}
 
         await insist(lambda: node.volumes.set_up(pod, {"v": behind(size="2Gi", **mode)}))
         assert [*driver.published.values()] == ["h-pv-1"]
@@ -214,7 +214,7 @@ def test_volumes_of_a_pod_deleted_while_the_kubelet_was_down_are_released(root, 
         node = Node(root, StrictDriver(tmp_path / "data"))
         await node.volumes.set_up(user(), {"v": behind()})
         node.start()
-        assert await node.volumes.load_records() == {"u1"}
+        assert await node.volumes.load_volume_use_records() == {"u1"}
         await node.volumes.release("u1")
         assert not node.driver.staged and not node.files()
 
@@ -256,7 +256,7 @@ def test_failed_node_unstage_volume_does_not_block_pod_cleanup_and_is_retried(ro
         await node.volumes.release("u1")
         if is_restarted:
             node.start()
-            assert not await node.volumes.load_records()
+            assert not await node.volumes.load_volume_use_records()
         assert len(node.api.node["status"]["volumesInUse"]) == 1
         assert not await node.volumes.unstage_unused()
         await node.volumes.set_up(user("u2"), {"v": found})
@@ -379,7 +379,7 @@ def test_volume_leaves_volumes_in_use_after_an_api_outage(root, tmp_path, is_kil
         api.is_away = False
         if is_killed:
             node.start()
-            assert not await node.volumes.load_records()
+            assert not await node.volumes.load_volume_use_records()
         else:
             await node.volumes.release("u1")
         assert api.node["status"]["volumesInUse"] == []
@@ -618,6 +618,6 @@ def test_driver_mounts_do_not_count_as_node_disk_usage(tmp_path):
     try:
         for place in ("mount/large", "small"):
             (tmp_path / place).touch()
-        assert [path.name for path in tree_on_disk([tmp_path])] == ["small"]
+        assert [path.name for path in walk_same_filesystem([tmp_path])] == ["small"]
     finally:
         kernel.unmount(tmp_path / "mount")

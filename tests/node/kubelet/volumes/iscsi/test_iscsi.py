@@ -92,7 +92,7 @@ def test_disk_is_attached_for_its_first_pod_and_detached_after_its_last(machine,
         await node.volumes.set_up(other, {})
         assert [line.split(" /")[0] for line in run()] == ["mount --bind", "mount -o remount,bind,ro"]
         node.start()  # A kubelet that was killed finds what it has to do.
-        await node.volumes.load_records()
+        await node.volumes.load_volume_use_records()
         await node.volumes.release("u1")
         assert not Path(os.environ["NOTES"]).exists()
         await node.volumes.release("u2")

@@ -6,7 +6,7 @@ import os
 import pytest
 
 from minik8s.node.runtime.cdi import DeviceNode, OciContainerEdits
-from minik8s.node.runtime.engines.engine import ContainerBundle
+from minik8s.node.runtime.engines.engine import EngineContainerSpec
 from minik8s.node.runtime.engines.oci import cgroup
 from minik8s.node.runtime.engines.oci.bundle import cgroup_path, make_bundle, signal_number
 from minik8s.node.runtime.engines.oci.sandbox import OciSandbox
@@ -34,7 +34,7 @@ def test_huge_etc_passwd_in_an_image_is_read_only_up_to_a_size_limit(tmp_path):
     pod, config = cri.PodSandboxConfig(), cri.ContainerConfig()
     for part in (pod, config):
         part.linux.security_context.namespace_options.pid = cri.NamespaceMode.CONTAINER
-    bundle = ContainerBundle("c1", home, config, "s1", pod)
+    bundle = EngineContainerSpec("c1", home, config, "s1", pod)
     make_bundle(bundle, image, OciSandbox("s1", tmp_path, pod), HostFeatures("x86_64", (), 0), target="")
     assert json.loads((home / "config.json").read_text())["process"]["user"]["uid"] == 1000
 
@@ -44,7 +44,7 @@ def test_cdi_hooks_and_device_nodes_are_written_to_the_oci_spec(tmp_path):
     for part in (pod, config):
         part.linux.security_context.namespace_options.pid = cri.NamespaceMode.CONTAINER
     hooks = {"createContainer": [{"path": "/bin/links"}]}
-    bundle = ContainerBundle(
+    bundle = EngineContainerSpec(
         "c1", tmp_path, config, "s1", pod, edits=OciContainerEdits(hooks, [DeviceNode("/dev/new", "b", 1, 7)])
     )
     image = Image("", (), (), 0, ImageConfig(user="5:6"), ())

@@ -11,7 +11,7 @@ import pytest
 from minik8s.kit.linux import kernel
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.runtime.container import Container
-from minik8s.node.runtime.engines.engine import ContainerBundle, EngineOptions
+from minik8s.node.runtime.engines.engine import EngineContainerSpec, EngineOptions
 from minik8s.node.runtime.engines.oci import image_copies
 from minik8s.node.runtime.engines.oci.engine import OciEngine
 from minik8s.node.runtime.images.store import ImageStore
@@ -39,7 +39,7 @@ def test_runtime_cleanup_keeps_image_layers_used_by_containers_of_another_runtim
     )
     home = roots[0] / "containers/c1"
     home.mkdir(parents=True)
-    one.prepare_container(ContainerBundle("c1", home, config, "s1", pod))
+    one.prepare_container(EngineContainerSpec("c1", home, config, "s1", pod))
     other.remove_orphans([])
     asyncio.run(store.remove(loaded.id))
     assert loaded.layers[0].exists()
@@ -64,7 +64,7 @@ def test_volumes_that_an_image_declares_are_mounted(tmp_path):
     home = tmp_path / "containers/c1"
     home.mkdir(parents=True)
     engine = OciEngine(RuntimeStateStore(tmp_path), EngineOptions(image_dir=store.root), SystemClock())
-    engine.prepare_container(ContainerBundle("c1", home, config, "s1", pod))
+    engine.prepare_container(EngineContainerSpec("c1", home, config, "s1", pod))
     mounts = {one["destination"]: one["source"] for one in json.loads((home / "config.json").read_text())["mounts"]}
     assert mounts["/mine"] == str(tmp_path)
     assert list(Path(mounts["/new"]).iterdir()) == []
@@ -104,7 +104,7 @@ def test_container_rootfs_is_unmounted_even_if_runc_delete_fails(tmp_path):
         kernel.mount("none", "/", flags=_PRIVATE)
         kernel.mount("none", home / "rootfs", "tmpfs")
         assert kernel.is_mounted(home / "rootfs")
-        engine.collect_exit(ContainerBundle("c1", home, cri.ContainerConfig(), "s1", cri.PodSandboxConfig()))
+        engine.collect_exit(EngineContainerSpec("c1", home, cri.ContainerConfig(), "s1", cri.PodSandboxConfig()))
         return kernel.is_mounted(home / "rootfs")
 
-    assert not kernel.in_new_thread(is_left)
+    assert not kernel.call_in_new_thread(is_left)

@@ -86,8 +86,8 @@ def overlaid(tmp_path: Path, layers: list[Path]) -> Iterator[Path]:
 
 
 def test_image_is_copied_where_overlays_are_unsupported(tmp_path: Path, layers: list[Path], overlaid: Path) -> None:
-    assert overlay.support_error(tmp_path) == ""
-    assert overlay.support_error(overlaid)
+    assert overlay.overlay_unsupported_reason(tmp_path) == ""
+    assert overlay.overlay_unsupported_reason(overlaid)
     place = home(overlaid / "container", layers)
     overlay.mount(place)
     assert not kernel.is_mounted(place / "rootfs")

@@ -2,18 +2,18 @@
 
 import pytest
 
-from minik8s.node.runtime.engines.oci.mounts import Mounts, render_mounts
+from minik8s.node.runtime.engines.oci.mounts import OciSpecMounts, render_mounts
 from minik8s.node.runtime.errors import CriCallError
 from minik8s.wire.cri.api_pb2 import Mount, MountPropagation
 
 FILES = {"/etc/hosts": "/pod/hosts", "/dev/shm": "/pod/shm"}
 
 
-def render(*volumes: Mount, is_privileged: bool = False, is_readonly: bool = False) -> Mounts:
+def render(*volumes: Mount, is_privileged: bool = False, is_readonly: bool = False) -> OciSpecMounts:
     return render_mounts(volumes, FILES, is_privileged=is_privileged, is_readonly=is_readonly)
 
 
-def options(mounts: Mounts) -> dict[str, list[str]]:
+def options(mounts: OciSpecMounts) -> dict[str, list[str]]:
     return {entry["destination"]: entry["options"] for entry in mounts.entries}
 
 

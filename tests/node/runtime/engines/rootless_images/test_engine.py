@@ -12,7 +12,7 @@ import pytest
 
 from minik8s.node.runtime.engines.engine import ProgramStartError
 from minik8s.node.runtime.engines.rootless_images import engine as rooted
-from minik8s.node.runtime.engines.shim import read_identity
+from minik8s.node.runtime.engines.shim import read_process_identity
 from tests.waiting import until
 
 AROUND: Any = SimpleNamespace(ip="127.0.1.1")
@@ -29,13 +29,13 @@ def engine_in(home: Path, monkeypatch: pytest.MonkeyPatch, *program: str) -> roo
 def test_restarted_runtime_finds_and_stops_the_sandbox_process(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def scenario() -> None:
         engine = engine_in(tmp_path, monkeypatch, "sleep", "1000")
-        opening = asyncio.create_task(engine.open_pod("p", AROUND))
+        opening = asyncio.create_task(engine.ensure_pod_first_process("p", AROUND))
         await until(lambda: engine.has_pod("p"))
         opening.cancel()  # The network is not there yet, and this runtime goes.
         await asyncio.wait([opening])
-        first = read_identity(tmp_path / "first")
+        first = read_process_identity(tmp_path / "first")
         assert first and first.is_alive()
-        engine_in(tmp_path, monkeypatch).close_pod("p")
+        engine_in(tmp_path, monkeypatch).stop_pod_process_and_network("p")
         await until(lambda: not first.is_alive())
 
     asyncio.run(scenario())
@@ -44,14 +44,14 @@ def test_restarted_runtime_finds_and_stops_the_sandbox_process(tmp_path: Path, m
 def test_network_failure_reports_the_reason(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     engine = engine_in(tmp_path, monkeypatch, "sh", "-c", "echo no user namespaces >&2")
     with pytest.raises(ProgramStartError, match="no user namespaces"):
-        asyncio.run(engine.open_pod("p", AROUND))
+        asyncio.run(engine.ensure_pod_first_process("p", AROUND))
 
 
 def test_pod_network_setup_times_out_with_an_error(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(rooted, "START_TIMEOUT_S", 0.05)
     engine = engine_in(tmp_path, monkeypatch, "sleep", "1000")
     with pytest.raises(ProgramStartError, match=r"in 0\.05 s"):
-        asyncio.run(engine.open_pod("p", AROUND))
+        asyncio.run(engine.ensure_pod_first_process("p", AROUND))
 
 
 def test_sandbox_process_is_killed_if_its_pid_file_cannot_be_written(
@@ -67,7 +67,7 @@ def test_sandbox_process_is_killed_if_its_pid_file_cannot_be_written(
     )
     (tmp_path / "first").mkdir()  # Nothing can be written there.
     with pytest.raises(OSError):
-        asyncio.run(engine.open_pod("p", AROUND))
+        asyncio.run(engine.ensure_pod_first_process("p", AROUND))
     assert started[0].returncode
 
 
@@ -84,14 +84,14 @@ def test_concurrent_pod_starts_create_only_one_sandbox_process(tmp_path: Path, m
 
     async def scenario() -> None:
         monkeypatch.setattr(rooted.run_as_namespace_root, "start", start_slowly)
-        opening = [asyncio.create_task(engine.open_pod("p", AROUND)) for _ in range(2)]
+        opening = [asyncio.create_task(engine.ensure_pod_first_process("p", AROUND)) for _ in range(2)]
         await asyncio.sleep(0.05)
         for task in opening:
             task.cancel()
         await asyncio.sleep(0.05)
         may_go_on.set()
         await asyncio.wait(opening)
-        engine.close_pod("p")
+        engine.stop_pod_process_and_network("p")
 
     asyncio.run(scenario())
     try:

@@ -12,7 +12,7 @@ import msgspec
 
 from minik8s.control.apiserver.admission.dynamic.requests import VersionedAdmissionRequest
 from minik8s.control.apiserver.cel import CelError, CostBudget, Program
-from minik8s.control.apiserver.cel.background_evaluation import evaluate_with_offload
+from minik8s.control.apiserver.cel.background_evaluation import evaluate_in_thread_if_slow
 from minik8s.control.apiserver.cel.environments import compile_with_variables
 from minik8s.control.apiserver.cel.errors import REQUEST_COST_MAX, EvaluationAborted
 from minik8s.control.apiserver.request import authorization as authz
@@ -60,14 +60,14 @@ class RequestCelEvaluator:
 
     async def evaluate(self, program: Program) -> Any:
         """Returns the value of an expression. Raises CelError."""
-        from minik8s.control.apiserver.cel.authorization import AuthorizationNeeded
+        from minik8s.control.apiserver.cel.authorization import AuthorizationResultNeeded
 
         for _ in range(_QUESTIONS_MAX):
             try:
-                return await evaluate_with_offload(
+                return await evaluate_in_thread_if_slow(
                     self.budget, lambda: program.evaluate(self.bindings, self.budget.sub_budget())
                 )
-            except AuthorizationNeeded as undecided:
+            except AuthorizationResultNeeded as undecided:
                 verdict = await self._authorizer.authorize(undecided.question)
                 self._asking.answers[undecided.question] = verdict
         raise CelError(f"more than {_QUESTIONS_MAX} authorizer checks")

@@ -18,7 +18,7 @@ from minik8s.control.apiserver.admission.dynamic.policies import (
     parse_policy,
 )
 from minik8s.control.apiserver.admission.dynamic.requests import OTHER_KINDS, VersionedAdmissionRequest
-from minik8s.control.apiserver.admission.dynamic.webhooks import replace_document
+from minik8s.control.apiserver.admission.dynamic.webhooks import adopt_mutated_object
 from minik8s.control.apiserver.bodies import patch
 from minik8s.control.apiserver.cel import CelError, Program
 from minik8s.control.apiserver.cel.json_values import to_json
@@ -141,7 +141,7 @@ async def _apply_mutations(
         scope.bindings["object"] = shown.object
     try:
         if shown.object != before:
-            await replace_document(shown, document, attributes)
+            await adopt_mutated_object(shown, document, attributes)
     except StatusError as error:
         raise CelError(error.message) from None
 
@@ -163,7 +163,7 @@ def _apply_json_patch(shown: VersionedAdmissionRequest, operations: Any) -> Docu
 def _merge_apply_configuration(shown: VersionedAdmissionRequest, config: Any) -> Document:
     if not isinstance(config, dict):
         raise CelError("the expression must evaluate to an Object")
-    topology = _merge_topology(shown.view.resource or shown.version)
+    topology = _resource_merge_topology(shown.view.resource or shown.version)
     if atomic := list(_atomic_field_paths(topology, config, "")):
         what = "may not mutate atomic arrays, maps or structs"
         raise CelError(f"error applying patch: invalid ApplyConfiguration: {what}: {', '.join(atomic)}")
@@ -171,7 +171,7 @@ def _merge_apply_configuration(shown: VersionedAdmissionRequest, config: Any) ->
     return merged
 
 
-def _merge_topology(resource: Resource) -> ObjectTopology:
+def _resource_merge_topology(resource: Resource) -> ObjectTopology:
     return (
         topology_custom.kind_topology(resource.custom.schema)
         if resource.custom

@@ -31,7 +31,7 @@ OTHER_KINDS = {
 class VersionedAdmissionRequest:
     """An AdmissionRequest in one API version.
 
-    Webhooks and policies change `object`; `convert_changes_back` copies the changes back.
+    Webhooks and policies change `object`; `convert_mutated_object_back` copies the changes back.
     """
 
     version: Resource
@@ -54,7 +54,7 @@ async def build_admission_request(
     version: Resource, document: Document, attributes: AdmissionAttributes
 ) -> VersionedAdmissionRequest:
     """Creates the AdmissionRequest in an API version. Raises StatusError if the objects cannot be converted."""
-    view = _versioned_view(version, attributes)
+    view = _subresource_view_in_version(version, attributes)
     requested = attributes.asked or attributes.resource
     request: Document = {
         "kind": _group_version_kind(version, view, attributes),
@@ -88,7 +88,7 @@ async def build_admission_request(
     return VersionedAdmissionRequest(version, view, request, shown, old)
 
 
-async def convert_changes_back(
+async def convert_mutated_object_back(
     shown: VersionedAdmissionRequest, document: Document, attributes: AdmissionAttributes
 ) -> Document:
     """Returns `document` with the changes in `shown.object`. Raises StatusError if it cannot be converted."""
@@ -106,7 +106,7 @@ async def _convert_document(
     return copy.deepcopy(view.read(document))
 
 
-def _versioned_view(version: Resource, attributes: AdmissionAttributes) -> SubresourceView:
+def _subresource_view_in_version(version: Resource, attributes: AdmissionAttributes) -> SubresourceView:
     if version is (attributes.asked or attributes.resource) or attributes.subresource == "scale":
         return attributes.view
     return version_conversion.view_in_version(version, OBJECT)

@@ -27,7 +27,7 @@ from minik8s.control.apiserver.admission.dynamic.requests import (
     OTHER_KINDS,
     VersionedAdmissionRequest,
     build_admission_request,
-    convert_changes_back,
+    convert_mutated_object_back,
 )
 from minik8s.control.apiserver.bodies import decoding, patch
 from minik8s.control.apiserver.cel import CelError
@@ -103,7 +103,7 @@ class _WebhookPlugin:
             return []
         return [hook for hooks in configured for hook in hooks]
 
-    async def _request_if_matching(
+    async def _build_request_if_matching(
         self, hook: AdmissionWebhook, document: Document, attributes: AdmissionAttributes
     ) -> VersionedAdmissionRequest | None:
         """Returns the request as the webhook receives it, or None if the webhook does not apply. Raises StatusError."""
@@ -247,7 +247,7 @@ class MutatingWebhooks(_WebhookPlugin, AdmissionPlugin):
         self, hook: AdmissionWebhook, document: Document, attributes: AdmissionAttributes, turn: str
     ) -> bool | None:
         """Whether the webhook changed the document, in place. None if it does not apply, or failed."""
-        shown = await self._request_if_matching(hook, document, attributes)
+        shown = await self._build_request_if_matching(hook, document, attributes)
         if shown is None:
             return None
         response = await self._call_with_failure_policy(hook, shown, attributes, is_mutating=True)
@@ -296,10 +296,10 @@ async def apply_json_patch(
         raise errors.internal(str(error)) from None
     if not isinstance(shown.object, dict):
         raise errors.internal("the result of the patch is not an object")
-    await replace_document(shown, document, attributes)
+    await adopt_mutated_object(shown, document, attributes)
 
 
-async def replace_document(
+async def adopt_mutated_object(
     shown: VersionedAdmissionRequest, document: Document, attributes: AdmissionAttributes
 ) -> None:
     """Replaces the document by `shown.object`, after checking its types and setting defaults."""
@@ -309,7 +309,7 @@ async def replace_document(
         shown.object = decoding.check_document(shown.object, model)[0]
     except StatusError as error:
         raise errors.internal(error.message) from None
-    changed = await convert_changes_back(shown, document, attributes)
+    changed = await convert_mutated_object_back(shown, document, attributes)
     document.clear()
     document.update(changed)
     attributes.resource.default(document)
@@ -324,7 +324,7 @@ class ValidatingWebhooks(_WebhookPlugin, AdmissionPlugin):
         """Calls all matching webhooks concurrently. Raises the first rejection, sorted by name."""
         meant = []
         for hook in self._configured_webhooks(attributes):
-            if (shown := await self._request_if_matching(hook, document, attributes)) is not None:
+            if (shown := await self._build_request_if_matching(hook, document, attributes)) is not None:
                 meant.append((hook, shown))
         if not meant:
             return

@@ -37,14 +37,14 @@ _PLAIN_NAME = re.compile(r"[\w.-]+", re.ASCII).fullmatch
 _HYPHENS_MAX = 5
 
 
-def _underscore_spellings(name: str) -> dict[str, str]:
+def _underscore_header_variants(name: str) -> dict[str, str]:
     """Returns the spellings of a header with `_` in place of `-`, each with the value by which nginx removes it."""
     spellings = product(*("-_" if character == "-" else character for character in name.lower()))
     return dict.fromkeys(sorted(set(map("".join, spellings)) - {name.lower()}), "")
 
 
 _REQUEST_HEADERS = {
-    **{spelling: "" for name in sorted(OWN_HEADERS) for spelling in _underscore_spellings(name)},
+    **{spelling: "" for name in sorted(OWN_HEADERS) for spelling in _underscore_header_variants(name)},
     "Host": "$authority",
     "Connection": "$connection_option",
     "Upgrade": "$protocol",
@@ -171,7 +171,7 @@ class _ConfigurationWriter:
         numbers = {name: str(number) for number, name in enumerate(port.listeners)}
         default = numbers.pop(EVERY_HOST, "none")
         # Without the backslash, a host such as `default` or `include` would be a directive.
-        hosts = " ".join(f"{_quote_word(chr(92) + name)} {number};" for name, number in numbers.items())
+        hosts = " ".join(f"{_quote_directive_argument(chr(92) + name)} {number};" for name, number in numbers.items())
         return self._add_block(
             "map $ssl_server_name", f'{{ hostnames; "" ""; default {default}; {hosts} }}', "$listener"
         )
@@ -191,7 +191,7 @@ class _ConfigurationWriter:
             for place, rule in _server_locations(entries)
         }
         return [
-            f"server {{ listen {address[0]}:{address[1]}{options}; server_name {_quote_word(name)};",
+            f"server {{ listen {address[0]}:{address[1]}{options}; server_name {_quote_directive_argument(name)};",
             *(self._tls_directives(port, listener, chosen) if port.has_tls else ()),
             *(f"location {place} {{ {' '.join(lines)} }}" for place, lines in locations.items()),
             "}",
@@ -246,12 +246,12 @@ def _server_locations(entries: list[RouteTableEntry]) -> Iterator[tuple[str, Htt
         if not path.isprintable():
             raise UnsupportedByNginx("paths with control characters")
         if match.path_type == "Exact":
-            examples[f"= {_quote_word(path)}"] = path
+            examples[f"= {_quote_directive_argument(path)}"] = path
         else:
             prefix = path.rstrip("/")
-            examples[f"{_quote_word(prefix + '/')}" if prefix else "/"] = f"{prefix}/{_ANY}"
+            examples[f"{_quote_directive_argument(prefix + '/')}" if prefix else "/"] = f"{prefix}/{_ANY}"
             if prefix:
-                examples[f"= {_quote_word(prefix)}"] = prefix
+                examples[f"= {_quote_directive_argument(prefix)}"] = prefix
     for place, example in examples.items():
         parts = example.split("/")
         # The longest path comes first, as in `entries`.
@@ -292,16 +292,16 @@ def _header_directives(filters: Filters) -> list[str]:
         request = {each: kept for each, kept in request.items() if each.lower() != name.lower()} | {
             name: _check_literal_value(value)
         }
-        request = _underscore_spellings(name) | request
+        request = _underscore_header_variants(name) | request
     if filters.request_headers and filters.request_headers.add:
         raise UnsupportedByNginx("headers that are added to those of requests")
-    lines = [f"proxy_set_header {name} {_quote_word(value)};" for name, value in request.items()]
+    lines = [f"proxy_set_header {name} {_quote_directive_argument(value)};" for name, value in request.items()]
     lines = lines if request != _REQUEST_HEADERS else []  # nginx then uses those of the whole configuration.
     lines += [f"proxy_hide_header {name};" for name, _ in _header_changes(filters.response_headers)]
     response = filters.response_headers or HeaderModifier()
     for each in (*(response.set or ()), *(response.add or ())):
         _check_header_name(each.name)
-        lines.append(f"add_header {each.name} {_quote_word(_check_literal_value(each.value))} always;")
+        lines.append(f"add_header {each.name} {_quote_directive_argument(_check_literal_value(each.value))} always;")
     return lines
 
 
@@ -336,12 +336,12 @@ def _bracket_ipv6(ip: str) -> str:
 
 def _check_literal_value(text: str) -> str:
     """Returns a text for use as a value. Raises Unsupported if nginx would read it in another way."""
-    if "$" in text or not text.isprintable() or len(_quote_word(text).encode()) > _VALUE_BYTES_MAX:
+    if "$" in text or not text.isprintable() or len(_quote_directive_argument(text).encode()) > _VALUE_BYTES_MAX:
         raise UnsupportedByNginx("values of headers that are long or contain `$`")
     return text
 
 
-def _quote_word(text: str) -> str:
+def _quote_directive_argument(text: str) -> str:
     """Returns a word of the configuration."""
     escaped = text.replace("\\", "\\\\").replace('"', '\\"')
     return f'"{escaped}"'

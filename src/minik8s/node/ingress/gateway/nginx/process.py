@@ -60,9 +60,9 @@ class NginxProcess:
     async def _start_process(self, configuration: NginxConfiguration, sockets: Collection[socket.socket]) -> Process:
         with contextlib.ExitStack() as stack:
             directory = tempfile.TemporaryDirectory(prefix="nginx-")
-            files = [stack.enter_context(_memory_file(content)) for content in configuration.files]
+            files = [stack.enter_context(_open_memfd_with_content(content)) for content in configuration.files]
             text = fill_in_file_paths(configuration.text, [f"/proc/self/fd/{each}" for each in files])
-            files.append(stack.enter_context(_memory_file(text.encode())))
+            files.append(stack.enter_context(_open_memfd_with_content(text.encode())))
             listeners = [each.fileno() for each in sockets]
             for each in sockets:
                 each.setblocking(False)
@@ -116,7 +116,7 @@ class NginxProcess:
 
 
 @contextlib.contextmanager
-def _memory_file(content: bytes) -> Iterator[int]:
+def _open_memfd_with_content(content: bytes) -> Iterator[int]:
     """Yields the descriptor of a file in memory."""
     fd = system_calls.memfd_create("nginx")
     try:

@@ -98,7 +98,7 @@ class BackendConnection(Http1Connection):
             return ProxyResponse(head.status_code, headers, self, head.reason.decode("latin-1"))
         if not self._may_switch:
             raise ConnectionResetError("the backend switches protocols without being asked")
-        self._take_back_input()
+        self._rebuffer_unparsed_input()
         return ProxyResponse(101, headers, tunnel=self)
 
     def release(self) -> None:

@@ -12,7 +12,7 @@ import h11
 from minik8s.kit.net.bytestream import CLOSE_TIMEOUT_S
 from minik8s.node.ingress.http.connection import IdleClosingConnection, OnClose
 from minik8s.node.ingress.http.headers import Fields
-from minik8s.node.ingress.http.http1.messages import has_long_blanks
+from minik8s.node.ingress.http.http1.messages import has_long_whitespace_run
 
 _INPUT_BYTES_MAX = 256 * 1024
 """With more unread input, nothing more is read from the socket."""
@@ -74,7 +74,7 @@ class Http1Connection(IdleClosingConnection):
         lines = http.trailing_data[0] if has_lines else b""
         try:
             while True:
-                if lines and has_long_blanks(lines, is_head=is_head):
+                if lines and has_long_whitespace_run(lines, is_head=is_head):
                     raise h11.RemoteProtocolError("too much white space")
                 if (event := http.next_event()) is not h11.NEED_DATA:
                     break
@@ -131,7 +131,7 @@ class Http1Connection(IdleClosingConnection):
                 while await self.read():
                     pass
 
-    def _take_back_input(self) -> None:
+    def _rebuffer_unparsed_input(self) -> None:
         """Takes back the input that h11 has not used."""
         self._input[:0] = self._http.trailing_data[0]
 

@@ -51,7 +51,7 @@ def check_unambiguous_head(head: h11.Request | h11.Response | h11.InformationalR
         raise ValueError("ambiguous length")
 
 
-def has_long_blanks(data: bytes, *, is_head: bool) -> bool:
+def has_long_whitespace_run(data: bytes, *, is_head: bool) -> bool:
     """Returns whether the head or chunk line at the start of `data` has a long run of white space.
 
     The time that h11 takes for such a line is quadratic: seconds for 32 KiB, during which nothing else is served.

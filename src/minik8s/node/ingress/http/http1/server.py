@@ -78,7 +78,7 @@ class Http1ServerConnection(Http1Connection):
             with contextlib.suppress(ConnectionError, EOFError):
                 await self._serve_next_request()
                 while self._http.our_state is self._http.their_state is h11.DONE and not self._is_leaving:
-                    self._take_back_input()
+                    self._rebuffer_unparsed_input()
                     self._http = h11.Connection(h11.SERVER)
                     self._set_idle_timer(self._disconnect)
                     await self.drain()
@@ -105,7 +105,7 @@ class Http1ServerConnection(Http1Connection):
         self._set_idle_timer(None)
         response = await response_or_500(request, self._serve)
         if response.tunnel:
-            await self._relay_upgraded(response, response.tunnel)
+            await self._relay_upgraded_connection(response, response.tunnel)
         else:
             await write_response(self, response, request.method)
 
@@ -132,7 +132,7 @@ class Http1ServerConnection(Http1Connection):
             head.method.decode(), head.target.decode(), headers, self._client, content, self.send_interim_response
         )
 
-    async def _relay_upgraded(self, response: ProxyResponse, backend: ByteStream) -> None:
+    async def _relay_upgraded_connection(self, response: ProxyResponse, backend: ByteStream) -> None:
         """Sends the backend's status 101, and relays bytes until either side closes the connection."""
         try:
             self.send_response(response, is_last=False)
@@ -140,7 +140,7 @@ class Http1ServerConnection(Http1Connection):
             await backend.close()
             await write_response(self, refusal_response(502), "GET")
         else:
-            self._take_back_input()
+            self._rebuffer_unparsed_input()
             await relay(self, backend)
 
     def _has_unread_request(self) -> bool:

@@ -21,7 +21,7 @@ from minik8s.api.storage_v1 import CSINODES, CSINode
 from minik8s.client.client import Client
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.process.log import get_logger
-from minik8s.node.kubelet.spec.downward_api import ConfigError
+from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 
 log = get_logger(__name__)
 
@@ -48,19 +48,22 @@ class DriverInfo(msgspec.Struct, frozen=True):
 
 
 def node_patch(node: Node, name: str, info: DriverInfo | None) -> Document:
-    """Returns the patch of the Node for a registered driver, or for a removed one (None). Raises ConfigError."""
+    """Returns the patch of the Node for a registered driver, or for a removed one (None).
+
+    Raises ContainerConfigError.
+    """
     assert node.metadata is not None
     labels, annotation = node.metadata.labels or {}, (node.metadata.annotations or {}).get(NODE_IDS, "{}")
     try:
         ids = dict(json.loads(annotation))
     except ValueError as error:
-        raise ConfigError(
+        raise ContainerConfigError(
             f'failed to parse node\'s "{NODE_IDS}" annotation value ("{annotation}") err={error}'
         ) from error
     topology = info.topology if info else {}
     for key, value in topology.items():
         if labels.get(key, value) != value:
-            raise ConfigError(
+            raise ContainerConfigError(
                 f'detected topology value collision: driver reported "{key}":"{value}" but existing label is '
                 f'"{key}":"{labels[key]}"'
             )
@@ -112,7 +115,7 @@ class CsiNodeWriter:
                 for name, info in [*self._drivers.items()]:
                     await self.add_driver(name, info)
                 backoff.reset()
-            except (StatusError, ConfigError) as error:
+            except (StatusError, ContainerConfigError) as error:
                 log.debug("cannot write the CSINode yet; retrying", node=self.name, error=str(error))
                 self._is_new.set()
                 await asyncio.sleep(backoff.next_delay_s())
@@ -151,7 +154,7 @@ class CsiNodeWriter:
         return await self.client.create(CSINODES, document)
 
     async def add_driver(self, name: str, info: DriverInfo) -> None:
-        """Publishes a driver. Raises StatusError or ConfigError."""
+        """Publishes a driver. Raises StatusError or ContainerConfigError."""
         async with self._lock:
             await self._patch_node(name, info)
             csi_node = await self._ensure_csi_node()

@@ -27,7 +27,7 @@ from minik8s.client.csi_connection import CsiConnection, CsiConnectionError
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
-from minik8s.node.kubelet.spec.downward_api import ConfigError
+from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 from minik8s.node.kubelet.volumes.csi.csi_node import CsiNodeWriter, DriverInfo
 from minik8s.wire.csi import csi_pb2 as csi
 from minik8s.wire.csi import registration_pb2 as registration
@@ -126,7 +126,7 @@ class CsiDriverRegistry:
             if not socket.name and socket.retry_at_s <= self.clock.monotonic_s():
                 await self._register_socket(path, socket)
         for name, driver in [*self.drivers.items()]:
-            period_s = update_period_s(self.about(name))
+            period_s = allocatable_update_period_s(self.about(name))
             if period_s and driver.asked_at_s + period_s <= self.clock.monotonic_s():
                 await self.refresh_node_info(name)
 
@@ -140,7 +140,7 @@ class CsiDriverRegistry:
             if info != driver.info:
                 await self.announcer.add_driver(name, info)
                 driver.info = info
-        except (CsiConnectionError, StatusError, ConfigError) as error:
+        except (CsiConnectionError, StatusError, ContainerConfigError) as error:
             log.warning("cannot update the driver in the CSINode", driver=name, error=str(error))
 
     async def _register_socket(self, path: Path, socket: _PluginSocket) -> None:
@@ -185,7 +185,7 @@ class CsiDriverRegistry:
         try:
             info = parse_driver_info(await plugin.call(csi.NodeGetInfoRequest(), timeout_s=_INFO_S))
             await self.announcer.add_driver(plugin_info.name, info)
-        except (CsiConnectionError, StatusError, ConfigError) as error:
+        except (CsiConnectionError, StatusError, ContainerConfigError) as error:
             await plugin.close()
             return f"RegisterPlugin error -- plugin registration failed with err: {error}"
         if previous:
@@ -207,7 +207,7 @@ class CsiDriverRegistry:
                 log.warning("cannot remove the driver from the CSINode", driver=name, error=error.message)
 
 
-def update_period_s(about: CSIDriver | None) -> int:
+def allocatable_update_period_s(about: CSIDriver | None) -> int:
     """Returns how often a driver's data about its node has to be updated; 0 if it does not change."""
     return (about and about.spec.nodeAllocatableUpdatePeriodSeconds) or 0
 
@@ -222,9 +222,9 @@ def newest_common_version(versions: Iterable[str]) -> tuple[int, ...]:
 
 
 def parse_driver_info(answer: csi.NodeGetInfoResponse) -> DriverInfo:
-    """Returns the driver's data about this node. Raises ConfigError."""
+    """Returns the driver's data about this node. Raises ContainerConfigError."""
     if not answer.node_id:
-        raise ConfigError("error adding CSI driver node info: driverNodeID must not be empty")
+        raise ContainerConfigError("error adding CSI driver node info: driverNodeID must not be empty")
     return DriverInfo(answer.node_id, answer.max_volumes_per_node, dict(answer.accessible_topology.segments))
 
 

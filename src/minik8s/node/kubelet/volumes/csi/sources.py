@@ -10,7 +10,7 @@ import msgspec
 from minik8s.api.core_v1 import PersistentVolume, Pod, SecretReference, SELinuxOptions, Volume
 from minik8s.api.storage_v1 import CSIDriver
 from minik8s.client.csi_capability import build_volume_capability
-from minik8s.node.kubelet.spec.downward_api import ConfigError
+from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 from minik8s.node.kubelet.spec.pod_containers import all_containers
 from minik8s.node.kubelet.volumes.csi_paths import PodVolumeUseRecord
 from minik8s.node.kubelet.volumes.iscsi.targets import NAME as TARGETS
@@ -121,19 +121,19 @@ def _iscsi_volume_source(pod: Pod, volume: Volume, persistent: PersistentVolume 
 
 
 def check_lifecycle_mode(about: CSIDriver | None, use: PodVolumeUseRecord) -> None:
-    """Checks that the driver supports inline or persistent volumes, as needed. Raises ConfigError."""
+    """Checks that the driver supports inline or persistent volumes, as needed. Raises ContainerConfigError."""
     lifecycle = "Ephemeral" if use.is_inline else "Persistent"
     refused = f'volume mode "{lifecycle}" not supported by driver {use.driver}'
     if about is None:
         if use.is_inline:
-            raise ConfigError(f"{refused} (no CSIDriver object)")
+            raise ContainerConfigError(f"{refused} (no CSIDriver object)")
         return
     modes = about.spec.volumeLifecycleModes or ("Persistent",)
     if lifecycle not in modes:
-        raise ConfigError(f"{refused} (only supports {json.dumps(list(modes))})")
+        raise ContainerConfigError(f"{refused} (only supports {json.dumps(list(modes))})")
 
 
-def is_for_one_pod(source: CsiVolumeSource) -> bool:
+def is_read_write_once_pod(source: CsiVolumeSource) -> bool:
     """Returns whether only one pod may use the volume.
 
     The scheduler enforces this, except for pods with a nodeName.
@@ -144,10 +144,10 @@ def is_for_one_pod(source: CsiVolumeSource) -> bool:
 def selinux_label(pod: Pod, volume: str, source: CsiVolumeSource, about: CSIDriver | None) -> str:
     """Returns the SELinux context with which a volume is mounted; "" if its files are relabelled one by one.
 
-    As upstream, it is used for volumes with ReadWriteOncePod whose driver supports it. Raises ConfigError.
+    As upstream, it is used for volumes with ReadWriteOncePod whose driver supports it. Raises ContainerConfigError.
     """
     assert pod.spec is not None
-    is_wanted = is_for_one_pod(source) and about is not None and about.spec.seLinuxMount
+    is_wanted = is_read_write_once_pod(source) and about is not None and about.spec.seLinuxMount
     security = pod.spec.securityContext
     if not is_wanted or (security and security.seLinuxChangePolicy == "Recursive"):
         return ""
@@ -157,7 +157,7 @@ def selinux_label(pod: Pod, volume: str, source: CsiVolumeSource, about: CSIDriv
         if any(mount.name == volume for mount in container.volumeMounts or ()):
             labels.add(_selinux_file_label(own or (security.seLinuxOptions if security else None)))
     if len(labels) > 1:
-        raise ConfigError(f"multiple SELinux labels found: {','.join(sorted(labels))}")
+        raise ContainerConfigError(f"multiple SELinux labels found: {','.join(sorted(labels))}")
     return next(iter(labels), "")
 
 
@@ -181,7 +181,7 @@ def pod_info_on_mount(pod: Pod, use: PodVolumeUseRecord) -> dict[str, str]:
     }
 
 
-def is_given_to_group(source: CsiVolumeSource, about: CSIDriver | None) -> bool:
+def should_apply_fs_group(source: CsiVolumeSource, about: CSIDriver | None) -> bool:
     """Returns whether the volume's files get the pod's fsGroup, by the driver's fsGroupPolicy."""
     policy = (about.spec.fsGroupPolicy if about else None) or "ReadWriteOnceWithFSType"
     if policy == "None" or source.is_readonly or source.use.is_block:

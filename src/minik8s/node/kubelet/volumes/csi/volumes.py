@@ -42,13 +42,17 @@ from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock, timestamp
 from minik8s.node.kubelet.lifecycle.rejections import PodRejection
-from minik8s.node.kubelet.spec.downward_api import ConfigError
+from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 from minik8s.node.kubelet.volumes import csi_paths as places
 from minik8s.node.kubelet.volumes import ownership
 from minik8s.node.kubelet.volumes.csi import sources, volume_expansion
 from minik8s.node.kubelet.volumes.csi.attachments import AttachmentTracker
 from minik8s.node.kubelet.volumes.csi.errors import CsiDriverError
-from minik8s.node.kubelet.volumes.csi.registry import CsiDriverRegistry, DriverNotRegistered, update_period_s
+from minik8s.node.kubelet.volumes.csi.registry import (
+    CsiDriverRegistry,
+    DriverNotRegistered,
+    allocatable_update_period_s,
+)
 from minik8s.node.kubelet.volumes.csi.sources import CsiVolumeSource
 from minik8s.node.kubelet.volumes.csi_paths import PodVolumeUseRecord
 from minik8s.node.kubelet.volumes.iscsi import iscsi
@@ -118,7 +122,7 @@ class CsiVolumeMounter:
         self._published: dict[PodVolumeUseRecord, dict[str, Any]] = {}
         self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         self._unattachable: set[str] = set()  # unique names of volumes whose drivers need no attachment
-        self._attachments = AttachmentTracker(client, node_name, clock, self._attachable_uses)
+        self._attachments = AttachmentTracker(client, node_name, clock, self._uses_needing_attachment)
 
     async def run(self, backoff: Backoff) -> None:
         """Retries to unstage volumes after failures, until cancelled."""
@@ -128,9 +132,9 @@ class CsiVolumeMounter:
             if await self.unstage_unused():
                 backoff.reset()
 
-    async def load_records(self) -> set[str]:
+    async def load_volume_use_records(self) -> set[str]:
         """Loads the records of an earlier kubelet, and returns the uids of its pods."""
-        self._uses |= set(await asyncio.to_thread(places.recorded_uses, self._root))
+        self._uses |= set(await asyncio.to_thread(places.read_volume_use_records, self._root))
         for use in await asyncio.to_thread(places.staged_volumes, self._root):
             self._may_be_staged.add(use.unique_name)
             if not self._is_volume_in_use(use):
@@ -160,10 +164,10 @@ class CsiVolumeMounter:
                         if SELINUX.exists() and (label := sources.selinux_label(pod, volume.name, source, about)):
                             source = replace(source, flags=(*source.flags, f'context="{label}"'))
                         await self._mount_volume(pod, source, about)
-                    self._published[source.use] = _volume_stats_identity(volume, behind)
+                    self._published[source.use] = _volume_name_and_pvc_ref(volume, behind)
                     if behind:
                         await self._expand_volume(source, behind.claim)
-            except (DriverNotRegistered, ConfigError, OSError) as error:
+            except (DriverNotRegistered, ContainerConfigError, OSError) as error:
                 is_passing = isinstance(error, DriverNotRegistered)
                 raise CsiDriverError("MountVolume.SetUp", source.use.name, error, is_passing=is_passing) from error
 
@@ -221,7 +225,7 @@ class CsiVolumeMounter:
         """Returns whether any pod uses the volume, or is mounting or unmounting it."""
         return any(other.unique_name == use.unique_name for other in self._uses if other != without)
 
-    def _attachable_uses(self) -> set[PodVolumeUseRecord]:
+    def _uses_needing_attachment(self) -> set[PodVolumeUseRecord]:
         """Returns the uses of volumes that have to stay attached."""
         return {use for use in (*self._uses, *self._staged.values()) if use.unique_name not in self._unattachable}
 
@@ -244,11 +248,11 @@ class CsiVolumeMounter:
         """Mounts a volume: records it, waits for attachment, stages and publishes it."""
         use = source.use
         sources.check_lifecycle_mode(about, use)
-        if sources.is_for_one_pod(source) and self._is_volume_in_use(use, without=use):
+        if sources.is_read_write_once_pod(source) and self._is_volume_in_use(use, without=use):
             raise CsiDriverError("MountVolume.SetUp", use.name, _ALREADY_IN_USE, is_passing=True)
         plugin = self._driver_connection(use)
         can = await _call_driver(plugin, use, csi.NodeGetCapabilitiesRequest())
-        await asyncio.to_thread(places.record_use, self._root, use)
+        await asyncio.to_thread(places.write_volume_use_record, self._root, use)
         self._uses.add(use)
         is_attached = not use.is_inline and must_be_attached(about)
         context = await self._wait_for_attachment(use, about) if is_attached else {}
@@ -272,9 +276,9 @@ class CsiVolumeMounter:
                 await _call_driver(plugin, use, staged)
             except CsiDriverError as error:
                 if not error.is_passing:
-                    await self._forget_refused_volume(use)
+                    await self._forget_never_staged_volume(use)
                 raise
-        parameters = await self._volume_data(pod, source, about)
+        parameters = await self._volume_context_and_secrets(pod, source, about)
         target = places.target_path(self._root, use)
         published = csi.NodePublishVolumeRequest(
             volume_id=use.handle,
@@ -287,23 +291,23 @@ class CsiVolumeMounter:
             volume_context=parameters.attributes,
         )
         await _call_driver(plugin, use, published)
-        if group is not None and not is_group_drivers and sources.is_given_to_group(source, about):
+        if group is not None and not is_group_drivers and sources.should_apply_fs_group(source, about):
             is_lazy = security is not None and security.fsGroupChangePolicy == "OnRootMismatch"
-            await asyncio.to_thread(ownership.change_group_below, target, group, only_if_root_differs=is_lazy)
+            await asyncio.to_thread(ownership.change_group_recursively, target, group, only_if_root_differs=is_lazy)
 
     async def _wait_for_attachment(self, use: PodVolumeUseRecord, about: CSIDriver | None) -> Mapping[str, str]:
         """Returns the publish context of a volume, once it is attached. Raises CsiDriverError or StatusError."""
         try:
             return await self._attachments.publish_context(use)
         except CsiDriverError as error:
-            if not update_period_s(about) or not await self._attachments.is_attach_limit_reached(use):
+            if not allocatable_update_period_s(about) or not await self._attachments.is_attach_limit_reached(use):
                 raise
             await self._registry.refresh_node_info(use.driver)  # Updates the limit that the scheduler uses.
             why = "Node has reached its volume attachment limit, rejecting pod"
             verdict = PodRejection("VolumeAttachmentLimitExceeded", f"{why}. {error}")
             raise CsiDriverError("MountVolume.WaitForAttach", use.name, why, verdict=verdict) from error
 
-    async def _volume_data(
+    async def _volume_context_and_secrets(
         self, pod: Pod, source: CsiVolumeSource, about: CSIDriver | None
     ) -> _PublishContextAndSecrets:
         """Returns the volume context and secrets, with data about the pod if the driver requests it."""
@@ -322,7 +326,7 @@ class CsiVolumeMounter:
         self._published.pop(use, None)
         target = str(places.target_path(self._root, use))
         await _call_driver(plugin, use, csi.NodeUnpublishVolumeRequest(volume_id=use.handle, target_path=target))
-        await asyncio.to_thread(places.clear_target, self._root, use)
+        await asyncio.to_thread(places.remove_target_path, self._root, use)
         await asyncio.to_thread(places.delete_use_record, self._root, use)
         is_last = not use.is_inline and not self._is_volume_in_use(use, without=use)
         if is_last:
@@ -342,7 +346,7 @@ class CsiVolumeMounter:
                 await _call_driver(
                     plugin, use, csi.NodeUnstageVolumeRequest(volume_id=use.handle, staging_target_path=staging)
                 )
-            await asyncio.to_thread(places.clear_staging, self._root, use)
+            await asyncio.to_thread(places.remove_staging_path, self._root, use)
         except (CsiDriverError, DriverNotRegistered, OSError) as error:
             tell = (
                 log.debug if isinstance(error, DriverNotRegistered) else log.warning
@@ -354,12 +358,12 @@ class CsiVolumeMounter:
             self._may_be_staged.discard(use.unique_name)
             self._unattachable.discard(use.unique_name)
 
-    async def _forget_refused_volume(self, use: PodVolumeUseRecord) -> None:
+    async def _forget_never_staged_volume(self, use: PodVolumeUseRecord) -> None:
         """Deletes the record of a volume that the driver refused to stage, if it cannot have been staged before."""
         if use.unique_name in self._may_be_staged or self._is_volume_in_use(use, without=use):
             return
         with suppress(OSError):  # If the driver has left files, it is called to unstage the volume.
-            await asyncio.to_thread(places.clear_staging, self._root, use)
+            await asyncio.to_thread(places.remove_staging_path, self._root, use)
             await asyncio.to_thread(places.delete_use_record, self._root, use)
             self._uses.discard(use)
 
@@ -387,7 +391,7 @@ class CsiVolumeMounter:
             except CsiDriverError as error:
                 refusal = error.__cause__
                 if isinstance(refusal, CsiConnectionError) and refusal.is_final:
-                    await self._report_refused_growth(use, claim, size, refusal)
+                    await self._report_refused_expansion(use, claim, size, refusal)
                     # The driver cannot expand volumes that are in use; pods can use it with its old size.
                     if refusal.code == "FAILED_PRECONDITION":
                         log.info(
@@ -398,7 +402,7 @@ class CsiVolumeMounter:
         self._refused_growth.discard(use.unique_name)
         await self._patch_claim_status(claim, volume_expansion.finished_status_patch(claim, size))
 
-    async def _report_refused_growth(
+    async def _report_refused_expansion(
         self, use: PodVolumeUseRecord, claim: PersistentVolumeClaim, size: str, refusal: CsiConnectionError
     ) -> None:
         """Reports a refused expansion in the claim, and whether the controller may try another size."""
@@ -459,7 +463,7 @@ def _driver_capabilities(answer: csi.NodeGetCapabilitiesResponse) -> set[int]:
     return {capability.rpc.type for capability in answer.capabilities}
 
 
-def _volume_stats_identity(volume: Volume, behind: ClaimWithVolume | None) -> dict[str, Any]:
+def _volume_name_and_pvc_ref(volume: Volume, behind: ClaimWithVolume | None) -> dict[str, Any]:
     """Returns the name and claim of a volume as in /stats/summary."""
     if behind is None or behind.claim.metadata is None:
         return {"name": volume.name}

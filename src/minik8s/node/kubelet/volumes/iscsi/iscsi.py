@@ -125,7 +125,7 @@ class IscsiPlugin:
                     if portal not in self._sessions_by_portal(target.iqn):
                         self._run_iscsiadm([target.new_discovery_command(portal)], good=_ANY)
                         self._run_iscsiadm(target.discovery_commands(portal, secrets))
-                        self._run_iscsiadm(target.manual_mode_commands(portal), good=_ANY)
+                        self._run_iscsiadm(target.manual_scan_and_login_commands(portal), good=_ANY)
                         self._run_iscsiadm(target.login_commands(portal, secrets))
                     self._scan_lun(target, portal)
                 except OSError as error:
@@ -139,7 +139,7 @@ class IscsiPlugin:
             run("multipath", "-f", bundle)
         for disk in disks:
             (disk / "device/delete").write_text("1")
-        if any(lun != target.lun for _, lun in self._server_block_devices(target.iqn)):
+        if any(lun != target.lun for _, lun in self._block_devices_of_iqn(target.iqn)):
             return  # Other disks use this session.
         for portal in target.portals:
             self._run_iscsiadm(target.logout_commands(portal), good=_GONE)
@@ -153,9 +153,9 @@ class IscsiPlugin:
 
     def _target_block_devices(self, target: IscsiTarget) -> list[Path]:
         """Returns the block devices of the target's disk, one for each path to it."""
-        return [disk for disk, lun in self._server_block_devices(target.iqn) if lun == target.lun]
+        return [disk for disk, lun in self._block_devices_of_iqn(target.iqn) if lun == target.lun]
 
-    def _server_block_devices(self, iqn: str) -> list[tuple[Path, int]]:
+    def _block_devices_of_iqn(self, iqn: str) -> list[tuple[Path, int]]:
         """Returns the kernel's block devices of a server, with their LUNs."""
         disks = []
         for session in self._sessions_by_portal(iqn).values():

@@ -90,10 +90,10 @@ class IscsiTarget(msgspec.Struct, frozen=True, kw_only=True):
         """Returns the command that creates the record for `discovery_commands`."""
         return [*self._discovery_arguments(portal), "-o", "new"]
 
-    def manual_mode_commands(self, portal: str) -> Iterable[Command]:
+    def manual_scan_and_login_commands(self, portal: str) -> Iterable[Command]:
         """Yields the commands that disable automatic scans for disks, and automatic login at boot."""
         for key in ("node.session.scan", "node.startup"):
-            yield [*self._node_arguments(portal), "-o", "update", "-n", key, "-v", "manual"]
+            yield [*self._iscsiadm_node_mode_arguments(portal), "-o", "update", "-n", key, "-v", "manual"]
 
     def discovery_commands(self, portal: str, secrets: Mapping[str, str]) -> Iterable[Command]:
         """Yields the commands that discover the server's targets, which is required before login."""
@@ -104,20 +104,20 @@ class IscsiTarget(msgspec.Struct, frozen=True, kw_only=True):
 
     def login_commands(self, portal: str, secrets: Mapping[str, str]) -> Iterable[Command]:
         """Yields the commands that log in, with a password if there is one."""
-        node = self._node_arguments(portal)
+        node = self._iscsiadm_node_mode_arguments(portal)
         if self.has_session_chap:
             yield from _chap_commands(node, "node.session.auth", secrets)
         yield [*node, "--login"]
 
     def logout_commands(self, portal: str) -> Iterable[Command]:
         """Yields the commands that log out and delete the server's record."""
-        yield [*self._node_arguments(portal), "--logout"]
-        yield [*self._node_arguments(portal), "-o", "delete"]
+        yield [*self._iscsiadm_node_mode_arguments(portal), "--logout"]
+        yield [*self._iscsiadm_node_mode_arguments(portal), "-o", "delete"]
 
     def _discovery_arguments(self, portal: str) -> Command:
         return ["-m", "discoverydb", "-t", "sendtargets", "-p", portal, "-I", self.interface_name]
 
-    def _node_arguments(self, portal: str) -> Command:
+    def _iscsiadm_node_mode_arguments(self, portal: str) -> Command:
         return ["-m", "node", "-p", portal, "-T", self.iqn, "-I", self.interface_name]
 
 

@@ -14,9 +14,9 @@ from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
 from minik8s.kit.time import cluster_timers
 from minik8s.kit.time.clock import Clock
 from minik8s.node.runtime.engines.engine import (
-    ContainerBundle,
     ContainerExit,
     ContainerResourceUsage,
+    EngineContainerSpec,
     EngineOptions,
     PreparedContainer,
     ProgramStartError,
@@ -73,62 +73,62 @@ class FakeEngine:
     def remove_orphans(self, container_ids: Collection[str]) -> None:
         pass
 
-    def prepare_container(self, bundle: ContainerBundle) -> PreparedContainer:
+    def prepare_container(self, bundle: EngineContainerSpec) -> PreparedContainer:
         return PreparedContainer(
             image_id(bundle.config.image.image), exits_at_start=_container_behaviour(bundle).exits_at_start
         )
 
-    def discard_container(self, bundle: ContainerBundle) -> None:
+    def discard_container(self, bundle: EngineContainerSpec) -> None:
         pass
 
-    async def start(self, bundle: ContainerBundle) -> "_SimulatedProgram":
+    async def start(self, bundle: EngineContainerSpec) -> "_SimulatedProgram":
         part = _container_behaviour(bundle)
         if part.start_error:
             raise ProgramStartError(part.start_error)
         program = self._programs[bundle.id] = _SimulatedProgram(part, LOG_LINE, self._clock)
         return program
 
-    def adopt_program(self, bundle: ContainerBundle) -> "_SimulatedProgram":
+    def adopt_program(self, bundle: EngineContainerSpec) -> "_SimulatedProgram":
         """Returns a program that begins its run again."""
         program = self._programs[bundle.id] = _SimulatedProgram(_container_behaviour(bundle), "", self._clock)
         return program
 
-    def exec_spec(self, bundle: ContainerBundle, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
+    def exec_spec(self, bundle: EngineContainerSpec, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
         """Returns a command that succeeds, and prints on stderr that nothing was executed; or a hook that fails."""
         if error := _container_behaviour(bundle).hook_error:
             return ExecSpec(["/bin/sh", "-c", 'printf %s "$0" >&2; exit 1', error], bundle.home, {})
         return ExecSpec(["/bin/sh", "-c", 'echo "$0" >&2', EXEC_LINE], bundle.home, {})
 
-    def terminate(self, bundle: ContainerBundle) -> bool:
+    def terminate(self, bundle: EngineContainerSpec) -> bool:
         self._end_program(bundle, 143)
         return True
 
-    def kill(self, bundle: ContainerBundle) -> None:
+    def kill(self, bundle: EngineContainerSpec) -> None:
         self._end_program(bundle, 137)
 
-    def collect_exit(self, bundle: ContainerBundle) -> ContainerExit | None:
+    def collect_exit(self, bundle: EngineContainerSpec) -> ContainerExit | None:
         program = self._programs.pop(bundle.id, None)
         return ContainerExit(program.exit_code, self._clock.now_s()) if program else None
 
-    def update_resources(self, bundle: ContainerBundle, resources: LinuxContainerResources) -> None:
+    def update_resources(self, bundle: EngineContainerSpec, resources: LinuxContainerResources) -> None:
         """Does nothing, as there is nothing to limit."""
 
-    def usage(self, bundles: Sequence[ContainerBundle]) -> Mapping[str, ContainerResourceUsage]:
+    def usage(self, bundles: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
         """Returns the constant usage that the annotations specify."""
         running = [(bundle.id, program) for bundle in bundles if (program := self._programs.get(bundle.id))]
         return {name: program.usage() for name, program in running}
 
-    def writable_layer_usage(self, bundle: ContainerBundle) -> DiskUsage:
+    def writable_layer_usage(self, bundle: EngineContainerSpec) -> DiskUsage:
         """Returns zero, as nothing is written."""
         return DiskUsage()
 
-    def _end_program(self, bundle: ContainerBundle, exit_code: int) -> None:
+    def _end_program(self, bundle: EngineContainerSpec, exit_code: int) -> None:
         if program := self._programs.get(bundle.id):
             program.end(exit_code)
 
 
 class _SimulatedProgram:
-    """A simulated program. Implements `RunningProgram`."""
+    """A simulated program. Implements `RunningContainerProcess`."""
 
     def __init__(self, part: FakeBehaviour, says: str, clock: Clock) -> None:
         self.exit_code = part.exit_code
@@ -182,7 +182,7 @@ class _FixedTextOutput:
         pass
 
 
-def _container_behaviour(bundle: ContainerBundle) -> FakeBehaviour:
+def _container_behaviour(bundle: EngineContainerSpec) -> FakeBehaviour:
     """Returns the behaviour of the container. Raises CriCallError."""
     config = bundle.config
     return behaviour_from_annotations(

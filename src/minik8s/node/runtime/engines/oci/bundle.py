@@ -6,7 +6,7 @@ import re
 import signal
 from pathlib import Path
 
-from minik8s.node.runtime.engines.engine import ContainerBundle
+from minik8s.node.runtime.engines.engine import EngineContainerSpec
 from minik8s.node.runtime.engines.oci import devices, overlay, seccomp, users
 from minik8s.node.runtime.engines.oci.mounts import TTY_GROUP, render_mounts, with_cdi_edits
 from minik8s.node.runtime.engines.oci.sandbox import CGROUP_PARENT, OciSandbox
@@ -32,7 +32,7 @@ STOP_SIGNAL = "org.opencontainers.image.stopSignal"
 
 
 def make_bundle(
-    bundle: ContainerBundle,
+    bundle: EngineContainerSpec,
     image: Image,
     sandbox: OciSandbox,
     host: HostFeatures,
@@ -57,13 +57,13 @@ def make_bundle(
         sandbox.etc_files(),
         is_privileged=security.privileged,
         is_readonly=security.readonly_rootfs,
-        has_tty_group=host.has_id(TTY_GROUP),
+        has_tty_group=host.has_uid_or_gid(TTY_GROUP),
     )
     passwd, group = (read_image_file(image.layers, f"etc/{name}") for name in ("passwd", "group"))
     user_name = users.requested_user(security, image.config.user)
     is_strict = security.supplemental_groups_policy == SupplementalGroupsPolicy.Strict
     user = users.resolve_user(user_name, passwd, group, security.supplemental_groups, is_strict=is_strict)
-    described = devices.described_devices(bundle.edits.device_nodes, user.uid, user.gid)
+    described = devices.cdi_device_files(bundle.edits.device_nodes, user.uid, user.gid)
     place = ContainerIsolation(
         hostname=sandbox.hostname,
         namespaces=_namespace_paths(security, sandbox, target),

@@ -39,7 +39,7 @@ def requested_devices(devices: Iterable[cri.Device]) -> Iterator[DeviceFile]:
             raise invalid_argument(f'device "{device.host_path}" is not a device of this host')
 
 
-def described_devices(nodes: Iterable[DeviceNode], uid: int, gid: int) -> Iterator[DeviceFile]:
+def cdi_device_files(nodes: Iterable[DeviceNode], uid: int, gid: int) -> Iterator[DeviceFile]:
     """Yields the devices that CDI specifications give by their numbers, for a container with this user and group."""
     for node in nodes:
         owner = (uid if node.uid is None else node.uid, gid if node.gid is None else node.gid)

@@ -25,9 +25,9 @@ from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import Clock
 from minik8s.node.runtime.engines import shim, uncancellable_threads
 from minik8s.node.runtime.engines.engine import (
-    ContainerBundle,
     ContainerExit,
     ContainerResourceUsage,
+    EngineContainerSpec,
     EngineOptions,
     PreparedContainer,
     ProgramStartError,
@@ -101,7 +101,7 @@ class OciEngine:
         images = options.image_dir or state.root / "images"
         self._store = ImageStore(images, options.registries, options.image_pool, options.image_limits)
         self._images = ImageService(self._store, clock, options.registry_network)
-        if why := overlay.support_error(state.root):
+        if why := overlay.overlay_unsupported_reason(state.root):
             self.warnings["NoOverlays"] = f"{COPIES}: {why}"
         self._commands = 0
 
@@ -153,7 +153,7 @@ class OciEngine:
         network = self._state.sandbox_directory(record.id) / "ns/net"
         return namespaces.open_socket(network) if network.exists() else socket.socket(), "127.0.0.1"
 
-    def prepare_container(self, bundle: ContainerBundle) -> PreparedContainer:
+    def prepare_container(self, bundle: EngineContainerSpec) -> PreparedContainer:
         image = self._store.hold_image(bundle.config.image.image, self._image_holder_name(bundle.id))
         sandbox = self._oci_sandbox(bundle.sandbox_id, bundle.sandbox)
         config = ContainerConfig()
@@ -173,14 +173,14 @@ class OciEngine:
         shim.make_pipes(bundle.home, has_stdin=bundle.config.stdin, has_terminal=bundle.config.tty)
         return PreparedContainer(next(iter(image.repo_digests), image.id), user.uid, user.groups)
 
-    def discard_container(self, bundle: ContainerBundle) -> None:
+    def discard_container(self, bundle: EngineContainerSpec) -> None:
         self.collect_exit(bundle)
         self._store.release_image(self._image_holder_name(bundle.id))
         for number, mount in enumerate(bundle.config.mounts):
             if mount.image.image:
                 self._store.release_image(self._image_holder_name(f"{bundle.id}.{number}"))
 
-    async def start(self, bundle: ContainerBundle) -> ShimmedProgram:
+    async def start(self, bundle: EngineContainerSpec) -> ShimmedProgram:
         task = ExecSpec(self._runtime_for(bundle).run_command_line(bundle.id, bundle.home), bundle.home, {"PATH": PATH})
         program = None
         try:
@@ -195,28 +195,28 @@ class OciEngine:
             raise
         return program
 
-    def adopt_program(self, bundle: ContainerBundle) -> ShimmedProgram | None:
+    def adopt_program(self, bundle: EngineContainerSpec) -> ShimmedProgram | None:
         return find_running_program(bundle.home, has_terminal=bundle.config.tty)
 
-    def exec_spec(self, bundle: ContainerBundle, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
+    def exec_spec(self, bundle: EngineContainerSpec, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
         self._commands += 1
         pid_file = bundle.home / f"command-{self._commands}"
         command = self._runtime_for(bundle).exec_command_line(bundle.id, argv, pid_file, has_terminal=has_terminal)
         return ExecSpec(command, bundle.home, {"PATH": PATH}, pid_file)
 
-    def terminate(self, bundle: ContainerBundle) -> bool:
+    def terminate(self, bundle: EngineContainerSpec) -> bool:
         if program := _init_pid(bundle.home):
             with suppress(OSError):
                 os.kill(program, stop_signal(bundle.home))
         return True
 
-    def kill(self, bundle: ContainerBundle) -> None:
+    def kill(self, bundle: EngineContainerSpec) -> None:
         if path := cgroup_path(bundle.home):
             cgroup.kill(path)
         elif first := _init_pid(bundle.home):
             processes.kill(first)
 
-    def collect_exit(self, bundle: ContainerBundle) -> ContainerExit | None:
+    def collect_exit(self, bundle: EngineContainerSpec) -> ContainerExit | None:
         end = read_exit(bundle.home)
         path = cgroup_path(bundle.home)
         if end and path and cgroup.was_oom_killed(path):
@@ -231,17 +231,17 @@ class OciEngine:
             log.warning("failed to clean up container", container=bundle.id, error=str(error))
         return end
 
-    def update_resources(self, bundle: ContainerBundle, resources: LinuxContainerResources) -> None:
+    def update_resources(self, bundle: EngineContainerSpec, resources: LinuxContainerResources) -> None:
         self._runtime_for(bundle).update(bundle.id, render_resources(resources, self._host.missing))
 
-    def usage(self, bundles: Sequence[ContainerBundle]) -> Mapping[str, ContainerResourceUsage]:
+    def usage(self, bundles: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
         usages = {bundle.id: _container_usage(bundle.home) for bundle in bundles}
         return {name: usage for name, usage in usages.items() if usage}
 
-    def writable_layer_usage(self, bundle: ContainerBundle) -> DiskUsage:
+    def writable_layer_usage(self, bundle: EngineContainerSpec) -> DiskUsage:
         return overlay.writable_layer_usage(bundle.home)
 
-    def _mount_root(self, bundle: ContainerBundle) -> None:
+    def _mount_root(self, bundle: EngineContainerSpec) -> None:
         """Mounts the container's root directory. Raises ProgramStartError."""
         # A process that can mount file systems can make a read-only root writable. Hooks of devices write to it, too.
         is_fixed = bundle.config.linux.security_context.readonly_rootfs and not bundle.config.CDI_devices
@@ -254,7 +254,7 @@ class OciEngine:
                 f"cannot create the container's root directory in {bundle.home}: {error}"
             ) from error
 
-    def _runtime_for(self, bundle: ContainerBundle) -> Runc:
+    def _runtime_for(self, bundle: EngineContainerSpec) -> Runc:
         """Returns the OCI runtime of the container, or the default one if its handler is no longer configured."""
         return self._handlers.get(bundle.runtime_handler, self._runc)
 
@@ -278,7 +278,7 @@ class OciEngine:
 
 def _init_pid(home: Path) -> int:
     """Returns the PID of the container's first process; 0 if it has ended, as the PID may be reused."""
-    runc = shim.read_identity(home / "pid")
+    runc = shim.read_process_identity(home / "pid")
     with suppress(OSError, ValueError):
         program = int((home / "init").read_text())
         if runc and parent_pid(program) == runc.pid:

@@ -24,7 +24,7 @@ _PROPAGATIONS = {
 }
 
 
-class Mounts(msgspec.Struct, frozen=True):
+class OciSpecMounts(msgspec.Struct, frozen=True):
     """The `mounts` in a container's config.json, and the mount propagation of its root ("": the default)."""
 
     entries: Sequence[Document]
@@ -38,7 +38,7 @@ def render_mounts(
     is_privileged: bool,
     is_readonly: bool,
     has_tty_group: bool = True,
-) -> Mounts:
+) -> OciSpecMounts:
     """Returns the mounts, outer ones first, so that /data/sub is within /data. Raises CriCallError.
 
     `files` maps container paths to host paths of the pod's own files. Volumes replace other mounts at the same path.
@@ -61,10 +61,10 @@ def render_mounts(
         root = "rshared"
     elif MountPropagation.PROPAGATION_HOST_TO_CONTAINER in propagations:
         root = "rslave"
-    return Mounts(entries + volume_mounts, root)
+    return OciSpecMounts(entries + volume_mounts, root)
 
 
-def with_cdi_edits(mounts: Mounts, edits: OciContainerEdits) -> Mounts:
+def with_cdi_edits(mounts: OciSpecMounts, edits: OciContainerEdits) -> OciSpecMounts:
     """Returns the mounts with the options and file systems of the container's CDI devices."""
     replaced = {each["destination"] for each in edits.file_systems}
     entries = [
@@ -74,7 +74,7 @@ def with_cdi_edits(mounts: Mounts, edits: OciContainerEdits) -> Mounts:
     ]
     if edits.file_systems:
         entries = sorted([*entries, *edits.file_systems], key=lambda entry: _path_depth(entry["destination"]))
-    return Mounts(entries, mounts.root_propagation)
+    return OciSpecMounts(entries, mounts.root_propagation)
 
 
 def _kernel_mounts(access: str, *, has_tty_group: bool) -> list[Document]:

@@ -45,7 +45,7 @@ def create_namespaces(directory: Path, kinds: tuple[str, ...], *, hostname: str,
         for kind in kinds:
             kernel.mount(f"/proc/thread-self/ns/{kind}", directory / kind, flags=kernel.MS_BIND)
 
-    kernel.in_new_thread(fill)
+    kernel.call_in_new_thread(fill)
 
 
 def sysctl_path(name: str, kinds: Collection[str]) -> Path:
@@ -77,7 +77,7 @@ def open_socket(network: Path) -> socket.socket:
         kernel.enter_namespace(network)
         return socket.socket()
 
-    return kernel.in_new_thread(make_socket)
+    return kernel.call_in_new_thread(make_socket)
 
 
 def _bring_up_loopback() -> None:

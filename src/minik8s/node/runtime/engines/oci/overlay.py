@@ -15,7 +15,7 @@ from pathlib import Path
 
 from minik8s.kit.linux import kernel
 from minik8s.node.runtime.engines.oci import image_copies
-from minik8s.node.runtime.engines.writable_layer import DiskUsage, directory_usage, usage_since
+from minik8s.node.runtime.engines.writable_layer import DiskUsage, directory_usage, disk_usage_of_changed_files
 
 
 def create_directories(home: Path, layers: Sequence[Path]) -> None:
@@ -38,7 +38,7 @@ def mount(home: Path, *, is_readonly: bool = False, is_fixed: bool = False) -> N
         image_copies.copy_rootfs(home, with_links=is_fixed)
 
 
-def support_error(place: Path) -> str:
+def overlay_unsupported_reason(place: Path) -> str:
     """Returns the reason why overlays cannot be mounted on the file system of a directory; "" if they can."""
     try:
         place.mkdir(parents=True, exist_ok=True, mode=0o700)
@@ -55,7 +55,7 @@ def support_error(place: Path) -> str:
 
 def writable_layer_usage(home: Path) -> DiskUsage:
     """Returns the size of the files that were written to an overlay or to a copy."""
-    return directory_usage(home / "upper") + usage_since(home / image_copies.FINISHED, home / "rootfs")
+    return directory_usage(home / "upper") + disk_usage_of_changed_files(home / image_copies.FINISHED, home / "rootfs")
 
 
 def _mount_with_relative_paths(home: Path, *, is_readonly: bool) -> None:
@@ -71,7 +71,7 @@ def _mount_with_relative_paths(home: Path, *, is_readonly: bool) -> None:
             data += ",userxattr"  # the kind of attributes that layer_unpacking.py can set
         kernel.mount("overlay", "../rootfs", "overlay", data=data)
 
-    kernel.in_new_thread(mount_here)
+    kernel.call_in_new_thread(mount_here)
 
 
 def unmount(home: Path) -> None:

@@ -61,5 +61,5 @@ def pid_namespace_path(home: Path) -> str:
 
 def is_running(home: Path) -> bool:
     """Returns whether the process is running."""
-    first = shim.read_identity(home / "pid")
+    first = shim.read_process_identity(home / "pid")
     return first is not None and first.is_alive()

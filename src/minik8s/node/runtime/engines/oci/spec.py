@@ -11,7 +11,7 @@ import msgspec
 
 from minik8s.node.runtime.cdi import NO_PERMISSIONS
 from minik8s.node.runtime.engines.oci import capabilities
-from minik8s.node.runtime.engines.oci.mounts import Mounts
+from minik8s.node.runtime.engines.oci.mounts import OciSpecMounts
 from minik8s.node.runtime.engines.oci.resources import render_resources
 from minik8s.node.runtime.engines.oci.users import ProcessUser
 from minik8s.node.runtime.errors import invalid_argument
@@ -44,7 +44,7 @@ class HostFeatures(msgspec.Struct, frozen=True):
     ids: int = 2**32 - 1  # the number of user and group IDs
     missing: Collection[str] = ()  # unavailable cgroup controllers
 
-    def has_id(self, number: int) -> bool:
+    def has_uid_or_gid(self, number: int) -> bool:
         """Returns whether a user or group ID exists."""
         return number < self.ids
 
@@ -77,7 +77,7 @@ def render_spec(
     config: ContainerConfig,
     image: ImageConfig,
     user: ProcessUser,
-    mounts: Mounts,
+    mounts: OciSpecMounts,
     place: ContainerIsolation,
     host: HostFeatures,
 ) -> Document:
@@ -140,7 +140,7 @@ def command_line(config: ContainerConfig, image: ImageConfig) -> list[str]:
 def _process_spec(
     config: ContainerConfig, image: ImageConfig, user: ProcessUser, hostname: str, host: HostFeatures
 ) -> Document:
-    if missing := [number for number in (user.uid, user.gid, *user.groups) if not host.has_id(number)]:
+    if missing := [number for number in (user.uid, user.gid, *user.groups) if not host.has_uid_or_gid(number)]:
         raise invalid_argument(
             f"no user or group {missing[0]} on this node, which has 0 to {host.ids - 1}: install uidmap, "
             "and add ranges to /etc/subuid and /etc/subgid for the user who runs the cluster"

@@ -39,7 +39,7 @@ def resolve_user(
     in the image are ignored.
     """
     name, _, wanted_group = user.partition(":")
-    entry = next((fields for fields in _parse_entries(passwd, 4) if name in (fields[0], fields[2])), None)
+    entry = next((fields for fields in _parse_passwd_or_group(passwd, 4) if name in (fields[0], fields[2])), None)
     if entry is None and not name.isdecimal():
         raise invalid_argument(f"unable to find user {name}: no matching entries in passwd file")
     uid = int(entry[2]) if entry else int(name)
@@ -47,20 +47,20 @@ def resolve_user(
     if wanted_group:
         gid = _resolve_group(wanted_group, group)
     login = entry[0] if entry else name
-    memberships = [int(fields[2]) for fields in _parse_entries(group, 4) if login in fields[3].split(",")]
+    memberships = [int(fields[2]) for fields in _parse_passwd_or_group(group, 4) if login in fields[3].split(",")]
     return ProcessUser(uid, gid, list(dict.fromkeys([gid, *([] if is_strict else memberships), *supplemental])))
 
 
 def _resolve_group(name: str, group: str) -> int:
     if name.isdecimal():
         return int(name)
-    for fields in _parse_entries(group, 3):
+    for fields in _parse_passwd_or_group(group, 3):
         if fields[0] == name:
             return int(fields[2])
     raise invalid_argument(f"unable to find group {name}: no matching entries in group file")
 
 
-def _parse_entries(text: str, count: int) -> Iterator[list[str]]:
+def _parse_passwd_or_group(text: str, count: int) -> Iterator[list[str]]:
     """Yields the fields of valid lines with at least `count` fields."""
     for line in text.splitlines():
         fields = line.strip().split(":")

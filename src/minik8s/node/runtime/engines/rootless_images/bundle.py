@@ -4,7 +4,7 @@ import json
 from pathlib import Path
 
 from minik8s.kit.rootless import id_mappings
-from minik8s.node.runtime.engines.engine import ContainerBundle
+from minik8s.node.runtime.engines.engine import EngineContainerSpec
 from minik8s.node.runtime.engines.oci import declared_volumes, etc_files, overlay, users
 from minik8s.node.runtime.engines.oci.bundle import read_image_file, signal_number
 from minik8s.node.runtime.engines.oci.capabilities import to_mask
@@ -15,7 +15,7 @@ from minik8s.node.runtime.images.image import Image
 RECORD = "run.json"
 
 
-def write_bundle(bundle: ContainerBundle, image: Image, address: str, *, target: int = 0) -> None:
+def write_bundle(bundle: EngineContainerSpec, image: Image, address: str, *, target: int = 0) -> None:
     """Writes the files. Raises CriCallError if the container can never run, and OSError.
 
     `target` is a process whose PID namespace the container joins; 0 for a new one.
@@ -31,7 +31,7 @@ def write_bundle(bundle: ContainerBundle, image: Image, address: str, *, target:
         own,
         is_privileged=False,
         is_readonly=security.readonly_rootfs,
-        has_tty_group=host.has_id(TTY_GROUP),
+        has_tty_group=host.has_uid_or_gid(TTY_GROUP),
     )
     mounts = with_cdi_edits(mounts, bundle.edits)
     passwd, group = (read_image_file(image.layers, f"etc/{name}") for name in ("passwd", "group"))
@@ -71,7 +71,7 @@ def write_bundle(bundle: ContainerBundle, image: Image, address: str, *, target:
     overlay.create_directories(bundle.home, image.layers)
 
 
-def is_laid_out(home: Path) -> bool:
+def is_image_container(home: Path) -> bool:
     """Returns whether the container in this directory runs from an image."""
     return (home / RECORD).exists()
 
@@ -81,7 +81,7 @@ def stop_signal(home: Path) -> int:
     return signal_number(json.loads((home / RECORD).read_text())["stop_signal"])
 
 
-def _write_etc_files(bundle: ContainerBundle, hostname: str, address: str) -> dict[str, str]:
+def _write_etc_files(bundle: EngineContainerSpec, hostname: str, address: str) -> dict[str, str]:
     """Writes hostname, hosts and resolv.conf. Returns their paths: in the container → on the host."""
     machine = Path("/etc/resolv.conf")
     texts = {

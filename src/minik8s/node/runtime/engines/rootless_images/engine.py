@@ -22,9 +22,9 @@ from minik8s.kit.rootless.socket_broker import SocketBroker
 from minik8s.node.runtime.engines import shim, uncancellable_threads
 from minik8s.node.runtime.engines.container_processes import MARK
 from minik8s.node.runtime.engines.engine import (
-    ContainerBundle,
     ContainerExit,
     ContainerResourceUsage,
+    EngineContainerSpec,
     ProgramStartError,
 )
 from minik8s.node.runtime.engines.exec_command import ExecSpec
@@ -49,7 +49,7 @@ _FIRST, _LOG = "first", "first.log"  # in the sandbox's directory: the first pro
 class RootlessImageEngine:
     """Runs containers from images without root.
 
-    Another engine manages the sandboxes; `open_pod` adds the pod's network.
+    Another engine manages the sandboxes; `ensure_pod_first_process` adds the pod's network.
     """
 
     def __init__(self, state: RuntimeStateStore, store: ImageStore) -> None:
@@ -57,11 +57,11 @@ class RootlessImageEngine:
         self._portals: dict[str, asyncio.Task[None]] = {}
         self._opening: dict[str, asyncio.Lock] = {}
 
-    async def open_pod(self, sandbox_id: str, around: PodNetworkSettings) -> shim.ProcessIdentity:
+    async def ensure_pod_first_process(self, sandbox_id: str, around: PodNetworkSettings) -> shim.ProcessIdentity:
         """Returns the pod's first process, and starts it if necessary. Raises ProgramStartError, OSError."""
         home = self._state.sandbox_directory(sandbox_id)
         async with self._opening.setdefault(sandbox_id, asyncio.Lock()):  # several containers may start at once
-            first = shim.read_identity(home / _FIRST)
+            first = shim.read_process_identity(home / _FIRST)
             if first is None or not first.is_alive():
                 first = await uncancellable_threads.run_to_completion(_start_first_process, home, around.ip)
         await _wait_for_network(home, first)
@@ -74,13 +74,13 @@ class RootlessImageEngine:
         """Returns whether the pod was opened, possibly by an earlier server."""
         return (self._state.sandbox_directory(sandbox_id) / _FIRST).exists()
 
-    def close_pod(self, sandbox_id: str) -> None:
+    def stop_pod_process_and_network(self, sandbox_id: str) -> None:
         """Ends the pod's first process and network. Does nothing if it is not open."""
         self._opening.pop(sandbox_id, None)
         if portal := self._portals.pop(sandbox_id, None):
             portal.cancel()
         place = self._state.sandbox_directory(sandbox_id) / _FIRST
-        if (first := shim.read_identity(place)) and first.is_alive():
+        if (first := shim.read_process_identity(place)) and first.is_alive():
             with suppress(ProcessLookupError):
                 os.kill(first.pid, signal.SIGKILL)
         place.unlink(missing_ok=True)
@@ -95,7 +95,7 @@ class RootlessImageEngine:
             if holder.startswith(self._image_holder_name("")) and holder not in current_holders:
                 self._store.release_image(holder)
 
-    def prepare_container(self, bundle: ContainerBundle, ip: str) -> str:
+    def prepare_container(self, bundle: EngineContainerSpec, ip: str) -> str:
         image = self._store.hold_image(bundle.config.image.image, self._image_holder_name(bundle.id))
         options = bundle.config.linux.security_context.namespace_options
         target = 0
@@ -108,15 +108,15 @@ class RootlessImageEngine:
         shim.make_pipes(bundle.home, has_stdin=bundle.config.stdin, has_terminal=bundle.config.tty)
         return next(iter(image.repo_digests), image.id)
 
-    def discard_container(self, bundle: ContainerBundle) -> None:
+    def discard_container(self, bundle: EngineContainerSpec) -> None:
         self._store.release_image(self._image_holder_name(bundle.id))
         if os.getuid() != 0:  # files may belong to other users of the pod
             with suppress(OSError):
                 places = ("upper", "work", "rootfs", image_copies.VOLUMES)
                 run_as_namespace_root.run(["rm", "-rf", "--", *(str(bundle.home / name) for name in places)])
 
-    async def start(self, bundle: ContainerBundle, around: PodNetworkSettings) -> ShimmedProgram:
-        first = await self.open_pod(bundle.sandbox_id, around)
+    async def start(self, bundle: EngineContainerSpec, around: PodNetworkSettings) -> ShimmedProgram:
+        first = await self.ensure_pod_first_process(bundle.sandbox_id, around)
         line = [sys.executable, "-IS", start.__file__, str(bundle.home), str(first.pid)]
         task = ExecSpec(line, bundle.home, {"PATH": shim.TOOLS, MARK: str(bundle.home)})
         program = await launch(bundle.home, task, has_terminal=bundle.config.tty)
@@ -134,10 +134,10 @@ class RootlessImageEngine:
                 raise ProgramStartError(f"the container did not start in {START_TIMEOUT_S:g} s") from error
             raise
 
-    def adopt_program(self, bundle: ContainerBundle) -> ShimmedProgram | None:
+    def adopt_program(self, bundle: EngineContainerSpec) -> ShimmedProgram | None:
         return find_running_program(bundle.home, has_terminal=bundle.config.tty)
 
-    def exec_spec(self, bundle: ContainerBundle, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
+    def exec_spec(self, bundle: EngineContainerSpec, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
         program = _main_process(bundle.home)
         if program is None:
             raise failed_precondition(f'container "{bundle.id}" is not running')
@@ -145,28 +145,28 @@ class RootlessImageEngine:
         line = [sys.executable, "-IS", start.__file__, str(bundle.home), str(program.pid), "--", *more, "--", *argv]
         return ExecSpec(line, bundle.home, {"PATH": shim.TOOLS, MARK: str(bundle.home)})
 
-    def terminate(self, bundle: ContainerBundle) -> bool:
+    def terminate(self, bundle: EngineContainerSpec) -> bool:
         if program := _main_process(bundle.home):
             with suppress(OSError):  # it has ended, or its files are being deleted
                 os.kill(program.pid, bundles.stop_signal(bundle.home))
         return True
 
-    def kill(self, bundle: ContainerBundle) -> None:
+    def kill(self, bundle: EngineContainerSpec) -> None:
         if program := _main_process(bundle.home):
             processes.kill(program.pid)
-        elif (launcher := shim.read_identity(bundle.home / "pid")) and launcher.is_alive():
+        elif (launcher := shim.read_process_identity(bundle.home / "pid")) and launcher.is_alive():
             with suppress(ProcessLookupError):
                 os.kill(launcher.pid, signal.SIGKILL)
 
-    def collect_exit(self, bundle: ContainerBundle) -> ContainerExit | None:
+    def collect_exit(self, bundle: EngineContainerSpec) -> ContainerExit | None:
         return read_exit(bundle.home)
 
-    def usage(self, containers: Sequence[ContainerBundle]) -> Mapping[str, ContainerResourceUsage]:
+    def usage(self, containers: Sequence[EngineContainerSpec]) -> Mapping[str, ContainerResourceUsage]:
         first = {bundle.id: program for bundle in containers if (program := _main_process(bundle.home))}
         usages = {name: processes.usage(program.pid) for name, program in first.items()}
         return {name: usage for name, usage in usages.items() if usage}
 
-    def writable_layer_usage(self, bundle: ContainerBundle) -> DiskUsage:
+    def writable_layer_usage(self, bundle: EngineContainerSpec) -> DiskUsage:
         return overlay.writable_layer_usage(bundle.home)
 
     def _image_holder_name(self, container_id: str) -> str:
@@ -210,7 +210,7 @@ def _start_first_process(home: Path, ip: str) -> shim.ProcessIdentity:
         process.kill()
         process.wait()
         raise
-    first_process = shim.read_identity(home / _FIRST)
+    first_process = shim.read_process_identity(home / _FIRST)
     if first_process is None:
         raise _first_process_error(home)
     return first_process
@@ -224,5 +224,5 @@ def _first_process_error(home: Path) -> ProgramStartError:
 
 def _main_process(home: Path) -> shim.ProcessIdentity | None:
     """Returns process 1 of the container if it is running."""
-    process = shim.read_identity(home / "init")
+    process = shim.read_process_identity(home / "init")
     return process if process and process.is_alive() else None

@@ -50,7 +50,7 @@ class Place:
             kernel.enter_namespace(Path(self.netns))
             return look()
 
-        return [look(), kernel.in_new_thread(inside)]
+        return [look(), kernel.call_in_new_thread(inside)]
 
 
 def _run(*command: str) -> str:
@@ -87,7 +87,7 @@ def within(directory: Path, test: Callable[[Place], Any]) -> Any:
         finally:
             os.close(pod)
 
-    return kernel.in_new_thread(work)
+    return kernel.call_in_new_thread(work)
 
 
 def network(kind: str, version: str, state: Path, *, has_routes: bool = True, **more: Any) -> Document:
@@ -187,7 +187,7 @@ def _asker(kind: socket.SocketKind, server: str, client: str, address: str, port
                 kernel.enter_namespace(Path(netns))
             return socket.socket(socket.AF_INET, kind)
 
-        made = kernel.in_new_thread(work)
+        made = kernel.call_in_new_thread(work)
         made.settimeout(60)
         return made
 

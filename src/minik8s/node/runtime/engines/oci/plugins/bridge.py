@@ -42,13 +42,13 @@ def add(call: PluginCall) -> Document:
 
 def _create_bridge(bridge: str, addresses: Sequence[PodAddress]) -> None:
     """Creates the bridge with a fixed MAC address, which would otherwise change with its pods. Raises CniError."""
-    if not veth.exists(bridge):
+    if not veth.interface_exists(bridge):
         try:
             veth.run_ip_commands(
                 [f"link add {bridge} address {veth.derive_mac_address(addresses[0].gateway)} type bridge"]
             )
         except CniError:
-            if not veth.exists(bridge):  # created for another pod at the same time
+            if not veth.interface_exists(bridge):  # created for another pod at the same time
                 raise
 
 

@@ -54,7 +54,9 @@ def masquerade(owner: str, addresses: Iterable[PodAddress]) -> None:
     """Masquerades connections from a pod to other networks with the node's address. Raises CniError."""
     for each in addresses:
         own = str(each.own.ip)
-        _add_elements(each.family, owner, {"leaving": [(own, "")], "near": [(f"{own} . {each.own.network}", "")]})
+        _add_nft_set_elements(
+            each.family, owner, {"leaving": [(own, "")], "near": [(f"{own} . {each.own.network}", "")]}
+        )
 
 
 def map_ports(owner: str, mappings: Iterable[Mapping[str, Any]], address: PodAddress, *, has_return: bool) -> None:
@@ -69,7 +71,7 @@ def map_ports(owner: str, mappings: Iterable[Mapping[str, Any]], address: PodAdd
     ]
     near = [str(address.own.network), *(["127.0.0.0/8"] if family == "ip" else [])]
     returning = [(f"{source} . {own}", "") for source in near] if has_return else []
-    _add_elements(family, owner, {"ports": ports, "returning": returning})
+    _add_nft_set_elements(family, owner, {"ports": ports, "returning": returning})
 
 
 def _host_port_address(mapping: Mapping[str, Any], family: str) -> str:
@@ -78,10 +80,10 @@ def _host_port_address(mapping: Mapping[str, Any], family: str) -> str:
     return place if place and not ip_address(place).is_unspecified else _ANYWHERE[family]
 
 
-def delete_pod_elements(owner: str) -> None:
+def delete_pod_nft_elements(owner: str) -> None:
     """Deletes all elements of a pod. Raises CniError."""
     for family in _ANYWHERE:
-        if gone := _pod_element_keys(family, owner):
+        if gone := _pod_keys_by_nft_set(family, owner):
             commands = [
                 {"delete": {"element": {"family": family, "table": TABLE, "name": name, "elem": keys}}}
                 for name, keys in gone.items()
@@ -91,7 +93,7 @@ def delete_pod_elements(owner: str) -> None:
 
 def has_host_ports(owner: str) -> bool:
     """Returns whether any host port is forwarded to the pod."""
-    return any("ports" in _pod_element_keys(family, owner) for family in _ANYWHERE)
+    return any("ports" in _pod_keys_by_nft_set(family, owner) for family in _ANYWHERE)
 
 
 def table_setup_commands(family: str) -> str:
@@ -101,7 +103,7 @@ def table_setup_commands(family: str) -> str:
     return _FRAME.format(family=family, table=TABLE, kind=kind, ports=ports, multicast=_MULTICAST[family])
 
 
-def _add_elements(family: str, owner: str, elements: Elements) -> None:
+def _add_nft_set_elements(family: str, owner: str, elements: Elements) -> None:
     """Adds the elements in one transaction."""
     lines = [
         f'add element {family} {TABLE} {name} {{ {key} comment "{owner}"{f" : {target}" if target else ""} }}\n'
@@ -111,7 +113,7 @@ def _add_elements(family: str, owner: str, elements: Elements) -> None:
     _run_nft_checked("-f", "-", input_text=table_setup_commands(family) + "".join(lines))
 
 
-def _pod_element_keys(family: str, owner: str) -> dict[str, list[Any]]:
+def _pod_keys_by_nft_set(family: str, owner: str) -> dict[str, list[Any]]:
     """Returns the pod's keys by set, in the format of `nft`."""
     done = _run_nft("-j", "list", "table", family, TABLE)
     keys_by_set: dict[str, list[Any]] = defaultdict(list)

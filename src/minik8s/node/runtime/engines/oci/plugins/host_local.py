@@ -121,7 +121,7 @@ def _allocate_address(call: PluginCall, directory: Path, number: int, ranges: Se
         if not file.exists():
             # Created atomically: a file without an owner would never be deleted.
             scratch = directory / "new"
-            scratch.write_bytes(_owner_marker(call))
+            scratch.write_bytes(_address_file_content(call))
             scratch.replace(file)
             latest.write_text(file.name)
             return address
@@ -131,8 +131,8 @@ def _allocate_address(call: PluginCall, directory: Path, number: int, ranges: Se
 
 def _pod_address_files(call: PluginCall, directory: Path) -> list[Path]:
     files = (file for file in directory.iterdir() if file.name != "lock" and not file.name.startswith(_LAST))
-    return [file for file in files if file.read_bytes().strip() == _owner_marker(call)]
+    return [file for file in files if file.read_bytes().strip() == _address_file_content(call)]
 
 
-def _owner_marker(call: PluginCall) -> bytes:
+def _address_file_content(call: PluginCall) -> bytes:
     return f"{call.container_id}\r\n{call.interface}".encode()

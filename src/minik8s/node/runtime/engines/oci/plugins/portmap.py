@@ -32,7 +32,7 @@ def add(call: PluginCall) -> Document:
 def delete(call: PluginCall) -> None:
     """Handles DEL. Raises CniError."""
     if _port_mappings(call):
-        firewall.delete_pod_elements(call.owner)
+        firewall.delete_pod_nft_elements(call.owner)
 
 
 def check(call: PluginCall) -> None:

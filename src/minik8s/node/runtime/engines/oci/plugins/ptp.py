@@ -34,7 +34,7 @@ def delete(call: PluginCall) -> None:
     """Handles DEL: removes the link and releases the addresses. Raises CniError, OSError."""
     veth.remove_veth_pair(call)
     if call.configuration.get("ipMasq"):
-        firewall.delete_pod_elements(call.owner)
+        firewall.delete_pod_nft_elements(call.owner)
     call.manage_addresses(call.configuration)
 
 

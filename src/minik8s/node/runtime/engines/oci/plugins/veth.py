@@ -60,12 +60,12 @@ def run_ip_commands(commands: Iterable[str], netns: str = "") -> None:
             kernel.enter_namespace(Path(netns))
         return _run_ip("-batch", "-", input_text="\n".join(commands))
 
-    done = kernel.in_new_thread(work) if netns else work()
+    done = kernel.call_in_new_thread(work) if netns else work()
     if done.returncode:
         raise CniError(done.stderr.strip())
 
 
-def exists(link: str) -> bool:
+def interface_exists(link: str) -> bool:
     """Returns whether an interface exists in the network namespace of the calling thread."""
     return link in (name for _, name in socket.if_nameindex())
 
@@ -82,9 +82,9 @@ def remove_veth_pair(call: PluginCall) -> None:
 
     def work() -> str:
         kernel.enter_namespace(Path(call.netns))
-        return _run_ip("link", "delete", call.interface).stderr.strip() if exists(call.interface) else ""
+        return _run_ip("link", "delete", call.interface).stderr.strip() if interface_exists(call.interface) else ""
 
-    if call.netns and (error := kernel.in_new_thread(work)):
+    if call.netns and (error := kernel.call_in_new_thread(work)):
         raise CniError(error)
 
 
@@ -95,7 +95,7 @@ def check_pod_addresses(call: PluginCall) -> None:
         kernel.enter_namespace(Path(call.netns))
         return _run_ip("-json", "addr", "show", "dev", call.interface).stdout
 
-    interfaces = json.loads(kernel.in_new_thread(work) or "[]")
+    interfaces = json.loads(kernel.call_in_new_thread(work) or "[]")
     present = {f"{each['local']}/{each['prefixlen']}" for link in interfaces for each in link.get("addr_info", ())}
     assigned = {str(each.own) for each in parse_plugin_result(call.configuration.get("prevResult") or {}).addresses}
     if lost := assigned - present:
