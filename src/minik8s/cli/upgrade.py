@@ -30,7 +30,7 @@ def command(name: str | None, data_dir: Path | None, wait_s: float) -> None:
     Upgrade the machines of a cluster one after the other.
 
     \b
-    pip install --upgrade minik8s
+    pip install .
     minik8s upgrade
     """
     progress = StartupProgress()
