@@ -76,3 +76,7 @@ def test_the_order_of_strings_counts_in_a_spec_and_not_in_a_status() -> None:
 def test_a_variable_that_is_set_twice_differs_only_in_its_second_item() -> None:
     once, twice = (comparable_fields({"spec": {"env": [{"name": name} for name in names]}}) for names in ("AB", "ABB"))
     assert twice.keys() - once.keys() == {"spec.env[B#2].name"}
+
+
+def test_a_time_in_seconds_since_the_epoch_is_not_compared() -> None:
+    assert comparable_fields({"status": {"started": 1_798_276_924, "count": 3}}) == {"status.count": "3"}

@@ -66,6 +66,7 @@ _VOLATILE = frozenset(
     )
 )
 _VOLATILE_STARTS = ("metadata.annotations.kopf.", "metadata.annotations.kopf.dev/", "status.kopf.")
+_UNIX_TIMES = range(1_750_000_000, 2_000_000_000)
 _TIME = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d")
 _UID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _LIST_KEYS = ("type", "name", "key", "containerPort", "port", "ip")
@@ -120,8 +121,12 @@ def _flatten_fields(value: Any, path: str, comparable_key: Callable[[str, str], 
                 # Programs often write a condition only when it is true for the first time.
                 part = {} if part["status"] == "False" else {key: part[key] for key in part if key != "type"}
             yield from _flatten_fields(part, f"{path}[{comparable_key(path, name)}]", comparable_key)
-    elif not (isinstance(value, str) and _TIME.match(value)) and value not in ({}, [], None, ""):
+    elif not _is_time(value) and value not in ({}, [], None, ""):
         yield path, json.dumps(value, ensure_ascii=False)
+
+
+def _is_time(value: Any) -> bool:
+    return bool(_TIME.match(value)) if isinstance(value, str) else isinstance(value, int) and value in _UNIX_TIMES
 
 
 def list_items_by_merge_key(items: list[Any]) -> Iterator[tuple[str, Any]]:
