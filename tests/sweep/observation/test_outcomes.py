@@ -120,3 +120,13 @@ def test_accepted_forbidden_request_does_not_hide_a_missing_object() -> None:
     whole.forbidden = harmed.forbidden = [forbidden]
     assert baseline.exemptions.is_accepted(baseline.differences(whole))
     assert baseline.exemptions.is_failure(baseline.differences(harmed))
+
+
+def test_an_unchanged_object_of_the_base_state_is_compared_as_it_was() -> None:
+    def changed(**data: Any) -> dict[str, Any]:
+        return thing("a", **data) | {"baseVersion": thing("a", key="old")}
+
+    assert said(Baseline([run(changed(key="new"))] * 2), run()) == [("changed", "ConfigMap a", "data.key", '"old"')]
+    assert said(Baseline([run()] * 2), run(changed(key="new"))) == [("changed", "ConfigMap *", "data.key", '"new"')]
+    assert said(Baseline([run()] * 2), run(changed(key="old"))) == []
+    assert said(Baseline([run(changed(key="old"))] * 2), run()) == []

@@ -85,8 +85,12 @@ class DeletedNamespace(SecondNamespaceInjection):
         self.create_copies()
         if not self.run.outcome.obstacle:
             self.mark_disturbed()
-            self.run.client.delete(_NAMESPACE)
-            self.run.wait_for_change("namespaces")
+            try:
+                self.run.client.delete(_NAMESPACE)
+            except RequestDeniedByCluster as error:
+                self.end_run_as_not_injectable(f"the cluster does not allow it: {error}")
+            else:
+                self.run.wait_for_change("namespaces")
 
     def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         return namespace_deletion_blockers(end.documents, self.run.undisturbed) if self.hit_count else []
@@ -132,8 +136,10 @@ class SameNameInOtherNamespace(SecondNamespaceInjection):
 
     def poll(self, now_s: float) -> bool:
         outcome = self.run.outcome
-        if any(_TAKEN in text for text in (outcome.failure, *(each.message for each in self.run.requests))):
+        if outcome.failure:
             outcome.failure = ""
+            self.end_run_as_not_injectable("the cluster does not allow the manifest a second time")
+        elif any(_TAKEN in each.message for each in self.run.requests):
             self.end_run_as_not_injectable("both resources need the same node port or cluster IP")
         return False
 

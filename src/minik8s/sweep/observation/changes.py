@@ -18,7 +18,7 @@ from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.processes.component_locks import audit_log_path
 from minik8s.cluster.rewind import END, ROOT
-from minik8s.sweep.observation.comparable_objects import Document, is_compared_store_key
+from minik8s.sweep.observation.comparable_objects import BASE, Document, is_compared_store_key
 
 _DELETED = 1
 _RECENT_BYTES = 300_000
@@ -134,7 +134,9 @@ class ChangedObjects:
         found = []
         for key, value in self._current.items():
             if value and value != self._base.get(key):
-                found.append(msgspec.json.decode(value))
+                has_base = key in self._base and not key.startswith("secrets/")  # Its values would not be hidden.
+                base = {BASE: msgspec.json.decode(self._base[key])} if has_base else {}
+                found.append(msgspec.json.decode(value) | base)
             elif not value and key in self._base:
                 found.append(msgspec.json.decode(self._base[key]) | {"isDeleted": True})
         return found

@@ -14,6 +14,8 @@ Document = dict[str, Any]
 Fields = Mapping[str, str]
 """The fields of an object by their path, each with its value as JSON."""
 
+BASE = "baseVersion"
+"""The key under which an object that has existed before a run has its version of that time."""
 PEERINGS = tuple(f"{group}/{scope}kopfpeerings/" for group in ("kopf.dev", "zalando.org") for scope in ("", "cluster"))
 """The keys of the objects that the framework kopf uses in place of Leases."""
 _IGNORED = (
@@ -98,7 +100,7 @@ def comparable_fields(document: Document, comparable_key: Callable[[str, str], s
         metadata["finalizers"] = sorted(finalizers)
     if owners := metadata.get("ownerReferences"):
         metadata["ownerReferences"] = [{"kind": each["kind"]} for each in owners]
-    rest = {name: value for name, value in document.items() if name not in ("metadata", "kind", "apiVersion")}
+    rest = {name: value for name, value in document.items() if name not in ("metadata", "kind", "apiVersion", BASE)}
     found: dict[str, list[str]] = defaultdict(list)
     for path, value in _flatten_fields(rest | {"metadata": metadata}, "", comparable_key):
         if not path.startswith(_VOLATILE_STARTS):
@@ -254,6 +256,12 @@ def comparable_state(documents: Iterable[Document], names: NamePatterns) -> Stat
         if not _is_scaled_down(document):
             found[object_id(document, names)].append(names.masked_fields(document))
     return {each: sorted(alike, key=lambda one: sorted(one.items())) for each, alike in found.items()}
+
+
+def base_state(documents: Iterable[Document], names: NamePatterns) -> State:
+    """Return the state in which some changed objects were before their run."""
+    versions = {object_id(each, names): each[BASE] for each in documents if BASE in each}
+    return comparable_state(versions.values(), names)
 
 
 def _is_scaled_down(document: Document) -> bool:

@@ -19,6 +19,7 @@ from minik8s.sweep.observation.comparable_objects import (
     Fields,
     NamePatterns,
     ObjectId,
+    base_state,
     comparable_state,
     most_common,
     object_id,
@@ -153,11 +154,13 @@ class Baseline:
         self._masked: set[tuple[int, ObjectId, str]] = set()
         self._uncounted: set[tuple[int, ObjectId]] = set()
         self._only_counted: set[tuple[int, ObjectId]] = set()
+        self._base = base_state((each for run in runs for phase in run.phases for each in phase), self.names)
+        """An object of the base state that a run has not changed is not missing: it is as it was."""
         for phase in range(self._phases):
             ends = [comparable_state(run.phases[phase], self.names) for run in runs if len(run.phases) > phase]
             self.phases.append({})
             for each in dict.fromkeys(each for end in ends for each in end):
-                self._learn_usual_objects(phase, each, [end.get(each, ()) for end in ends])
+                self._learn_usual_objects(phase, each, [end.get(each, self._base.get(each, ())) for end in ends])
 
     def _learn_usual_objects(self, phase: int, each: ObjectId, ends: Sequence[Sequence[Fields]]) -> None:
         """Learn the usual number of objects with the same pattern of their names, and their usual fields."""
@@ -238,13 +241,13 @@ class Baseline:
         if phase >= len(self.phases):  # The undisturbed runs have ended before this step.
             return []
         expected, actual = self.phases[phase], comparable_state(documents, self.names)
-        is_last = phase == len(self.phases) - 1
+        is_last, base = phase == len(self.phases) - 1, {**self._base, **base_state(documents, self.names)}
         found = []
         for each in [*expected, *(each for each in actual if each not in expected)]:
             if (phase, each) in self._uncounted:
                 continue
-            wanted = [self._compared_fields(phase, each, one) for one in expected.get(each, ())]
-            seen = [self._compared_fields(phase, each, one) for one in actual.get(each, ())]
+            wanted = [self._compared_fields(phase, each, one) for one in expected.get(each, base.get(each, ()))]
+            seen = [self._compared_fields(phase, each, one) for one in actual.get(each, base.get(each, ()))]
             if len(wanted) != len(seen):
                 kind = "missing" if len(seen) < len(wanted) else "left" if is_last else "extra"
                 found.append(Difference(kind, phase, each, expected=str(len(wanted)), actual=str(len(seen))))
