@@ -68,6 +68,8 @@ _VOLATILE = frozenset(
     )
 )
 _VOLATILE_STARTS = ("metadata.annotations.kopf.", "metadata.annotations.kopf.dev/", "status.kopf.")
+_UNORDERED = re.compile(r"(webhooks\[[^\]]*\]\.)?rules")
+"""The rules of roles and of webhooks, whose order has no meaning."""
 _UNIX_TIMES = range(1_750_000_000, 2_000_000_000)
 _TIME = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d")
 _UID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
@@ -118,6 +120,8 @@ def _flatten_fields(value: Any, path: str, comparable_key: Callable[[str, str], 
         for each in value:  # Programs often fill such a list from a set.
             yield from _flatten_fields(each, f"{path}[*]", comparable_key)
     elif isinstance(value, list) and value:
+        if _UNORDERED.fullmatch(path):
+            value = sorted(value, key=lambda each: json.dumps(each, sort_keys=True))
         for name, part in list_items_by_merge_key(value):
             if path.lower().endswith("conditions") and isinstance(part, dict) and "status" in part:
                 # Programs often write a condition only when it is true for the first time.
