@@ -114,3 +114,8 @@ def test_disturbance_is_parsed_from_its_id() -> None:
     for wrong in ("lost:create", "gone:create:services:default/web:1", "lost:mend:services:default/web:1"):
         with pytest.raises(ValueError, match=wrong.split(":")[0]):
             parse_disturbance(wrong)
+
+
+def test_the_fault_for_a_write_of_a_namespace_selects_no_namespace() -> None:
+    selected = parse_disturbance("error:delete:namespaces:team/team:1").moment.request_filter
+    assert (selected.namespace, selected.name) == ("", "team")

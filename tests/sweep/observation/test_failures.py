@@ -82,6 +82,7 @@ def test_a_report_shows_each_new_error_once_without_its_stack() -> None:
         ('{"level": "error", "msg": "Reconciler error", "error": "no pod"}', "Reconciler error: no pod"),
         ('{"message": "Failed.", "exc_info": "Traceback\\n  File\\nKeyError: 1\\nbody"}', "Failed: KeyError: 1"),
         ('{"message": "Failed"}', '{"message": "Failed"}'),
+        ('ERROR Reconciler error {"name": "web", "error": "no pod"}', "ERROR Reconciler error: no pod"),
         ("[1]", "[1]"),
     ],
 )

@@ -144,7 +144,9 @@ class DisturbanceTarget(msgspec.Struct, frozen=True):
     def request_filter(self) -> RequestFilter:
         """Selects this write, and its repetitions, among the requests of the programs."""
         verbs = (self.verb,) if self.verb else ()
-        return RequestFilter(verbs, (self.resource,), self.namespace, self.name, user_agent="*")
+        # Only in the audit log is a Namespace in a namespace: its own.
+        namespace = "" if self.resource.partition("/")[0] == "namespaces" else self.namespace
+        return RequestFilter(verbs, (self.resource,), namespace, self.name, user_agent="*")
 
 
 _WHOLE_RUN = DisturbanceTarget("", "", "", "", 1)

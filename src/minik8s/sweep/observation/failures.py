@@ -47,11 +47,12 @@ def error_lines(log: Iterable[str], usual: Iterable[str] = ()) -> list[str]:
 
 def message_of_json_log_line(line: str) -> str:
     """Return the message of a line of a JSON log, with its error or the end of its traceback; or the line itself."""
+    prefix, brace, rest = line.partition("{")  # In the format for consoles, only the fields are JSON.
     try:
-        record = json.loads(line)
+        record = json.loads(brace + rest)
     except (ValueError, RecursionError):
         return line
-    if not isinstance(record, dict) or not (message := record.get("msg") or record.get("message")):
+    if not (message := prefix.strip() or record.get("msg") or record.get("message")):
         return line
     traceback = str(record.get("exc_info") or "").splitlines()
     exceptions = [each for each in traceback if not _STACK_FRAME.match(each) and _EXCEPTION.match(each)]
