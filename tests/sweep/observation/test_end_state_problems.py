@@ -38,3 +38,10 @@ def test_stuck_deletion_is_reported_only_once_the_unready_pod_finding_is_accepte
     run = RunOutcome(phases=[[pod], [deleted]], steps=["apply"])
     assert kinds(run, Exemptions()) == ["unready"]
     assert kinds(run, Exemptions(accepted={"unready:Pod:db": "it needs a GPU"})) == ["unready", "stuck"]
+
+
+@pytest.mark.parametrize(("resource", "kind"), [("pods/exec", "waiting"), ("pods", "errors")])
+def test_an_error_after_a_command_in_a_pod_counts_as_waiting_for_the_pod(resource: str, kind: str) -> None:
+    run = RunOutcome(phases=[[_WEBSITE], []], steps=["apply"], errors={0: ["IndexError: list index out of range"]})
+    run.requests = [LoggedRequest("get", resource, "default", "web-0", code=101)]
+    assert kinds(run, Exemptions()) == [kind]

@@ -59,7 +59,12 @@ def _unfinished_work_problems(end: StateAfterStep, names: NamePatterns, exemptio
     resources = custom_resources(end.documents)
     is_working = bool(resources) and all(is_ready(each) for each in resources)
     if end.errors and not is_working:
-        kinds = {line: "waiting" if _is_unreachable_pod_error(line, end.documents) else "errors" for line in end.errors}
+        # In a simulated pod, a command prints nothing. The error that follows from this can be any.
+        has_executed = any(each.resource == "pods/exec" for each in end.requests)
+        kinds = {
+            line: "waiting" if has_executed or _is_unreachable_pod_error(line, end.documents) else "errors"
+            for line in end.errors
+        }
         logged = (Difference(kind, end.phase, actual=line, error=line) for line, kind in kinds.items())
         errors = [*{each.id: each for each in logged}.values()]
         unanswered = [each for each in errors if each.kind == "waiting"]

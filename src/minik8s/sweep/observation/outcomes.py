@@ -51,6 +51,7 @@ class StateAfterStep(NamedTuple):
     documents: Sequence[Document]
     refused: Sequence[LoggedRequest] = ()  # the requests that are still refused
     errors: Sequence[str] = ()  # the errors that are still logged
+    requests: Sequence[LoggedRequest] = ()  # all requests of the programs
 
 
 @dataclass
@@ -116,7 +117,8 @@ class RunOutcome:
     def step_end(self, phase: int) -> StateAfterStep:
         """Return the state after a step."""
         left = (len(self.steps) or len(self.phases) - 1) - phase
-        return StateAfterStep(phase, left, self.phases[phase], self.refused.get(phase, ()), self.errors.get(phase, ()))
+        refused, errors = self.refused.get(phase, ()), self.errors.get(phase, ())
+        return StateAfterStep(phase, left, self.phases[phase], refused, errors, self.requests)
 
 
 class Baseline:

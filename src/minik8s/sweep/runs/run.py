@@ -257,7 +257,8 @@ class ScenarioRun:
     def _state_after_step(self) -> StateAfterStep:
         phase, documents = len(self.outcome.phases), self.changed_objects()
         left = len(self.outcome.steps) - phase
-        return StateAfterStep(phase, left, documents, self._failures.requests, self._failures.logged_errors)
+        failures = self._failures
+        return StateAfterStep(phase, left, documents, failures.requests, failures.logged_errors, self.requests)
 
     def _poll_until_settled(self, compare: Callable[[], GoalMatch] | None, *, has_events: bool = True) -> WaitDecision:
         """Poll until the run has settled, or never will. Before the first step, there are no events to come late."""
