@@ -111,3 +111,8 @@ def test_same_text_is_redacted_once_its_secret_value_becomes_known() -> None:
     assert redactor.redact_text(VALUE) == VALUE
     redactor.redact_secret(secret(k=VALUE))
     assert VALUE not in redactor.redact_text(VALUE)
+
+
+def test_a_value_is_also_hidden_after_its_whitespace_was_collapsed() -> None:
+    redactor = knowing(secret(password="two  spaces-in-pass99"))
+    assert "spaces-in-pass99" not in redactor.redact_text("bad two spaces-in-pass99")

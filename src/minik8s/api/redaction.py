@@ -194,7 +194,7 @@ def _text_encodings(value: bytes) -> Iterator[str]:
     yield from (value.hex(), repr(value.strip())[2:-1], quote(text), quote(text, safe=""), quote_plus(text))
     yield " ".join(map(str, value))  # Go prints a []byte in this way.
     lines = [line.strip() for line in text.splitlines() if len(line.strip()) >= _LINE_CHARACTERS_MIN]
-    for each in (text, *lines):
+    for each in dict.fromkeys((text, " ".join(text.split()), *lines)):  # Reports put a text on one line.
         escaped = json.dumps(each, ensure_ascii=False)[1:-1]
         yield from (each, repr(each)[1:-1], escaped, json.dumps(each)[1:-1], json.dumps(escaped)[1:-1])
         yield re.sub(r"[<>&]", lambda match: f"\\u{ord(match[0]):04x}", escaped)  # as Go's encoding/json

@@ -351,3 +351,13 @@ def test_the_namespace_in_the_manifest_of_a_cluster_scoped_object_is_ignored() -
     runs = undisturbed()
     runs.runs[0].phases[0][0] = WEBSITE | {"metadata": {"name": "web"}}
     assert [each["metadata"]["namespace"] for each in runs.manifest_objects] == [""]
+
+
+@pytest.mark.parametrize(
+    ("error", "is_kept"),
+    [("denied the request: taken", False), ("denied the request: panic: nil map", True), ("failed calling", True)],
+)
+def test_only_a_deliberate_denial_of_a_namesake_is_no_failure(error: str, is_kept: bool) -> None:
+    run = Mock(undisturbed=undisturbed(), outcome=RunOutcome(failure=error), requests=[])
+    SameNameInOtherNamespace(parse_disturbance("namesake"), run).poll(0.0)
+    assert bool(run.outcome.failure) == is_kept

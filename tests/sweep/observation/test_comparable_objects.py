@@ -79,12 +79,16 @@ def test_a_variable_that_is_set_twice_differs_only_in_its_second_item() -> None:
 
 
 def test_a_time_in_seconds_since_the_epoch_is_not_compared() -> None:
-    assert comparable_fields({"status": {"started": 1_798_276_924, "count": 3}}) == {"status.count": "3"}
+    assert comparable_fields({"status": {"started": 1_798_276_924, "bytes": 1_879_048_192}}) == {
+        "status.bytes": "1879048192"
+    }
 
 
 def test_the_order_of_the_rules_of_a_webhook_is_not_compared() -> None:
     one, other = (
-        comparable_fields({"webhooks": [{"name": "a.b", "rules": [{"resources": [each]} for each in names]}]})
+        comparable_fields(
+            {"webhooks": [{"name": "a.b", "rules": [{"operations": ["*"], "resources": [each]} for each in names]}]}
+        )
         for names in (("roles", "pods"), ("pods", "roles"))
     )
     assert one == other

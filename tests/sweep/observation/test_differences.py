@@ -83,3 +83,4 @@ def test_becoming_ready_does_no_harm() -> None:
     path, target = "status.conditions[Available].status", ObjectId(("Website", "default", "web"))
     changes = (Difference("changed", 0, target, path, *values) for values in (("", '"True"'), ('"True"', "")))
     assert [*map(is_harmful, changes)] == [False, True]
+    assert is_harmful(Difference("changed", 1, target, path, "", '"True"'))

@@ -40,8 +40,8 @@ def test_stuck_deletion_is_reported_only_once_the_unready_pod_finding_is_accepte
     assert kinds(run, Exemptions(accepted={"unready:Pod:db": "it needs a GPU"})) == ["unready", "stuck"]
 
 
-@pytest.mark.parametrize(("resource", "kind"), [("pods/exec", "waiting"), ("pods", "errors")])
-def test_an_error_after_a_command_in_a_pod_counts_as_waiting_for_the_pod(resource: str, kind: str) -> None:
+@pytest.mark.parametrize(("has_exec", "kind"), [(True, "waiting"), (False, "errors")])
+def test_an_error_after_a_command_in_a_simulated_pod_counts_as_waiting(has_exec: bool, kind: str) -> None:
     run = RunOutcome(phases=[[_WEBSITE], []], steps=["apply"], errors={0: ["IndexError: list index out of range"]})
-    run.requests = [LoggedRequest("get", resource, "default", "web-0", code=101)]
+    run.has_simulated_exec = has_exec
     assert kinds(run, Exemptions()) == [kind]

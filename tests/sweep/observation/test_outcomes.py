@@ -126,7 +126,10 @@ def test_an_unchanged_object_of_the_base_state_is_compared_as_it_was() -> None:
     def changed(**data: Any) -> dict[str, Any]:
         return thing("a", **data) | {"baseVersion": thing("a", key="old")}
 
-    assert said(Baseline([run(changed(key="new"))] * 2), run()) == [("changed", "ConfigMap a", "data.key", '"old"')]
+    assert said(Baseline([run(changed(key="new"))] * 2), run()) == [
+        ("missing", "ConfigMap a", "", "unchanged"),
+        ("changed", "ConfigMap a", "data.key", '"old"'),
+    ]
     assert said(Baseline([run()] * 2), run(changed(key="new"))) == [("changed", "ConfigMap *", "data.key", '"new"')]
     assert said(Baseline([run()] * 2), run(changed(key="old"))) == []
     assert said(Baseline([run(changed(key="old"))] * 2), run()) == []

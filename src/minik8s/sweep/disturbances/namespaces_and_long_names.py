@@ -23,6 +23,11 @@ _NAME_MAX = 63
 """Longer names are no valid values of labels, in which nearly all programs put them."""
 
 
+def _is_denial(error: str) -> bool:
+    """Whether the cluster has refused a request on purpose, and not because something has failed."""
+    return "panic" not in error and (_TAKEN in error or "denied the request" in error)
+
+
 def renamed_copy(document: Document, **metadata: str) -> Document:
     """Return an object with another name or namespace, without what belongs to the stored one."""
     kept = {
@@ -136,7 +141,7 @@ class SameNameInOtherNamespace(SecondNamespaceInjection):
 
     def poll(self, now_s: float) -> bool:
         outcome = self.run.outcome
-        if outcome.failure:
+        if _is_denial(outcome.failure):
             outcome.failure = ""
             self.end_run_as_not_injectable("the cluster does not allow the manifest a second time")
         elif any(_TAKEN in each.message for each in self.run.requests):

@@ -70,6 +70,8 @@ _VOLATILE = frozenset(
 _VOLATILE_STARTS = ("metadata.annotations.kopf.", "metadata.annotations.kopf.dev/", "status.kopf.")
 _UNORDERED = re.compile(r"(webhooks\[[^\]]*\]\.)?rules")
 """The rules of roles and of webhooks, whose order has no meaning."""
+_RULE_KEYS = {"verbs", "operations"}
+_TIME_FIELD = re.compile(r"(?i:time|stamp|date|started|finished|since|epoch)[^.]*$|(At|_at)$")
 _UNIX_TIMES = range(1_750_000_000, 2_000_000_000)
 _TIME = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d")
 _UID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
@@ -120,19 +122,21 @@ def _flatten_fields(value: Any, path: str, comparable_key: Callable[[str, str], 
         for each in value:  # Programs often fill such a list from a set.
             yield from _flatten_fields(each, f"{path}[*]", comparable_key)
     elif isinstance(value, list) and value:
-        if _UNORDERED.fullmatch(path):
+        if _UNORDERED.fullmatch(path) and all(isinstance(each, dict) and each.keys() & _RULE_KEYS for each in value):
             value = sorted(value, key=lambda each: json.dumps(each, sort_keys=True))
         for name, part in list_items_by_merge_key(value):
             if path.lower().endswith("conditions") and isinstance(part, dict) and "status" in part:
                 # Programs often write a condition only when it is true for the first time.
                 part = {} if part["status"] == "False" else {key: part[key] for key in part if key != "type"}
             yield from _flatten_fields(part, f"{path}[{comparable_key(path, name)}]", comparable_key)
-    elif not _is_time(value) and value not in ({}, [], None, ""):
+    elif not _is_time(path, value) and value not in ({}, [], None, ""):
         yield path, json.dumps(value, ensure_ascii=False)
 
 
-def _is_time(value: Any) -> bool:
-    return bool(_TIME.match(value)) if isinstance(value, str) else isinstance(value, int) and value in _UNIX_TIMES
+def _is_time(path: str, value: Any) -> bool:
+    if isinstance(value, str):
+        return bool(_TIME.match(value))
+    return isinstance(value, int) and value in _UNIX_TIMES and bool(_TIME_FIELD.search(path))
 
 
 def list_items_by_merge_key(items: list[Any]) -> Iterator[tuple[str, Any]]:

@@ -112,7 +112,8 @@ def is_harmful(difference: Difference) -> bool:
         return difference.kind not in REMARKS
     if path.startswith(("metadata.annotations.", "metadata.labels.")):
         return bool(expected) and _NUMBER.sub("0", expected) != _NUMBER.sub("0", actual)
-    if path in _READINESS and actual == '"True"':  # The undisturbed runs have not come as far.
+    # The undisturbed runs have not come as far. After a later step, the condition may be outdated instead.
+    if path in _READINESS and actual == '"True"' and not difference.phase:
         return False
     if not path.startswith("status.") or _STATE.search(path):
         return True

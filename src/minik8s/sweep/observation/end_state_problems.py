@@ -60,9 +60,8 @@ def _unfinished_work_problems(end: StateAfterStep, names: NamePatterns, exemptio
     is_working = bool(resources) and all(is_ready(each) for each in resources)
     if end.errors and not is_working:
         # In a simulated pod, a command prints nothing. The error that follows from this can be any.
-        has_executed = any(each.resource == "pods/exec" for each in end.requests)
         kinds = {
-            line: "waiting" if has_executed or _is_unreachable_pod_error(line, end.documents) else "errors"
+            line: "waiting" if end.has_simulated_exec or _is_unreachable_pod_error(line, end.documents) else "errors"
             for line in end.errors
         }
         logged = (Difference(kind, end.phase, actual=line, error=line) for line, kind in kinds.items())

@@ -51,7 +51,7 @@ class StateAfterStep(NamedTuple):
     documents: Sequence[Document]
     refused: Sequence[LoggedRequest] = ()  # the requests that are still refused
     errors: Sequence[str] = ()  # the errors that are still logged
-    requests: Sequence[LoggedRequest] = ()  # all requests of the programs
+    has_simulated_exec: bool = False  # whether the programs have run a command in a simulated pod
 
 
 @dataclass
@@ -105,6 +105,8 @@ class RunOutcome:
     """The first line of each error that they have printed."""
     failure: str = ""
     """The message of a failed assertion of the user's test."""
+    has_simulated_exec: bool = False
+    """Whether the programs have run a command in a simulated pod, where it prints nothing."""
     lasted_s: float = 0.0
     timeline: bytes = b""
     """The document for a page about the run, if pages are wanted."""
@@ -118,7 +120,7 @@ class RunOutcome:
         """Return the state after a step."""
         left = (len(self.steps) or len(self.phases) - 1) - phase
         refused, errors = self.refused.get(phase, ()), self.errors.get(phase, ())
-        return StateAfterStep(phase, left, self.phases[phase], refused, errors, self.requests)
+        return StateAfterStep(phase, left, self.phases[phase], refused, errors, self.has_simulated_exec)
 
 
 class Baseline:
@@ -259,11 +261,15 @@ class Baseline:
                     wanted.remove(one)
                     seen.remove(one)
             for before, after in zip(wanted, seen, strict=True):
-                found += [
+                changed = [
                     Difference("changed", phase, each, path, before.get(path, ""), after.get(path, ""))
                     for path in dict.fromkeys([*before, *after])
                     if before.get(path) != after.get(path)
                 ]
+                changed = [one for one in changed if not self.exemptions.is_ignored(one)]
+                if each not in actual and any(map(is_harmful, changed)):
+                    found.append(Difference("missing", phase, each, expected="changed", actual="unchanged"))
+                found += changed
         return [each for each in found if not self.exemptions.is_ignored(each)]
 
     def _compared_fields(self, phase: int, each: ObjectId, one: Fields) -> Fields:

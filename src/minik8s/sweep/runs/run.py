@@ -257,8 +257,12 @@ class ScenarioRun:
     def _state_after_step(self) -> StateAfterStep:
         phase, documents = len(self.outcome.phases), self.changed_objects()
         left = len(self.outcome.steps) - phase
-        failures = self._failures
-        return StateAfterStep(phase, left, documents, failures.requests, failures.logged_errors, self.requests)
+        failures, outcome = self._failures, self.outcome
+        if self.cluster.record.engine == "fake":
+            outcome.has_simulated_exec |= any(one.resource == "pods/exec" and one.code < 400 for one in self.requests)
+        return StateAfterStep(
+            phase, left, documents, failures.requests, failures.logged_errors, outcome.has_simulated_exec
+        )
 
     def _poll_until_settled(self, compare: Callable[[], GoalMatch] | None, *, has_events: bool = True) -> WaitDecision:
         """Poll until the run has settled, or never will. Before the first step, there are no events to come late."""

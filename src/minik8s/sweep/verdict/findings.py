@@ -102,6 +102,8 @@ def describe_difference(one: Difference) -> str:
     match one.kind:
         case "failed":
             return f"the test fails: {one.actual.splitlines()[0] if one.actual else ''}"
+        case "missing" if one.actual == "unchanged":
+            return f"{one.object} is never changed"
         case "missing" if one.actual == "0":
             return f"no {one.object} is ever created"
         case "missing":
