@@ -3,6 +3,8 @@
 import asyncio
 from pathlib import Path
 
+import pytest
+
 from minik8s.kit.time.clock import LoopClock, SystemClock
 from minik8s.store.raft.cluster_configuration import ClusterConfiguration, MemberAddress
 from minik8s.store.raft.config import RaftConfig
@@ -46,3 +48,36 @@ def test_entries_that_are_applied_during_a_snapshot_do_not_start_another_one():
         return world.tally.snapshots
 
     assert run(main()) == 3
+
+
+@pytest.mark.parametrize(
+    ("state_bytes", "entry_bytes", "snapshots"),
+    [
+        pytest.param(1, 1, 0, id="the log is small"),
+        pytest.param(1, 1000, 9, id="at most once a minute"),
+        pytest.param(80_000, 100, 3, id="when the log has a quarter of the state"),
+    ],
+)
+def test_store_in_light_use_takes_snapshots_early(state_bytes, entry_bytes, snapshots):
+    taken = []
+
+    class State:
+        def snapshot(self):
+            taken.append(state_bytes)
+            return iter([bytes(state_bytes)])
+
+    async def main():
+        world, journal = World(1, faults=CALM), Journal()
+        config = RaftConfig("a", Path("none"), {"a": ("h", 1)}, ("h", 1), early_snapshot_bytes=1000)
+        keeper = RaftSnapshotter(
+            config, journal, Disk(world), State(), LoopClock(), snapshot_index=0, sending=lambda: None
+        )
+        task = asyncio.ensure_future(keeper.run(lambda: journal.last_index))
+        for index in range(1, 600):
+            journal.add(b"x", index, 1)
+            keeper.on_entry_applied(index, entry_bytes)
+            await asyncio.sleep(1)
+        task.cancel()
+        return len(taken)
+
+    assert run(main()) == snapshots

@@ -18,6 +18,8 @@ from minik8s.store.raft.snapshots import SnapshotFrameEncoder, SnapshotHeader
 
 log = get_logger(__name__)
 
+_EARLY_SHARE = 0.25  # of the last snapshot's size. It limits the bytes of early snapshots for each byte of the log.
+
 
 class SnapshottableState(Protocol):
     """The interface of a state machine of which snapshots can be taken."""
@@ -54,6 +56,8 @@ class RaftSnapshotter:
         self._plan: tuple[int, int] | None = None
         """The indexes of the snapshot and of the configuration from which the next two were computed."""
         self._due_index, self._due_bytes = 0, 0.0
+        self._early_bytes: float = config.early_snapshot_bytes
+        self._early_from_s = clock.monotonic_s() + config.early_snapshot_s
         self._due = asyncio.Event()
 
     def on_entry_applied(self, index: int, size_bytes: int) -> None:
@@ -66,7 +70,8 @@ class RaftSnapshotter:
                 self._next_snapshot_index(),
                 self._config.snapshot_bytes * (1 + self._stagger_fraction()),
             )
-        if index >= self._due_index or self._applied_bytes >= self._due_bytes:
+        is_due_early = self._applied_bytes >= self._early_bytes and self._clock.monotonic_s() >= self._early_from_s
+        if index >= self._due_index or self._applied_bytes >= self._due_bytes or is_due_early:
             self._due.set()
 
     def on_snapshot_installed(self, index: int) -> None:
@@ -103,6 +108,8 @@ class RaftSnapshotter:
         header = SnapshotHeader(index, self._journal.term_at(index), self._journal.configuration_at(index))
         chunks = self._machine.snapshot()
         size_bytes = await self._write_snapshot(header, chunks)
+        self._early_bytes = max(self._config.early_snapshot_bytes, _EARLY_SHARE * size_bytes)
+        self._early_from_s = self._clock.monotonic_s() + self._config.early_snapshot_s * (1 + self._stagger_fraction())
         if self._snapshot_index >= index:
             return
         self._snapshot_index = index
