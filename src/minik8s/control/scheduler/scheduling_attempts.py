@@ -278,7 +278,7 @@ class SchedulingAttemptRunner:
             return
         self._queue.delete(key)
         self._meters.record_attempt("scheduled", profile.name)
-        log.info("pod bound", pod=info.key, node=node)
+        log.debug("pod bound", pod=info.key, node=node)
         self._emit_event(profile, info, NORMAL, "Scheduled", f"Successfully assigned {info.key} to {node}")
         if profile.user_plugins:
             await profile.user_plugins.post_bind(info, node)
