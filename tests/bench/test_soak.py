@@ -1,0 +1,32 @@
+"""The long run tells growth from fluctuation, and a short one uses a real cluster without an error."""
+
+import pytest
+
+from tests.bench import soak
+
+MINUTES = range(121)
+
+
+@pytest.mark.parametrize(
+    ("mib", "grows"),
+    [
+        pytest.param(lambda minute: 100 + minute / 5, True, id="a leak"),
+        pytest.param(lambda minute: 100 + minute / 5 + 4 * (minute % 5), True, id="a leak between compactions"),
+        pytest.param(lambda minute: 100 + 4 * (minute % 5), False, id="compactions"),
+        pytest.param(lambda minute: 100 + min(minute, 60), False, id="growth in the first half"),
+        pytest.param(lambda minute: minute / 1000, False, id="a few pages"),
+    ],
+)
+def test_only_a_trend_in_the_second_half_counts_as_growth(mib, grows):
+    found = soak.trends([(60.0 * minute, {"memory store-0": mib(minute)}) for minute in MINUTES])
+    assert soak.is_growing("memory store-0", found["memory store-0"]) == grows
+    assert list(soak.report(soak.Run(), found))[-1].endswith("grows") == grows
+
+
+@pytest.mark.slow
+def test_short_run_kills_leaders_and_reads_all_figures():
+    run = soak.measure(soak.parse_arguments(["--minutes=0.1", "--round=1", "--kill-every=1", "--", "--engine=process"]))
+    assert not run.errors
+    assert run.kills > 0
+    found = soak.trends(run.readings)
+    assert all(found[name].mean > 0 for name in ("memory loadbalancer", "files apiserver-0", "folder store-0"))
