@@ -22,7 +22,7 @@ from typing import Any
 
 from minik8s.kit.crypto.tls import CertificateAuthority, Identity
 from minik8s.wire.etcd import rpc_pb2 as rpc
-from tests.bench import http1, large
+from tests.bench import http1, large, scale
 from tests.bench.h2load import h2load, has_h2load
 from tests.chaos.cluster import Cluster, has_etcd
 from tests.ports import free_port
@@ -241,13 +241,15 @@ async def _memory(directory: Path, cluster: Cluster, empty_mb: float) -> dict[st
 
 
 async def run(
-    stores: tuple[str, ...], wanted: tuple[str, ...], seconds: float, reference: Path | None = None
+    stores: tuple[str, ...], wanted: tuple[str, ...], seconds: float, reference: Path | None = None, rounds: int = 1
 ) -> dict[str, Any]:
-    """Everything wanted over every store."""
-    figures = {store: await measure(store, wanted, seconds) for store in stores}
-    if reference:
-        figures["upstream"] = await measure("etcd_1", wanted, seconds, reference)
-    return figures
+    """Everything wanted over every store: the medians of rounds in which they take turns."""
+    servers = {store: (store, None) for store in stores} | ({"upstream": ("etcd_1", reference)} if reference else {})
+    figures: dict[str, list[dict[str, Any]]] = {name: [] for name in servers}
+    for _ in range(rounds):
+        for name, (store, programs) in servers.items():
+            figures[name].append(await measure(store, wanted, seconds, programs))
+    return {name: scale.median(each) for name, each in figures.items()}
 
 
 def print_table(found: dict[str, Any]) -> None:
@@ -266,6 +268,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     names = (*JOBS, MEMORY)
     parser.add_argument("--seconds", type=float, default=3, help="of each load (3)")
+    parser.add_argument("--rounds", type=int, default=1, help="fresh servers of each kind (1)")
     parser.add_argument("--stores", default=",".join(STORES), help=f"which of {','.join(STORES)} (all)")
     parser.add_argument("--only", default=",".join(names), help=f"which of {','.join(names)} (all)")
     parser.add_argument("--reference", type=Path, help="folder with a kube-apiserver")
@@ -277,7 +280,7 @@ def main() -> int:
         parser.error(f"no such store or measurement: {', '.join(sorted(unknown))}")
     if not has_etcd():
         stores = tuple(each for each in stores if STORES[each][0] != "etcd")
-    found = asyncio.run(run(stores, wanted, args.seconds, args.reference))
+    found = asyncio.run(run(stores, wanted, args.seconds, args.reference, args.rounds))
     if args.json:
         print(json.dumps(found))
     else:

@@ -19,8 +19,11 @@ Processes = dict[str, subprocess.Popen[bytes]]
 
 
 @contextlib.contextmanager
-def apiserver(programs: Path, directory: Path) -> Iterator[tuple[str, Processes]]:
-    """Start etcd and kube-apiserver, whose data is in `directory`. Returns the API's URL and the processes."""
+def apiserver(programs: Path, directory: Path, *, is_synced: bool = True) -> Iterator[tuple[str, Processes]]:
+    """Start etcd and kube-apiserver, whose data is in `directory`. Returns the API's URL and the processes.
+
+    `is_synced`: whether etcd calls fsync. The stores of `minik8s up` do, and those of test clusters do not.
+    """
     store, peers = f"http://127.0.0.1:{free_port()}", f"http://127.0.0.1:{free_port()}"
     flags = {
         "data-dir": directory / "etcd",
@@ -29,9 +32,10 @@ def apiserver(programs: Path, directory: Path) -> Iterator[tuple[str, Processes]
         "listen-peer-urls": peers,
         "initial-advertise-peer-urls": peers,
         "initial-cluster": f"default={peers}",
+        "unsafe-no-fsync": not is_synced,
     }
     with (
-        running(["etcd", "--unsafe-no-fsync", *_arguments(flags)]) as etcd,
+        running(["etcd", *_arguments(flags)]) as etcd,
         apiserver_on(store, programs, directory) as (url, server),
     ):
         yield url, {"etcd": etcd, "kube-apiserver": server}

@@ -57,7 +57,7 @@ def upstream(programs: Path) -> Figures:
     """Upstream's API server with one etcd, up to /readyz."""
     with tempfile.TemporaryDirectory() as place:
         begun_s = time.monotonic()
-        with reference.apiserver(programs, Path(place)) as (url, _):
+        with reference.apiserver(programs, Path(place), is_synced=False) as (url, _):
             request = urllib.request.Request(f"{url}/readyz", headers={"Authorization": f"Bearer {reference.TOKEN}"})
             wait_until(
                 lambda: urllib.request.urlopen(request, context=reference.tls(), timeout=5).status == 200,

@@ -32,7 +32,7 @@ from tests.chaos.cluster import Cluster, has_etcd
 from tests.ports import free_port
 
 KEY, VALUE = b"bench/key", b"x" * 256
-WATCHERS, WATCHED_PUTS, WATCHED_PUTS_PER_S = 10, 400, 200
+WATCHERS, WATCHED_PUTS, WATCHED_PUTS_PER_S = 10, 1500, 200
 _PUT = rpc.PutRequest(key=KEY, value=VALUE)
 _TXN = rpc.TxnRequest(
     compare=[rpc.Compare(key=KEY, target="VERSION", result="GREATER", version=0)],
