@@ -1,7 +1,7 @@
 """Label selectors and field selectors: parsing, matching and formatting.
 
 Grammar, semantics and error messages are those of k8s.io/apimachinery/pkg/{labels,fields}, which kubectl users know.
-Parsing raises StatusError InvalidCsr; matching never fails.
+Parsing raises StatusError BadRequest; matching never fails.
 """
 
 import re

@@ -244,7 +244,7 @@ class RequestLifecycle:
             raise
 
     def _request_timeout_s(self, request: Request | None, timeout: str) -> float:
-        """Returns how long a request may take. Raises StatusError InvalidCsr."""
+        """Returns how long a request may take. Raises StatusError BadRequest."""
         limit_s = self._config.request_timeout_s
         requested = request.query.get("timeout", "") if request else timeout
         return min(limit_s, parse_timeout(requested) or limit_s)
@@ -266,7 +266,7 @@ def shutting_down_error() -> StatusError:
 
 
 def parse_timeout(text: str) -> float:
-    """Returns the seconds of a Go duration such as `1m30s`, or 0 for an empty text. Raises StatusError InvalidCsr."""
+    """Returns the seconds of a Go duration such as `1m30s`, or 0 for an empty text. Raises StatusError BadRequest."""
     try:
         return max(0.0, parse_duration_s(text)) if text else 0.0
     except ValueError as error:

@@ -61,7 +61,7 @@ async def round_trip_through_storage(resource: Resource, document: Document) -> 
 def convert_review_request(resource: Resource, request: Request, field_validation: str) -> tuple[Request, list[str]]:
     """Converts the body of a request for a kind that is not stored, from this version to the one that handles it.
 
-    Returns warnings as well. Raises StatusError InvalidCsr.
+    Returns warnings as well. Raises StatusError BadRequest.
     """
     assert resource.conversion
     document, warnings = decoding.decode_body(request.body, request.content_type, resource, field_validation)

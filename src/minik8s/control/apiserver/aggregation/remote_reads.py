@@ -32,7 +32,7 @@ class AggregatedApiReader:
         return self._aggregator.find_remote_api(request.group, request.version)
 
     async def read(self, remote: AggregatedApi, user: User, request: Request) -> Response:
-        """Returns the server's response. Raises StatusError: the server's error, ServiceUnavailable or InvalidCsr.
+        """Returns the server's response. Raises StatusError: the server's error, ServiceUnavailable or BadRequest.
 
         Authorization has checked verb and names, so a request whose path would mean something else is rejected.
         """

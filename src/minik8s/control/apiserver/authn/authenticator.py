@@ -46,7 +46,7 @@ class Authenticator(msgspec.Struct, frozen=True):
     closing: Sequence[Callable[[], Awaitable[None]]] = ()  # called when the API server stops
 
     async def authenticate(self, credentials: RequestCredentials) -> User:
-        """Returns the user of a request. Raises StatusError Unauthorized; for impersonation Forbidden, InvalidCsr."""
+        """Returns the user of a request. Raises StatusError Unauthorized; for impersonation Forbidden, BadRequest."""
         user = await self._identify_caller(credentials)
         return await self.impersonation.apply(user, credentials) if self.impersonation else user
 

@@ -26,7 +26,7 @@ class Impersonator(msgspec.Struct, frozen=True):
     authorizer: Authorizer
 
     async def apply(self, user: User, credentials: RequestCredentials) -> User:
-        """Returns the impersonated user. Raises StatusError Forbidden; InvalidCsr for a group without a user."""
+        """Returns the impersonated user. Raises StatusError Forbidden; BadRequest for a group without a user."""
         impersonated = _impersonated_user(credentials)
         if impersonated is None:
             return user

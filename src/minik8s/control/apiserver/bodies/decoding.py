@@ -39,7 +39,7 @@ def decode_body(
 ) -> tuple[Document, list[str]]:
     """Returns the document in a request body, and warnings.
 
-    Raises StatusError InvalidCsr for invalid bodies, and UnsupportedMediaType. `field_validation` applies to unknown
+    Raises StatusError BadRequest for invalid bodies, and UnsupportedMediaType. `field_validation` applies to unknown
     and duplicate fields: Ignore drops them, Warn returns warnings, Strict rejects the request.
     """
     read = _parse_body(body, content_type, resource.kind)

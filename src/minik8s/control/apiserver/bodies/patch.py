@@ -56,7 +56,7 @@ def media_type(content_type: str) -> str:
 
 
 def parse(request: Request, resource: Resource) -> Patch:
-    """Decodes the patch in a request body. Raises StatusError UnsupportedMediaType, InvalidCsr."""
+    """Decodes the patch in a request body. Raises StatusError UnsupportedMediaType, BadRequest."""
     kind = media_type(request.content_type)
     accepted = [each for each in ACCEPTED if each != STRATEGIC_MERGE_PATCH or not resource.custom]
     if kind not in accepted:
@@ -95,7 +95,7 @@ def _undecodable_patch_error(kind: str, why: str) -> StatusError:
 
 
 def _unknown_field_errors(operations: Any) -> Iterator[str]:
-    """Returns errors for unknown fields in JSON patch operations. Raises StatusError InvalidCsr for invalid ones."""
+    """Returns errors for unknown fields in JSON patch operations. Raises StatusError BadRequest for invalid ones."""
     for index, operation in enumerate(operations):
         if operation is None:
             operations[index] = {}
@@ -136,7 +136,7 @@ def _try_parse_json(body: bytes) -> tuple[Any, bool]:
 def parse_apply_configuration(
     request: Request, resource: Resource, field_validation: str
 ) -> tuple[Document, list[str]]:
-    """Returns the configuration in the body of a server-side apply, and warnings. Raises StatusError InvalidCsr."""
+    """Returns the configuration in the body of a server-side apply, and warnings. Raises StatusError BadRequest."""
     body = request.body
     try:
         # JSON is valid YAML, but faster to parse. YAML in flow style and duplicate keys need the YAML parser.
@@ -170,7 +170,7 @@ def parse_apply_configuration(
 
 
 def apply(document: Document, patch: Patch, model: type) -> Document:
-    """Applies a patch to `document`. Raises StatusError Invalid, InvalidCsr, or an internal error."""
+    """Applies a patch to `document`. Raises StatusError Invalid, BadRequest, or an internal error."""
     try:
         if patch.kind == STRATEGIC_MERGE_PATCH:
             merged = strategic_merge.merge(document, patch.tree, model)

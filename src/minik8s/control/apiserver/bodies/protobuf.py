@@ -41,7 +41,7 @@ def is_protobuf(content_type: str) -> bool:
 
 
 def to_json(body: bytes) -> bytes:
-    """Converts a protobuf body to JSON. Raises StatusError InvalidCsr for invalid bodies."""
+    """Converts a protobuf body to JSON. Raises StatusError BadRequest for invalid bodies."""
     try:
         return _envelope_to_json(body)
     except RecursionError:

@@ -48,7 +48,7 @@ def apply(
 
     Conflicts are reported in the version `told_version`, if that is not the version of the entries.
 
-    Both results may share data with the arguments. Raises StatusError InvalidCsr or Conflict, and one without a reason
+    Both results may share data with the arguments. Raises StatusError BadRequest or Conflict, and one without a reason
     if the configuration does not match the schema of its kind.
     """
     if config.get("apiVersion") != writer.api_version:

@@ -90,7 +90,7 @@ def run_server_side_apply(
 ) -> tuple[Document, list[Entry]]:
     """Returns the object after a server-side apply, and its managedFields. Documents are in the requested version.
 
-    Raises StatusError InvalidCsr, Conflict.
+    Raises StatusError BadRequest, Conflict.
     """
     return applying.apply(
         entries,

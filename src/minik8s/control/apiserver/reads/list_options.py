@@ -48,7 +48,7 @@ class ListOptions(msgspec.Struct, frozen=True):
 
 
 def parse_list_options(query: Mapping[str, str]) -> ListOptions:
-    """Parses the options of a list. Raises StatusError Invalid, InvalidCsr."""
+    """Parses the options of a list. Raises StatusError Invalid, BadRequest."""
     match, text = query.get("resourceVersionMatch", ""), query.get("resourceVersion", "")
     causes = []
     if match:
@@ -76,7 +76,7 @@ def parse_list_options(query: Mapping[str, str]) -> ListOptions:
 
 
 def parse_watch_options(query: Mapping[str, str]) -> ListOptions:
-    """Parses the options of a watch. Raises StatusError Invalid, InvalidCsr."""
+    """Parses the options of a watch. Raises StatusError Invalid, BadRequest."""
     match = query.get("resourceVersionMatch", "")
     initial = parse_boolean_parameter(query["sendInitialEvents"]) if "sendInitialEvents" in query else None
     causes = []
@@ -101,7 +101,7 @@ def parse_watch_options(query: Mapping[str, str]) -> ListOptions:
 def parse_revision(query: Mapping[str, str], *, is_list: bool = True) -> int | None:
     """Parses resourceVersion; returns None if it is not set.
 
-    Raises StatusError: InvalidCsr for a list, otherwise without a reason.
+    Raises StatusError: BadRequest for a list, otherwise without a reason.
     """
     text = query.get("resourceVersion", "")
     if not text:
@@ -115,7 +115,7 @@ def parse_revision(query: Mapping[str, str], *, is_list: bool = True) -> int | N
 
 
 def decode_continue_token(text: str) -> ContinueToken:
-    """Parses a `continue` parameter. Raises StatusError InvalidCsr."""
+    """Parses a `continue` parameter. Raises StatusError BadRequest."""
     try:
         padded = text + "=" * (-len(text) % 4)
         document = msgspec.json.decode(base64.b64decode(padded, altchars=b"-_", validate=True), type=_TokenDocument)

@@ -37,7 +37,7 @@ class DeleteOptions(msgspec.Struct):
 
 
 def parse(request: Request) -> DeleteOptions:
-    """Returns the options in the body of a request, or else in its query. Raises StatusError InvalidCsr, Invalid."""
+    """Returns the options in the body of a request, or else in its query. Raises StatusError BadRequest, Invalid."""
     if request.body:
         options = _read_options(request)
     else:

@@ -47,7 +47,7 @@ def _selector_string(target: Document, spec: Document) -> str:
 def scale_to_apply_config(
     target: Resource, config: Document, write: Callable[[Document, Document], Document]
 ) -> Document:
-    """Converts an applied Scale to a configuration for the scaled object. Raises StatusError InvalidCsr."""
+    """Converts an applied Scale to a configuration for the scaled object. Raises StatusError BadRequest."""
     if (config.get("apiVersion"), config.get("kind")) != (SCALES.api_version, SCALES.kind):
         api_version = config.get("apiVersion", "")
         raise bad_request(

@@ -85,7 +85,7 @@ def negotiate(accept: str, *, is_watch: bool = False, has_table: bool = True) ->
 
 
 def check_include_object_parameter(shape: ResponseFormat, request: Request) -> None:
-    """Raises StatusError InvalidCsr for a table request with an invalid `includeObject` parameter."""
+    """Raises StatusError BadRequest for a table request with an invalid `includeObject` parameter."""
     include = request.query.get("includeObject", "")
     if shape.form == TABLE and include not in ("", "Metadata", "Object", "None"):
         why = f"includeObject: Invalid value: \"{include}\": must be 'Metadata', 'Object', 'None', or empty"

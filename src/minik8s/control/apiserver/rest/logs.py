@@ -32,7 +32,7 @@ _NUMBERS = {  # option → (least value, error message)
 
 
 def check_log_options(name: str, query: Mapping[str, str]) -> None:
-    """Validates the query parameters of a log request for pod `name`. Raises StatusError InvalidCsr, Invalid."""
+    """Validates the query parameters of a log request for pod `name`. Raises StatusError BadRequest, Invalid."""
     causes = []
     for option, (least, why) in _NUMBERS.items():
         if option not in query:

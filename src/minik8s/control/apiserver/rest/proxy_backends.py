@@ -49,7 +49,7 @@ class ProxyTarget(msgspec.Struct, frozen=True):
 
 
 def parse_target(text: str, kind: str) -> ProxyTarget:
-    """Parses the name in a proxy URL. Raises StatusError InvalidCsr with upstream's message."""
+    """Parses the name in a proxy URL. Raises StatusError BadRequest with upstream's message."""
     parts = text.split(":")
     if len(parts) > 3:
         raise errors.bad_request(f'invalid {kind} request "{text}"')

@@ -93,7 +93,7 @@ class Registry:
     async def get_recent(self, key: bytes) -> StoredObject | None:
         """Returns the newest or a recent state of an object.
 
-        If it is outdated, a write based on it raises Superseded.
+        If it is outdated, a write based on it raises ObjectChangedSinceRead.
         """
         return self._recent.find(key) or await self.get(key)
 
@@ -127,7 +127,8 @@ class Registry:
         also_write: Sequence[RelatedObjectWrite] = (),
         guards: Sequence[StoredObject] = (),
     ) -> StoredObject:
-        """Creates an object, and returns it. Raises Superseded if it exists, UniqueValueTaken, RelatedObjectChanged.
+        """Creates an object, and returns it. Raises ObjectChangedSinceRead if it exists, UniqueValueTaken,
+        RelatedObjectChanged.
 
         The object takes the unique values in `acquire`. The objects in `guards` must be unchanged.
         """
@@ -172,7 +173,7 @@ class Registry:
         also_write: Sequence[RelatedObjectWrite] = (),
         also_delete: Iterable[bytes] = (),
     ) -> StoredObject:
-        """Replaces `old` by `document`, and returns the new object. Raises Superseded, UniqueValueTaken,
+        """Replaces `old` by `document`, and returns the new object. Raises ObjectChangedSinceRead, UniqueValueTaken,
         RelatedObjectChanged.
 
         The object takes the unique values in `acquire`, and frees those in `release`. The objects at the keys in
@@ -194,7 +195,10 @@ class Registry:
         raise _failed_txn_error(response, acquire, expected=old)
 
     async def delete(self, old: StoredObject, *, release: Iterable[str] = (), also_delete: Iterable[bytes] = ()) -> int:
-        """Deletes `old`, and the objects at the keys in `also_delete`. Returns the revision. Raises Superseded."""
+        """Deletes `old`, and the objects at the keys in `also_delete`. Returns the revision.
+
+        Raises ObjectChangedSinceRead.
+        """
         txn = _build_txn(old.key, old.revision, put=None, release=release)
         also_delete = tuple(also_delete)
         _add_deletions(also_delete, txn)
@@ -303,7 +307,7 @@ def _current_object(response: rpc.TxnResponse) -> StoredObject | None:
 
 
 def _failed_txn_error(response: rpc.TxnResponse, acquire: Sequence[str], expected: StoredObject | None) -> Exception:
-    """Returns the exception for a failed transaction: Superseded, UniqueValueTaken or RelatedObjectChanged.
+    """Returns the exception for a failed transaction: ObjectChangedSinceRead, UniqueValueTaken or RelatedObjectChanged.
 
     For a new object, unique values come first, because upstream allocates them before it looks for the object.
     """

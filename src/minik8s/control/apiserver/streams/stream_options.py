@@ -50,7 +50,7 @@ class StreamCallOptions(msgspec.Struct, frozen=True):
 
 
 def parse(subresource: str, query: MultiMapping[str]) -> StreamCallOptions:
-    """Parses the query parameters. Raises StatusError InvalidCsr for invalid ports."""
+    """Parses the query parameters. Raises StatusError BadRequest for invalid ports."""
     if subresource == "portforward":
         ports = [port for value in query.getall("ports", ()) for port in value.split(",") if port]
         if len(ports) > PORTS_MAX:

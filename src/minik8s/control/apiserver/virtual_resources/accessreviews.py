@@ -30,19 +30,19 @@ class AccessReviewHandler(msgspec.Struct, frozen=True):
     authorizer: AuthorizerChain
 
     async def review_self_access(self, call: WriteCall) -> Response:
-        """Handles POST selfsubjectaccessreviews. Raises StatusError InvalidCsr, Invalid."""
+        """Handles POST selfsubjectaccessreviews. Raises StatusError BadRequest, Invalid."""
         review, warnings = _decode_review(call)
         _raise_if_invalid(call, review, [])
         return await self._authorize_review(review, call.user, warnings)
 
     async def review_subject_access(self, call: WriteCall) -> Response:
-        """Handles POST subjectaccessreviews. Raises StatusError InvalidCsr, Invalid."""
+        """Handles POST subjectaccessreviews. Raises StatusError BadRequest, Invalid."""
         review, warnings = _decode_review(call)
         _raise_if_invalid(call, review, _subject_errors(review))
         return await self._authorize_review(review, _reviewed_user(review), warnings)
 
     async def review_local_access(self, call: WriteCall) -> Response:
-        """Handles POST localsubjectaccessreviews. Raises StatusError InvalidCsr, Invalid."""
+        """Handles POST localsubjectaccessreviews. Raises StatusError BadRequest, Invalid."""
         review, warnings = _decode_review(call)
         spec, own = review["spec"], call.request.namespace
         if review.get("metadata", {}).get("namespace", own) != own:
@@ -59,7 +59,7 @@ class AccessReviewHandler(msgspec.Struct, frozen=True):
         return await self._authorize_review(review, _reviewed_user(review), warnings)
 
     async def review_self_rules(self, call: WriteCall) -> Response:
-        """Handles POST selfsubjectrulesreviews. Raises StatusError InvalidCsr."""
+        """Handles POST selfsubjectrulesreviews. Raises StatusError BadRequest."""
         review, warnings = _decode_review(call)
         namespace = review.get("spec", {}).get("namespace", "")
         if not namespace:

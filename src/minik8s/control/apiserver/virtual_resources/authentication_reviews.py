@@ -24,7 +24,7 @@ class AuthenticationReviewHandler(msgspec.Struct, frozen=True):
     clock: Clock
 
     async def review_token(self, call: WriteCall) -> Response:
-        """Handles POST tokenreviews. Raises StatusError InvalidCsr, Invalid."""
+        """Handles POST tokenreviews. Raises StatusError BadRequest, Invalid."""
         review, warnings = _decode_review(call)
         spec = review.get("spec", {})
         if not spec.get("token"):
@@ -42,7 +42,7 @@ class AuthenticationReviewHandler(msgspec.Struct, frozen=True):
         return self._review_response(review, warnings)
 
     async def review_self(self, call: WriteCall) -> Response:
-        """Handles POST selfsubjectreviews. Raises StatusError InvalidCsr."""
+        """Handles POST selfsubjectreviews. Raises StatusError BadRequest."""
         review, warnings = _decode_review(call)
         review["status"] = {"userInfo": call.user.to_user_info()}
         return self._review_response(review, warnings)

@@ -28,7 +28,7 @@ class BindingHandler(msgspec.Struct, frozen=True):
     pipeline: WritePipeline
 
     async def bind_pod(self, call: WriteCall) -> Response:
-        """Binds the pod. Raises StatusError InvalidCsr, NotFound, Conflict."""
+        """Binds the pod. Raises StatusError BadRequest, NotFound, Conflict."""
         try:
             name = msgspec.json.decode(call.request.body, type=_NameOnlyBinding).metadata.name
         except msgspec.DecodeError as error:

@@ -76,7 +76,7 @@ class EvictionHandler:
         self._clock = clock
 
     async def evict_pod(self, call: WriteCall) -> Response:
-        """Evicts a pod. Raises StatusError TooManyRequests, NotFound, Conflict, InvalidCsr."""
+        """Evicts a pod. Raises StatusError TooManyRequests, NotFound, Conflict, BadRequest."""
         eviction = _parse_eviction(call.request)
         options = _merge_dry_run(call, eviction.deleteOptions or DeleteOptions())
         if options.dryRun:
@@ -264,7 +264,7 @@ def _parse_eviction(request: Request) -> Eviction:
 
 
 def _merge_dry_run(call: WriteCall, options: DeleteOptions) -> DeleteOptions:
-    """Returns the options with the dry run setting of the request. Raises StatusError InvalidCsr if they differ."""
+    """Returns the options with the dry run setting of the request. Raises StatusError BadRequest if they differ."""
     dry_run: list[Any] = ["All"] if call.is_dry_run else []
     if options.dryRun and dry_run and options.dryRun != dry_run:
         raise errors.bad_request(f"Non-matching dry-run options in request and content: {dry_run} and {options.dryRun}")

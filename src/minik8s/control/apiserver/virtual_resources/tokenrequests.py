@@ -46,7 +46,7 @@ class TokenRequestHandler(msgspec.Struct, frozen=True):
     rng: random.Random
 
     async def create(self, call: WriteCall) -> Response:
-        """Issues a token. Raises StatusError InvalidCsr, NotFound, Conflict, Invalid."""
+        """Issues a token. Raises StatusError BadRequest, NotFound, Conflict, Invalid."""
         if self.config.signing_key is None:
             why = "tokens are not issued: the apiserver runs without --service-account-signing-key-file"
             raise StatusError("ServiceUnavailable", why)

@@ -72,7 +72,7 @@ class GuaranteedUpdate:
     async def respond_to_no_op_write(self, call: WriteCall, stored: StoredObject) -> Response:
         """Returns the object for a write that changes nothing, after checking that it is the newest.
 
-        Raises Superseded.
+        Raises ObjectChangedSinceRead.
         """
         newest = await self.registry_for_resource(call.resource).get(_object_key(call))
         if newest is None or newest.revision != stored.revision:
@@ -81,7 +81,10 @@ class GuaranteedUpdate:
         return Response(stored.body, stored.revision)
 
     async def remove(self, call: WriteCall, stored: StoredObject) -> int:
-        """Deletes the object of a call, and frees its unique values. Returns the revision. Raises Superseded."""
+        """Deletes the object of a call, and frees its unique values. Returns the revision.
+
+        Raises ObjectChangedSinceRead.
+        """
         resource = call.resource
         claims = resource.claims(stored.document())
         names = [claim.name for claim in claims]

@@ -62,7 +62,7 @@ _SERVER_OWNED = ("uid", "creationTimestamp", "deletionTimestamp", "deletionGrace
 def check_name_and_namespace(resource: Resource, document: Document, *, namespace: str, name: str) -> None:
     """Checks that name and namespace match the URL.
 
-    Raises StatusError InvalidCsr; only the namespace may be missing.
+    Raises StatusError BadRequest; only the namespace may be missing.
     """
     metadata = document["metadata"]
     if name and metadata.get("name") != name:

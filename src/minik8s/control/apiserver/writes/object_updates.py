@@ -44,7 +44,7 @@ Change = Callable[
 
 
 def object_to_create(call: WriteCall, view: SubresourceView, *, is_replacement: bool = False) -> ChangedObject:
-    """Returns the object for a POST, or for a PUT that creates it. Raises StatusError InvalidCsr, Conflict, …"""
+    """Returns the object for a POST, or for a PUT that creates it. Raises StatusError BadRequest, Conflict, …"""
     sent = _decode_request_object(call, view)
     new = view.write({}, sent.document)
     if is_replacement and (uid := new["metadata"].get("uid")):
@@ -53,7 +53,7 @@ def object_to_create(call: WriteCall, view: SubresourceView, *, is_replacement: 
 
 
 def make_replace_change(call: WriteCall, view: SubresourceView) -> Change:
-    """Returns the change for a PUT. Both raise StatusError InvalidCsr, Invalid, UnsupportedMediaType."""
+    """Returns the change for a PUT. Both raise StatusError BadRequest, Invalid, UnsupportedMediaType."""
     shown = view.resource or call.resource
     sent = DocumentCopyPerAttempt(partial(_decode_request_object, call, view))
 
@@ -77,7 +77,7 @@ def _decode_request_object(call: WriteCall, view: SubresourceView) -> ChangedObj
 
 
 def make_patch_change(call: WriteCall, view: SubresourceView) -> Change:
-    """Returns the change for a PATCH that is not an apply. Both raise StatusError InvalidCsr, UnsupportedMediaType."""
+    """Returns the change for a PATCH that is not an apply. Both raise StatusError BadRequest, UnsupportedMediaType."""
     request, shown = call.request, view.resource or call.resource
     parsed_patch = patch.parse(request, shown)
     refuse = patch.invalid_result_error_factory(parsed_patch)
@@ -106,7 +106,7 @@ class ServerSideApplyChange:
     """The change for a server-side apply, which may also create the object."""
 
     def __init__(self, call: WriteCall, view: SubresourceView, now: str) -> None:
-        """Raises StatusError InvalidCsr."""
+        """Raises StatusError BadRequest."""
         self._call = call
         self._view = view
         self._now = now
@@ -116,7 +116,7 @@ class ServerSideApplyChange:
             self._config = scale_to_apply_config(call.requested_resource, self._config, view.write)
 
     def __call__(self, old: Document | None, entries: list[Entry]) -> ChangedObject:
-        """Returns the object after the apply. Raises StatusError InvalidCsr, Conflict."""
+        """Returns the object after the apply. Raises StatusError BadRequest, Conflict."""
         call, view = self._call, self._view
         request, shown = call.request, view.resource or call.resource
         is_scale = view.resource is SCALES
@@ -149,7 +149,7 @@ class ServerSideApplyChange:
 def make_binding_change(call: WriteCall, now: str) -> Change:
     """Returns the change for a POST to pods/binding.
 
-    Raises StatusError InvalidCsr; the change, Conflict if already bound.
+    Raises StatusError BadRequest; the change, Conflict if already bound.
     """
     try:
         pod_binding = msgspec.json.decode(call.request.body, type=PodBinding)

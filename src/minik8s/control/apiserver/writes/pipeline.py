@@ -89,7 +89,7 @@ class WritePipeline:
         self._rng = rng
 
     async def create(self, call: WriteCall, view: SubresourceView = OBJECT) -> Response:
-        """Handles a POST to a collection. Raises StatusError AlreadyExists, Invalid, Forbidden, InvalidCsr."""
+        """Handles a POST to a collection. Raises StatusError AlreadyExists, Invalid, Forbidden, BadRequest."""
         return await self._create_object(call, view, partial(object_updates.object_to_create, call, view), is_post=True)
 
     async def _create_object(
@@ -270,7 +270,7 @@ class WritePipeline:
     ) -> Response:
         """Makes one attempt at a change. `guesses` yields as often as admission may pick another unique value.
 
-        Raises Superseded, RelatedObjectChanged; StatusError if the change or the object is invalid.
+        Raises ObjectChangedSinceRead, RelatedObjectChanged; StatusError if the change or the object is invalid.
         """
         resource = call.resource
         size_bytes = max(len(call.request.body), len(stored.value))

@@ -11,7 +11,7 @@ class IncompleteMessage(Exception):
 def server_name(data: bytes) -> str:
     """Returns the host for which a client opens a connection; "" if it does not say.
 
-    Raises Incomplete, or ValueError if this is not TLS.
+    Raises IncompleteMessage, or ValueError if this is not TLS.
     """
     message = _reassemble_client_hello(data)
     try:

@@ -61,7 +61,7 @@ class LayerStream:
     def entries(self) -> Iterator[tuple[tarfile.TarInfo, tarfile.TarFile]]:
         """Yields each entry with the tar file, from which its content can be read until the next entry.
 
-        Raises CriCallError, Cancelled, and the exceptions of tarfile and compression.py for damaged data.
+        Raises CriCallError, UnpackCancelled, and the exceptions of tarfile and compression.py for damaged data.
         """
         try:
             opened = tarfile.open(fileobj=cast(BinaryIO, self), mode="r|", tarinfo=CheckedTarEntry)  # noqa: SIM115 (closed below)

@@ -54,7 +54,7 @@ def unpack(
     """Unpacks a layer into the empty directory `root`. `below` are the layers below it, highest first.
 
     Raises CriCallError if the layer is damaged, malicious or does not match `diff_id`, OSError if the disk is full, and
-    Cancelled.
+    UnpackCancelled.
     """
     stream = LayerStream(packed, cancelled, limits)
     layer = _LayerWriter(root, below, owners)
