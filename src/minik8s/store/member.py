@@ -77,7 +77,10 @@ class Member:
         ProcessCollector(registry=self.registry)
 
     def checks(self) -> Mapping[str, health.Check]:
-        return {"leader": lambda: None if self._raft.leader else "this member knows no leader"}
+        return {
+            "leader": lambda: None if self._raft.leader else "this member knows no leader",
+            "log": lambda: None if self._raft.replayed.is_set() else "this member has not applied its log yet",
+        }
 
     async def run(self) -> None:
         config = self._config
@@ -94,8 +97,8 @@ class Member:
         ):
             group.create_task(self._raft.run())
             log.info("member started", name=config.name, clients=",".join(config.listen_client_urls))
-            # Until its log is read, a member can only reject requests, so it accepts no connections.
-            await self._raft.opened.wait()
+            # Until its log is applied, a member can only delay requests. Without a connection, clients use another one.
+            await self._raft.replayed.wait()
             group.create_task(self._upkeep.run())
             await self._server.run(over_http)
 
