@@ -235,3 +235,21 @@ def test_arbitrary_snapshot_bytes_are_read_or_rejected_without_a_crash(data, pie
 @given(damaged(SNAPSHOT), st.integers(1, 100))
 def test_damaged_snapshot_is_read_completely_or_rejected(data, piece):
     assert check_snapshot(data, piece) in (None, [b"x" * 50, b"y" * 50])
+
+
+def test_member_that_restarts_often_deletes_old_log_files(tmp_path):
+    async def scenario():
+        one = configs(tmp_path, ["one"], **SMALL | {"keep_entries": 100, "segment_bytes": 500})
+        counts = []
+        async with Members(one) as cluster:
+            for turn in range(12):
+                snapshots = files(one["one"], "snap")
+                await write(cluster.nodes["one"], 50 * turn, 50)
+                await until(lambda snapshots=snapshots: files(one["one"], "snap") != snapshots)
+                await cluster.stop("one")
+                counts.append(len(files(one["one"], "wal")))
+                await (await cluster.start("one")).read_index()
+            assert len(cluster.ledgers["one"].commands) == 600
+        assert counts[-1] < 2 * counts[2], counts
+
+    run(scenario())

@@ -124,7 +124,8 @@ class RaftSnapshotter:
         keep_from = min(index - self._config.keep_entries, index if sending is None else sending)
         if keep_from > self._journal.first_index:
             self._journal.compact(keep_from)
-            await self._disk.drop_entries_before(keep_from)
+        # After a restart, the files begin earlier than the journal.
+        await self._disk.drop_entries_before(keep_from)
 
     async def _write_snapshot(self, header: SnapshotHeader, chunks: Iterator[bytes]) -> int:
         framer = SnapshotFrameEncoder()
