@@ -12,6 +12,7 @@ import asyncio
 import contextlib
 import json
 import os
+import re
 import statistics
 import sys
 import tempfile
@@ -33,7 +34,6 @@ from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.cluster.faults.faults import ClusterFaultInjector
 from minik8s.cluster.processes.crashes import find_crashes
-from minik8s.cluster.processes.process_identity import memory_kib
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.kit.crypto.tls import client_context
 from tests.e2e.harness import Cluster
@@ -92,7 +92,7 @@ def is_growing(name: str, trend: Trend) -> bool:
 
 
 def read_figures(directory: Path) -> Reading:
-    """Return the resident memory and open files of each process of a cluster, and the size of each of its folders."""
+    """Return the memory and open files of each process of a cluster, and the size of each of its folders."""
     state = read_state(directory)
     assert state
     processes = {"supervisor": state.supervisor} | {task.name: task.process for task in state.tasks if task.process}
@@ -100,11 +100,19 @@ def read_figures(directory: Path) -> Reading:
     for name, process in processes.items():
         with contextlib.suppress(OSError):  # A periodic task has ended.
             reading[f"files {name}"] = len(list(Path(f"/proc/{process.pid}/fd").iterdir()))
-            reading[f"memory {name}"] = memory_kib(process.pid)[0] / 1024
+            reading[f"memory {name}"] = _anonymous_kib(process.pid) / 1024
     for folder in directory.iterdir():
         if folder.is_dir():
             reading[f"folder {folder.name}"] = sum(_file_sizes(folder)) / 2**20
     return reading
+
+
+def _anonymous_kib(pid: int) -> int:
+    """Without the pages of files: the kernel drops those that are not used, which would hide growth."""
+    found = re.search(r"RssAnon:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())
+    if found is None:
+        raise ProcessLookupError(pid)
+    return int(found[1])
 
 
 def _file_sizes(folder: Path) -> Iterator[int]:
