@@ -11,6 +11,7 @@ from minik8s.api.core_v1 import Pod, PodIP
 from minik8s.api.networking_v1 import NetworkPolicy
 from minik8s.node.policy.allowed_traffic import AllowedTraffic, PolicyPeerResolver, subtract_networks
 from minik8s.node.policy.nft import render
+from minik8s.node.policy.nft_changes import IncrementalPolicyRenderer
 from tests.node.networks import FIRST, OUTSIDE, SECOND, Networks, needs_networks
 
 
@@ -140,8 +141,14 @@ def networks() -> Iterator[Networks]:
     ],
 )
 def test_policies_decide_which_pods_can_connect(networks: Networks, policies, allowed):
-    cluster = PolicyPeerResolver([pod(FIRST, app="web"), pod(SECOND)], {"a": {}})
-    script = render(cluster, policies, "n", "10.5.0.10")
+    renderer = IncrementalPolicyRenderer("n", "10.5.0.10")
+    script = renderer.render_whole_script()
+    networks.node.call(lambda: subprocess.run(["nft", "-f", "-"], input=script, text=True, check=True))
+    for each in (pod(FIRST, app="web"), pod(SECOND)):
+        renderer.set_pod("a", each.metadata.name, each)
+    for each in policies:
+        renderer.set_policy("a", each.metadata.name, each)
+    script = renderer.render_update_script()
     networks.node.call(lambda: subprocess.run(["nft", "-f", "-"], input=script, text=True, check=True))
     places = {"first": networks.pods[FIRST], "second": networks.pods[SECOND]}
     places |= {"outside": networks.outside, "node": networks.node}
@@ -177,28 +184,6 @@ def test_network_policies_render_one_nftables_table_per_ip_family():
     assert f"chain ingress-0-a/p {{ ip6 saddr {{ fd00::/8 }} accept; {own} }}" in ipv6
     assert "ip6 daddr vmap { fd00::2 : goto ingress-fd00__2 }" in ipv6
     assert "10." not in ipv6
-
-
-@pytest.mark.parametrize(
-    ("spec", "peers"),
-    [
-        ({"ingress": [{"from": [{"podSelector": {"matchLabels": {"app": "web"}}}]}]}, {"a/web"}),
-        ({"ingress": [{"from": [{"namespaceSelector": {"matchLabels": {"team": "b"}}}]}]}, {"b/web", "b/db"}),
-        (
-            {"egress": [{"to": [{"namespaceSelector": {}, "podSelector": {"matchLabels": {"app": "db"}}}]}]},
-            {"a/db", "b/db"},
-        ),
-        ({"egress": [{"ports": [{"port": "http"}]}]}, {"a/web", "a/db", "b/web", "b/db"}),
-        ({"ingress": [{"from": [{"ipBlock": {"cidr": "10.0.0.0/8"}}]}]}, set()),
-        ({"podSelector": {"matchLabels": {"app": "elsewhere"}}, "ingress": [{"from": [{"podSelector": {}}]}]}, set()),
-    ],
-    ids=["pods", "namespaces", "both", "named port", "block", "policy of other nodes"],
-)
-def test_only_pods_selected_as_policy_peers_trigger_a_rule_update(spec, peers):
-    cluster = PolicyPeerResolver([pod("10.4.0.2")], {"a": {}, "b": {"team": "b"}})
-    render(cluster, [policy(**spec)], "n", "")
-    new = {f"{namespace}/{app}": pod("10.4.1.2", namespace, app=app) for namespace in "ab" for app in ("web", "db")}
-    assert {name for name, each in new.items() if cluster.matches_any_resolved_peer(each)} == peers
 
 
 def test_network_policy_renders_no_rules_for_pods_on_other_nodes():

@@ -1,10 +1,6 @@
-"""Renders the allowed connections of a node's pods as an nftables table. Pure.
+"""Renders the allowed connections of a node's pods as a whole nftables table, with addresses in its rules. Pure.
 
-    forward ─▶ egress  ─ by source ─────▶ egress-POD  ─▶ its policies' chains, which accept; else drop
-    forward ─▶ ingress ─ by destination ▶ ingress-POD ─▶ likewise
-
-Both have to accept. Traffic from the node itself to its pods is not forwarded, and so always allowed, as upstream.
-IPv4 and IPv6 have a table each.
+Programs of earlier releases can call this. The agent uses nft_changes.py, whose tables allow the same connections.
 """
 
 from collections.abc import Collection, Iterable, Iterator

@@ -21,8 +21,8 @@ from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
 from minik8s.kit.process.run_command import run
 from minik8s.kit.time.clock import Clock
-from minik8s.node.policy.allowed_traffic import PolicyPeerResolver, pod_addresses
-from minik8s.node.policy.nft import render
+from minik8s.node.policy.allowed_traffic import pod_addresses
+from minik8s.node.policy.nft_changes import IncrementalPolicyRenderer
 
 log = get_logger(__name__)
 
@@ -50,22 +50,24 @@ class NetworkPolicyAgent:
         self._pods = Informer(client, COMPACT_PODS, clock=clock, rng=rng)
         self._namespaces = Informer(client, NAMESPACES, clock=clock, rng=rng)
         self._informers = (self._policies, self._pods, self._namespaces)
-        self._policies.add_index("namespace", lambda policy: [policy.metadata.namespace])
-        self._peers = PolicyPeerResolver((), {})  # of the last rules
+        self._renderer = IncrementalPolicyRenderer(config.node, config.dns_ip, has_ipv6=config.has_ipv6)
         self._dirty = asyncio.Event()
-        self._loaded = ""
-        self._syncs = Histogram("minik8s_policy_sync_seconds", "Time to load all rules.", registry=self.registry)
+        self._was_loaded = False
+        self._needs_whole_table = True
+        self._syncs = Histogram("minik8s_policy_sync_seconds", "Time to load rules.", registry=self.registry)
 
     def checks(self) -> Mapping[str, Check]:
-        return {"rules": lambda: None if self._loaded else "not loaded yet"}
+        return {"rules": lambda: None if self._was_loaded else "not loaded yet"}
 
     async def run(self) -> None:
         """Enforces policies until cancelled. The rules stay in the kernel. Raises StartError."""
         if not shutil.which("nft"):
             raise StartError("nft is not installed: install nftables")
+        self._policies.add_handler(self._on_policy_changed)
+        self._pods.add_handler(self._on_pod_changed)
+        self._namespaces.add_handler(self._on_namespace_changed)
         async with asyncio.TaskGroup() as group:
             for informer in self._informers:
-                informer.add_handler(self._on_pod_changed if informer is self._pods else self._mark_dirty)
                 group.create_task(informer.run())
             for informer in self._informers:
                 await informer.synced.wait()
@@ -75,42 +77,40 @@ class NetworkPolicyAgent:
                 await self._dirty.wait()
                 await sleep(self._config.batch_s)
 
-    def _mark_dirty(self, *_: Any) -> None:
-        self._dirty.set()
+    def _on_policy_changed(self, type_: str, old: Any, new: Any) -> None:
+        self._renderer.set_policy(new.metadata.namespace, new.metadata.name, None if type_ == "DELETED" else new)
+        self._mark_dirty_if_changed()
+
+    def _on_namespace_changed(self, type_: str, old: Any, new: Any) -> None:
+        self._renderer.set_namespace(new.metadata.name, {} if type_ == "DELETED" else new.metadata.labels or {})
+        self._mark_dirty_if_changed()
 
     def _on_pod_changed(self, type_: str, old: Any, new: Any) -> None:
-        """Ignores changes that rules do not depend on: most changes of a status, and all of most pods."""
+        """Ignores changes that rules do not depend on, such as most changes of a status."""
         if type_ == "MODIFIED" and _rule_relevant_fields(old) == _rule_relevant_fields(new):
             return
-        if self._can_pod_affect_rules(new) or (old is not None and self._can_pod_affect_rules(old)):
+        self._renderer.set_pod(new.metadata.namespace, new.metadata.name, None if type_ == "DELETED" else new)
+        self._mark_dirty_if_changed()
+
+    def _mark_dirty_if_changed(self) -> None:
+        if self._renderer.has_changes:
             self._dirty.set()
 
-    def _can_pod_affect_rules(self, pod: Pod) -> bool:
-        if not pod_addresses(pod):
-            return False
-        if pod.spec.nodeName == self._config.node and self._policies.store.indexed("namespace", pod.metadata.namespace):
-            return True
-        return self._peers.matches_any_resolved_peer(pod)
-
     async def _sync_rules(self) -> None:
-        labels = {
-            name: (namespace.metadata and namespace.metadata.labels) or {}
-            for name, namespace in self._namespaces.items.items()
-        }
-        cluster = self._peers = PolicyPeerResolver(self._pods.items.values(), labels)
-        config = self._config
-        policies = self._policies.items.values()
-        script = render(cluster, policies, config.node, config.dns_ip, has_ipv6=config.has_ipv6)
-        if script == self._loaded:
+        is_whole = self._needs_whole_table
+        script = self._renderer.render_whole_script() if is_whole else self._renderer.render_update_script()
+        if not script:
             return
         with self._syncs.time():
             code, output = await run("nft", "-f", "-", stdin=script)
+        self._needs_whole_table = code != 0
         if code == 0:
-            self._loaded = script
+            self._was_loaded = True
             return
-        log.error("nft rejected the rules", error=output[:2000])
+        log.error("nft rejected the rules; loading all of them again", error=output[:2000])
         self._dirty.set()
-        await sleep(RETRY_S)
+        if is_whole:
+            await sleep(RETRY_S)
 
 
 def _rule_relevant_fields(pod: Pod) -> tuple[Any, ...]:

@@ -1,0 +1,93 @@
+"""Converts one NetworkPolicy to the rules of its chains. They refer to pods by the names of sets. Pure."""
+
+from collections.abc import Iterator, Sequence
+from ipaddress import collapse_addresses
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from minik8s.api.networking_v1 import NetworkPolicy
+from minik8s.api.syntax.selectors import ParsedLabelSelector, from_label_selector
+from minik8s.node.policy.allowed_traffic import subtract_networks
+from minik8s.node.policy.pod_sets import PodSet, family_of
+
+ENDS = {"Ingress": ("daddr", "saddr"), "Egress": ("saddr", "daddr")}
+"""Direction → the address fields of the pod, and of its peer."""
+
+_ALL = ParsedLabelSelector()
+
+
+class AcceptRule(msgspec.Struct, frozen=True):
+    """A rule that accepts connections. None or "" means any."""
+
+    peers: PodSet | tuple[str, ...] | None  # pods, or networks without overlaps
+    protocol: str = ""
+    ports: PodSet | str = ""  # the servers with their numbers of a named port; or a number, or a range
+
+    def pod_sets(self) -> list[PodSet]:
+        """Returns the sets that the rule refers to."""
+        return [each for each in (self.peers, self.ports) if isinstance(each, PodSet)]
+
+    def render(self, direction: str, family: str) -> str:
+        """Returns the rule for nftables; "" if it accepts nothing in this IP family."""
+        conditions, peer = [], f"{family} {ENDS[direction][1]}"
+        if isinstance(self.peers, PodSet):
+            conditions.append(f"{peer} @{self.peers.name()}")
+        elif self.peers is not None:
+            if not (networks := [network for network in self.peers if family_of(network) == family]):
+                return ""
+            conditions.append(f"{peer} {{ {', '.join(networks)} }}")
+        if self.protocol:
+            conditions.append(f"meta l4proto {self.protocol.lower()}")
+        if isinstance(self.ports, PodSet):
+            conditions.append(f"{family} daddr . th dport @{self.ports.name()}")
+        elif self.ports:
+            conditions.append(f"th dport {self.ports}")
+        return " ".join([*conditions, "accept"])
+
+
+def pod_selector_of(policy: NetworkPolicy) -> ParsedLabelSelector:
+    """Returns the selector of the pods to which a policy applies."""
+    return from_label_selector(policy.spec.podSelector) or _ALL
+
+
+def directions_of(policy: NetworkPolicy) -> Sequence[str]:
+    """Returns the directions that a policy restricts."""
+    return [direction for direction in ENDS if direction in (policy.spec.policyTypes or ("Ingress",))]
+
+
+def accept_rules(policy: NetworkPolicy, direction: str, node: str) -> Iterator[AcceptRule]:
+    """Yields the rules of a policy in one direction, for the pods of a node."""
+    namespace, is_ingress = policy.metadata.namespace or "", direction == "Ingress"
+    for rule in (policy.spec.ingress if is_ingress else policy.spec.egress) or ():
+        for peers in _peer_groups(namespace, (rule.from_ if is_ingress else rule.to) or ()):
+            if not rule.ports:
+                yield AcceptRule(peers)
+            for port in rule.ports or ():
+                protocol = port.protocol or "TCP"
+                if not isinstance(port.port, str):
+                    last = f"-{port.endPort}" if (port.endPort or 0) > (port.port or 0) else ""
+                    yield AcceptRule(peers, protocol, f"{port.port}{last}" if port.port else "")
+                elif is_ingress:
+                    own = PodSet(namespace, pod_selector_of(policy), node, port.port, protocol)
+                    yield AcceptRule(peers, protocol, own)
+                elif not isinstance(peers, tuple):  # Only pods have names for ports.
+                    servers = replace(peers or PodSet(_ALL, _ALL), port_name=port.port, protocol=protocol)
+                    yield AcceptRule(None, protocol, servers)
+
+
+def _peer_groups(namespace: str, peers: Sequence[Any]) -> Iterator[PodSet | tuple[str, ...] | None]:
+    """Yields a set for each selector, and the networks of all blocks together. Without peers it yields None."""
+    if not peers:
+        yield None
+    networks: list[Any] = []
+    for peer in peers:
+        if peer.ipBlock:
+            networks += subtract_networks(peer.ipBlock.cidr, peer.ipBlock.except_ or ())
+        else:
+            namespaces = from_label_selector(peer.namespaceSelector)
+            yield PodSet(namespace if namespaces is None else namespaces, from_label_selector(peer.podSelector) or _ALL)
+    if networks:
+        by_version = ([network for network in networks if network.version == version] for version in (4, 6))
+        yield tuple(str(network) for own in by_version for network in collapse_addresses(own))

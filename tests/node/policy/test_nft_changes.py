@@ -1,0 +1,210 @@
+"""The agent changes the tables step by step. They equal those rendered anew, and allow what the policies allow."""
+
+import asyncio
+import itertools
+import random
+import re
+import subprocess
+from collections.abc import Iterator
+from ipaddress import ip_address, ip_network
+from types import SimpleNamespace
+
+import pytest
+
+from minik8s.api.core_v1 import PODS
+from minik8s.api.networking_v1 import NETWORKPOLICIES
+from minik8s.client.client import Client
+from minik8s.kit.time.clock import LoopClock
+from minik8s.node.policy import policy as agent_module
+from minik8s.node.policy.allowed_traffic import PolicyPeerResolver, pod_addresses
+from minik8s.node.policy.nft_changes import IncrementalPolicyRenderer
+from tests.calls import counted_calls
+from tests.control.apiserver.harness import ADMIN, local_api, scenario
+from tests.node.networks import Place, needs_networks
+from tests.node.policy.random_cluster import ADDRESSES, NODE, PORTS, PROTOCOLS, RandomCluster
+from tests.node.policy.test_policy import WEB, pod, policy
+
+
+class Tables:
+    """Follows scripts as the kernel does, and decides about packets."""
+
+    def __init__(self, script: str) -> None:
+        self.objects = {(ip, f"{way}-pods"): [] for ip in ("ip", "ip6") for way in ("ingress", "egress")}
+        self.load(script)
+
+    def load(self, script: str) -> None:
+        commands = re.findall(r"^(\w+) (set|chain|rule|element) (\S+) \S+ (\S+) ?(.*)$", script, re.MULTILINE)
+        for verb, kind, ip, name, rest in commands:
+            elements = rest.strip("{ }").split(", ")
+            if verb == "add" and kind in ("set", "chain"):
+                assert self.objects.setdefault((ip, name), new := []) is new
+            elif verb == "add":
+                self.objects[ip, name] += [rest] if kind == "rule" else elements
+            elif kind == "element":
+                self.objects[ip, name] = [e for e in self.objects[ip, name] if e.split(" : ")[0] not in elements]
+            elif verb == "flush":
+                self.objects[ip, name].clear()
+            else:
+                del self.objects[ip, name]
+
+    def contents(self) -> dict[tuple[str, str], list[str]]:
+        return {key: sorted(content) for key, content in self.objects.items()}
+
+    def accepts(self, direction: str, own: str, peer: str, protocol: str, port: int) -> bool:
+        ip = "ip6" if ":" in own else "ip"
+        chain = dict(each.split(" : goto ") for each in self.objects[ip, f"{direction.lower()}-pods"]).get(own)
+        fields = {"daddr": own, "saddr": peer} if direction == "Ingress" else {"saddr": own, "daddr": peer}
+
+        def holds(field: str, value: str) -> bool:
+            if field == "l4proto":
+                return value == protocol.lower()
+            if field == "dport":
+                return int(value.split("-")[0]) <= port <= int(value.split("-")[-1])
+            if value.startswith("@"):
+                return fields.get(field, f"{fields['daddr']} . {port}") in self.objects[ip, value[1:]]
+            return is_within(fields[field], value.strip("{ }").split(", "))
+
+        def is_accepted(rule: str) -> bool:
+            if rule.startswith("jump "):
+                return any(map(is_accepted, self.objects[ip, rule[5:]]))
+            conditions = re.findall(r"(daddr \. th dport|[sd]addr|l4proto|dport) (\{.*?\}|\S+)", rule)
+            return rule.endswith("accept") and all(itertools.starmap(holds, conditions))
+
+        return chain is None or any(map(is_accepted, self.objects[ip, chain]))
+
+
+def is_within(address: str, networks) -> bool:
+    return networks is None or any(ip_address(address) in ip_network(network) for network in networks)
+
+
+def connections() -> Iterator[tuple[str, str, str, str, int]]:
+    for each in itertools.product(("Ingress", "Egress"), ADDRESSES, ADDRESSES, PROTOCOLS, PORTS):
+        if (":" in each[1]) == (":" in each[2]):
+            yield each
+
+
+def is_allowed(cluster: RandomCluster, direction: str, own: str, peer: str, protocol: str, port: int) -> bool:
+    # Only the pods of a node have its addresses.
+    pods = [each for each in cluster.pods.values() if each.spec.nodeName == NODE and own in pod_addresses(each)]
+    local, everywhere = (PolicyPeerResolver(each, cluster.namespaces) for each in (pods, cluster.pods.values()))
+    policies = [p for p in cluster.policies.values() if direction in p.spec.policyTypes and local.selected_pods(p)]
+    return (
+        own == peer
+        or not policies
+        or any(
+            is_within(peer, allowed.peers)
+            and is_within(own if direction == "Ingress" else peer, allowed.servers)
+            and allowed.protocol in ("", protocol)
+            and (not allowed.port or allowed.port <= port <= max(allowed.port, allowed.end_port))
+            for each in policies
+            for allowed in everywhere.allowed_traffic(each, direction)
+        )
+    )
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_changed_tables_equal_those_rendered_anew(seed):
+    cluster = RandomCluster(seed)
+    tables = Tables(cluster.renderer.render_whole_script())
+    for _ in range(100):
+        cluster.change()
+        tables.load(cluster.renderer.render_update_script())
+        assert tables.contents() == Tables(cluster.script_rendered_anew()).contents()
+    assert Tables(cluster.renderer.render_whole_script()).contents() == tables.contents()
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_changed_tables_accept_the_connections_that_policies_allow(seed):
+    cluster = RandomCluster(seed)
+    tables = Tables(cluster.renderer.render_whole_script())
+    for step in range(60):
+        cluster.change()
+        tables.load(cluster.renderer.render_update_script())
+        remote = {ip for each in cluster.pods.values() if each.spec.nodeName != NODE for ip in pod_addresses(each)}
+        for connection in connections() if step % 6 == 5 else ():
+            if connection[1] not in remote:
+                assert tables.accepts(*connection) == is_allowed(cluster, *connection), connection
+
+
+@pytest.mark.slow
+@needs_networks
+def test_kernel_accepts_all_changes_and_has_the_tables_rendered_anew():
+    def nft(place: Place, *arguments: str, script: str = "") -> str:
+        return place.call(lambda: subprocess.check_output(["nft", *arguments], input=script, text=True))
+
+    def words(place: Place) -> list[list[str]]:
+        objects = re.findall(r"^\t(\w.*?)^\t\}", nft(place, "list", "ruleset"), re.MULTILINE | re.DOTALL)
+        return sorted(sorted(each.replace(",", " ").split()) for each in objects)
+
+    cluster, changed, anew = RandomCluster(1), Place(), Place()
+    try:
+        nft(changed, "-f", "-", script=cluster.renderer.render_whole_script())
+        for step in range(60):
+            cluster.change()
+            nft(changed, "-f", "-", script=cluster.renderer.render_update_script())
+            if step % 10 == 9:
+                nft(anew, "-f", "-", script=cluster.script_rendered_anew())
+                assert words(changed) == words(anew) != []
+    finally:
+        changed.close()
+        anew.close()
+
+
+@pytest.mark.parametrize("node", ["n", "other"])
+def test_work_for_a_pod_does_not_grow_with_other_pods_and_namespaces(node):
+    def work_beside(count: int) -> tuple[int, str]:
+        renderer = IncrementalPolicyRenderer("n")
+        for number in range(count):
+            renderer.set_policy(f"n{number}", "p", policy(ingress=[{"from": [WEB]}]))
+            renderer.set_pod(f"n{number}", "own", pod(f"10.5.0.{number}", app="web"))
+            renderer.set_pod("a", f"own-{number}", pod(f"10.4.0.{number}", app="web"))
+            renderer.set_pod("a", f"peer-{number}", pod(f"10.4.1.{number}", app="web", nodeName="other"))
+        renderer.set_policy("a", "p", policy(ingress=[{"from": [WEB], "ports": [{"port": "http"}]}]))
+        renderer.render_whole_script()
+        new = pod("10.4.2.1", app="web", nodeName=node)
+        with counted_calls() as calls:
+            renderer.set_pod("a", "new", new)
+            script = renderer.render_update_script()
+        assert "10.4.2.1" in script
+        return calls.count, script
+
+    assert work_beside(200) == work_beside(1)
+
+
+def test_pod_that_no_rule_of_the_node_refers_to_changes_nothing():
+    renderer = IncrementalPolicyRenderer("n")
+    renderer.set_pod("a", "own", pod("10.4.0.2"))
+    renderer.set_policy("a", "p", policy(ingress=[{"from": [WEB]}]))
+    renderer.set_policy("a", "of-other-nodes", policy(**WEB, ingress=[{"from": [{"podSelector": {}}]}]))
+    renderer.render_whole_script()
+    renderer.set_pod("a", "db", pod("10.4.1.2", app="db", nodeName="other"))
+    renderer.set_pod("b", "web", pod("10.4.1.3", "b", app="web", nodeName="other"))
+    assert not renderer.has_changes
+
+
+@scenario
+async def test_agent_loads_the_whole_table_after_a_rejected_change(monkeypatch):
+    scripts: asyncio.Queue[str] = asyncio.Queue()
+
+    async def run(*command, stdin):
+        scripts.put_nowait(stdin)
+        return (0, "") if "delete table" in stdin else (1, "No such file or directory")
+
+    monkeypatch.setattr(agent_module, "run", run)
+    monkeypatch.setattr(agent_module, "shutil", SimpleNamespace(which=lambda name: name))
+    async with local_api() as api:
+        client = Client(api.as_user(ADMIN), field_manager="test")
+        spec = {"nodeName": "n", "containers": [{"name": "c", "image": "i"}]}
+        await client.create(PODS, {"metadata": {"name": "p"}, "spec": spec}, namespace="default")
+        await client.patch(PODS, "p", {"status": {"podIP": "10.4.0.2"}}, namespace="default", subresource="status")
+        agent = agent_module.NetworkPolicyAgent(
+            agent_module.Config("n"), client, clock=LoopClock(), rng=random.Random(1)
+        )
+        running = asyncio.create_task(agent.run())
+        assert "drop" not in await scripts.get()
+        deny = {"metadata": {"name": "deny"}, "spec": {"podSelector": {}}}
+        await client.create(NETWORKPOLICIES, deny, namespace="default")
+        change, whole = await scripts.get(), await scripts.get()
+        assert "ingress-10.4.0.2 drop" in change and "delete table" not in change
+        assert "ingress-10.4.0.2 drop" in whole and "delete table" in whole
+        running.cancel()
