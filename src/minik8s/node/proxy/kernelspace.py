@@ -16,7 +16,7 @@ from minik8s.kit.process.run import StartError
 from minik8s.kit.process.run_command import run
 from minik8s.node.proxy import conntrack, iptables, nft
 from minik8s.node.proxy.nft_changes import IncrementalNftRenderer
-from minik8s.node.proxy.rules import HEALTH, FrontendRule, Rules
+from minik8s.node.proxy.rules import HEALTH, FrontendRule, RuleChanges, Rules, apply_changes, changes_between
 from minik8s.node.proxy.userspace import UserspaceProxy
 
 log = get_logger(__name__)
@@ -29,7 +29,7 @@ BACKENDS = {"nftables": nft, "iptables": iptables}
 class KernelProxy:
     """Keeps the kernel's nftables or iptables rules for Services up to date.
 
-    `apply` may be called at any time while `run` runs.
+    `apply` and `change` may be called at any time while `run` runs.
     """
 
     def __init__(self, cluster_cidr: str, health: UserspaceProxy, *, mode: str = "nftables") -> None:
@@ -37,7 +37,10 @@ class KernelProxy:
         self._words: Any = BACKENDS[mode]
         self._cluster_cidr = cluster_cidr
         self._health = health
-        self._desired: Rules | None = None
+        self._desired: Rules = {}
+        self._health_checks: Rules = {}
+        self._pending: RuleChanges = {}  # since the last script
+        self._has_newer_rules = False
         self._waiting_since_s: float | None = None
         self._is_impatient = False
         self._changed = asyncio.Event()
@@ -45,10 +48,18 @@ class KernelProxy:
 
     def apply(self, rules: Rules) -> None:
         """Sets the rules to load. If they change again soon, intermediate ones may be skipped."""
-        self._desired = rules
+        self.change(changes_between(self._desired, rules))
+
+    def change(self, changes: RuleChanges) -> None:
+        """Does as `apply` for some frontends. With nftables, no other frontend is looked at."""
+        apply_changes(self._desired, changes)
+        self._pending |= changes
+        self._has_newer_rules = True
         if self._waiting_since_s is None:
             self._waiting_since_s = asyncio.get_running_loop().time()
-        self._health.apply({frontend: rule for frontend, rule in rules.items() if frontend.protocol == HEALTH})
+        if checks := {frontend: rule for frontend, rule in changes.items() if frontend.protocol == HEALTH}:
+            apply_changes(self._health_checks, checks)
+            self._health.apply(dict(self._health_checks))
         self._changed.set()
 
     def sync_delay_s(self) -> float:
@@ -74,15 +85,17 @@ class KernelProxy:
 
     async def _run_sync_loop(self) -> None:
         words, is_loaded = self._words, False
-        flows: Rules = {}
+        loaded: Rules = {}
+        changes: RuleChanges = {}  # that the kernel has not accepted yet
         is_alone = is_impatient = False
         while True:
             await self._changed.wait()
             self._changed.clear()
-            assert self._desired is not None, "apply sets both"
-            rules, begun_s = self._desired, asyncio.get_running_loop().time()
+            begun_s = asyncio.get_running_loop().time()
+            changes |= self._pending
+            self._pending, self._has_newer_rules = {}, False
             is_impatient, self._is_impatient = is_impatient or self._is_impatient, False
-            if script := await self._render_update_script(rules):
+            if script := await self._render_update_script(changes):
                 code, output = await run(*words.LOAD, stdin=script)
                 if code != 0:
                     log.error("the kernel rejected the rules; loading all of them again", error=output[:2000])
@@ -97,25 +110,33 @@ class KernelProxy:
                     await _clean_up_other_modes([backend for backend in BACKENDS.values() if backend != words])
                     _set_conntrack_timeouts()
                     is_alone = True
-            self._waiting_since_s = None if self._desired is rules else begun_s  # Newer rules arrived meanwhile.
-            udp = {frontend: rule for frontend, rule in rules.items() if frontend.protocol == "UDP"}
-            if udp != flows:
-                await self._delete_stale_flows({frontend: FrontendRule("", ()) for frontend in flows} | udp, "UDP")
-                flows = udp
+            self._waiting_since_s = begun_s if self._has_newer_rules else None
+            udp = {
+                frontend: rule or FrontendRule("", ())
+                for frontend, rule in changes.items()
+                if frontend.protocol == "UDP" and rule != loaded.get(frontend)
+            }
+            apply_changes(loaded, changes)
+            changes = {}
+            if udp:
+                await self._delete_stale_flows(udp, "UDP")
             if is_impatient:
-                await self._delete_stale_flows(rules, "TCP")
+                await self._delete_stale_flows(loaded, "TCP")
                 is_impatient = False
 
     def _force_full_sync(self) -> None:
         """Makes the next script replace all rules."""
-        self._nft_changes = IncrementalNftRenderer(self._cluster_cidr)
+        self._nft_changes: IncrementalNftRenderer | None = None
         self._iptables_rules: iptables.IptablesRuleset | None = None
 
-    async def _render_update_script(self, rules: Rules) -> str:
-        """Returns the script that changes the rules of the previous one to these; "" if they are the same."""
+    async def _render_update_script(self, changes: RuleChanges) -> str:
+        """Returns the script that changes the rules of the previous one to the desired; "" if they are the same."""
         if self._words is nft:
-            return self._nft_changes.render_update_script(rules)
-        old, self._iptables_rules = self._iptables_rules, iptables.render(rules, self._cluster_cidr)
+            if self._nft_changes:
+                return self._nft_changes.render_changes(changes)
+            self._nft_changes = IncrementalNftRenderer(self._cluster_cidr)
+            return self._nft_changes.render_update_script(self._desired)
+        old, self._iptables_rules = self._iptables_rules, iptables.render(self._desired, self._cluster_cidr)
         if old == self._iptables_rules:
             return ""
         _, shown = await run(*iptables.SHOW)

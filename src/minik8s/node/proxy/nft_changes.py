@@ -5,7 +5,7 @@ from collections import Counter
 from msgspec.structs import replace
 
 from minik8s.node.proxy import nft
-from minik8s.node.proxy.rules import Rules
+from minik8s.node.proxy.rules import RuleChanges, Rules, apply_changes, changes_between
 
 # The sets in which several frontends can need the same element.
 _SHARED_SETS = ("cluster-ips", "hairpins")
@@ -18,14 +18,21 @@ class IncrementalNftRenderer:
 
     def __init__(self, cluster_cidr: str) -> None:
         self._cluster_cidr = cluster_cidr
-        self._rules: Rules | None = None
+        self._rules: Rules = {}
+        self._is_first = True
         self._users: Counter[_Element] = Counter()  # how many frontends need an element; never 0
 
     def render_update_script(self, rules: Rules) -> str:
         """Returns the input of `nft.LOAD`; "" if nothing has changed. The first script replaces the whole table."""
-        is_first, before, self._rules = self._rules is None, self._rules or {}, rules
-        added = {key: rule for key, rule in rules.items() if (old := before.get(key)) is not rule and old != rule}
-        removed = {key: rule for key, rule in before.items() if key in added or key not in rules}
+        return self.render_changes(changes_between(self._rules, rules))
+
+    def render_changes(self, changes: RuleChanges) -> str:
+        """Does as `render_update_script`, and looks only at the given frontends."""
+        is_first, self._is_first = self._is_first, False
+        changes = {frontend: rule for frontend, rule in changes.items() if self._rules.get(frontend) != rule}
+        added = {frontend: rule for frontend, rule in changes.items() if rule is not None}
+        removed = {frontend: self._rules[frontend] for frontend in changes if frontend in self._rules}
+        apply_changes(self._rules, changes)
         wanted, unwanted = self._shared_set_elements(added), self._shared_set_elements(removed)
         new = {element for element in wanted if element not in self._users}
         self._users.update(wanted)

@@ -27,7 +27,15 @@ from minik8s.node.proxy.endpoints import SERVICE_NAME
 from minik8s.node.proxy.http_endpoints import ProxyHttpServer
 from minik8s.node.proxy.kernelspace import KernelProxy
 from minik8s.node.proxy.node_liveness import NodeLivenessMonitor
-from minik8s.node.proxy.rules import FrontendRule, RuleRenderer, Rules, ServiceFrontend
+from minik8s.node.proxy.rules import (
+    FrontendRule,
+    RuleChanges,
+    RuleRenderer,
+    Rules,
+    ServiceFrontend,
+    apply_changes,
+    changes_between,
+)
 from minik8s.node.proxy.sockets import OWN_NETWORK
 from minik8s.node.proxy.traffic_policy import (
     ProxyNodeSets,
@@ -98,6 +106,7 @@ class ServiceProxy:
         self._returning: frozenset[str] = frozenset()
         self._host = ProxyNodeSets()
         self._renderer = RuleRenderer()
+        self._rules: Rules = {}  # of the Services
         self._slices.add_index("service", _service_keys)
         self._changed_services: dict[str, None] | None = None  # keys since the last sync; None: all
         self._have_nodes_changed = True
@@ -194,23 +203,33 @@ class ServiceProxy:
         if self._have_nodes_changed:
             self._update_node_sets()
         with self._syncs.time():
-            rules = self._render_rules()
-            if not self._kernel:
-                # This machine has addresses for Services on its IPv4 loopback alone.
-                rules = {frontend: rule for frontend, rule in rules.items() if ":" not in frontend.ip}
-            if self._config.gate:
-                rules = {frontend: rule for frontend, rule in rules.items() if ip_address(frontend.ip).is_loopback}
-            self._backend.apply(rules | self._config.forwards)
+            changes = self._render_changes()
+            apply_changes(self._rules, changes)
+            if self._kernel:
+                forwards = self._config.forwards
+                self._kernel.change({frontend: rule for frontend, rule in changes.items() if frontend not in forwards})
+            else:
+                self._backend.apply(self._rules | self._config.forwards)
         if self._kernel and (self._host.silent or self._host.returning):
             self._kernel.reroute_unanswered_connections()
-        return min(nodes * _PAUSE_PER_NODE_S + len(rules) * _PAUSE_PER_RULE_S, _PAUSE_MAX_S)
+        # Even the program nft takes longer for a change if the table is large.
+        return min(nodes * _PAUSE_PER_NODE_S + len(self._rules) * _PAUSE_PER_RULE_S, _PAUSE_MAX_S)
 
-    def _render_rules(self) -> Rules:
+    def _render_changes(self) -> RuleChanges:
         keys, self._changed_services = self._changed_services, {}
         if keys is None:
-            return self._renderer.render(self._services.items.values(), self._slices.items.values(), self._host)
-        changed = {key: (self._services.get(key), self._slices.by_index("service", key)) for key in keys}
-        return self._renderer.update(changed, self._host)
+            rules = self._renderer.render(self._services.items.values(), self._slices.items.values(), self._host)
+            changes = changes_between(self._rules, rules)
+        else:
+            changed = {key: (self._services.get(key), self._slices.by_index("service", key)) for key in keys}
+            changes = self._renderer.render_changes(changed, self._host)
+        return {frontend: rule for frontend, rule in changes.items() if self._can_serve(frontend)}
+
+    def _can_serve(self, frontend: ServiceFrontend) -> bool:
+        # In user space, this machine has addresses for Services on its IPv4 loopback alone.
+        if not self._kernel and ":" in frontend.ip:
+            return False
+        return not self._config.gate or ip_address(frontend.ip).is_loopback
 
     def _emit_failure_event(self, frontend: ServiceFrontend, rule: FrontendRule, why: str) -> None:
         """Emits an event for a Service that cannot be served."""

@@ -3,6 +3,7 @@
 The table contains everything that a backend needs, in user space or in the kernel.
 """
 
+import itertools
 import operator
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from ipaddress import IPv4Network, IPv6Network, ip_network
@@ -58,6 +59,31 @@ class FrontendRule(msgspec.Struct, frozen=True):
 
 
 Rules = dict[ServiceFrontend, FrontendRule]
+RuleChanges = dict[ServiceFrontend, FrontendRule | None]
+"""The new rules of some frontends. None: the frontend is gone."""
+
+
+def changes_between(old: Rules, new: Rules) -> RuleChanges:
+    """Returns the changes that turn one table into another."""
+    changed = {frontend: rule for frontend, rule in new.items() if old.get(frontend) != rule}
+    return {**{frontend: None for frontend in old if frontend not in new}, **changed}
+
+
+def apply_changes(rules: Rules, changes: RuleChanges) -> None:
+    """Changes a table in place."""
+    for frontend, rule in changes.items():
+        if rule is None:
+            rules.pop(frontend, None)
+        else:
+            rules[frontend] = rule
+
+
+class _RenderedService(msgspec.Struct, frozen=True):
+    """The rules of a Service."""
+
+    position: int  # If Services have the same frontend, the rule of the last one applies.
+    made_of: tuple[object, ...]
+    rules: Rules
 
 
 class RuleRenderer:
@@ -67,43 +93,59 @@ class RuleRenderer:
     """
 
     def __init__(self) -> None:
-        # Service → the objects it was built from, rules
-        self._rendered: dict[tuple[str, str], tuple[tuple[object, ...], Rules]] = {}
+        self._rendered: dict[tuple[str, str], _RenderedService] = {}
+        self._claims: dict[ServiceFrontend, dict[int, FrontendRule]] = {}  # by the position of the Service
+        self._positions = itertools.count()
 
     def render(self, services: Iterable[Service], slices: Iterable[EndpointSlice], host: ProxyNodeSets) -> Rules:
         """Returns the rules of all Services."""
         slices_of = slices_by_service(slices)
-        before, self._rendered = self._rendered, {}
+        before, self._rendered, self._claims = self._rendered, {}, {}
         rules: Rules = {}
         for service in services:
             assert service.metadata is not None
             key = (service.metadata.namespace or "", service.metadata.name or "")
-            made_of = (service, host, *slices_of.get(key, ()))
-            old_made_of, own = before.get(key, ((), {}))
-            if len(made_of) != len(old_made_of) or any(map(operator.is_not, made_of, old_made_of)):
+            made_of, old = (service, host, *slices_of.get(key, ())), before.get(key)
+            if old and len(made_of) == len(old.made_of) and all(map(operator.is_, made_of, old.made_of)):
+                own = old.rules
+            else:
                 own = dict(_service_rules(service, slices_of.get(key, ()), host))
-            self._rendered[key] = (made_of, own)
+            self._add(key, _RenderedService(next(self._positions), made_of, own))
             rules |= own
         return rules
 
-    def update(
+    def render_changes(
         self, changed: Mapping[str, tuple[Service | None, Iterable[EndpointSlice]]], host: ProxyNodeSets
-    ) -> Rules:
-        """Returns the rules of all Services, of which only some have changed since the last call.
+    ) -> RuleChanges:
+        """Returns the rules of the frontends that some Services have or had. It looks at no other Service.
 
         `changed` has their keys, each with the Service and its slices. None: it is gone.
         """
+        frontends: list[ServiceFrontend] = []
         for name, (service, slices) in changed.items():
             key = split_key(name)
-            if service is None:
-                self._rendered.pop(key, None)
-            else:
+            if old := self._rendered.pop(key, None):
+                frontends += old.rules
+                for frontend in old.rules:
+                    del self._claims[frontend][old.position]
+            if service is not None:
                 own = slices_by_service(slices).get(key, ())
-                self._rendered[key] = ((service, host, *own), dict(_service_rules(service, own, host)))
-        rules: Rules = {}
-        for _, own_rules in self._rendered.values():
-            rules |= own_rules
-        return rules
+                rules = dict(_service_rules(service, own, host))
+                position = old.position if old else next(self._positions)
+                self._add(key, _RenderedService(position, (service, host, *own), rules))
+                frontends += rules
+        changes: RuleChanges = dict.fromkeys(frontends)
+        for frontend in changes:
+            if claims := self._claims[frontend]:
+                changes[frontend] = claims[max(claims)]
+            else:
+                del self._claims[frontend]
+        return changes
+
+    def _add(self, key: tuple[str, str], rendered: _RenderedService) -> None:
+        self._rendered[key] = rendered
+        for frontend, rule in rendered.rules.items():
+            self._claims.setdefault(frontend, {})[rendered.position] = rule
 
 
 def _service_rules(
