@@ -5,93 +5,39 @@ at most 1,000 addresses; EndpointSlices have all. Endpoints that users wrote for
 alone.
 """
 
-import math
+import asyncio
 from collections.abc import Iterable
 from functools import partial
 from typing import Any
 
 import msgspec
 
-from minik8s.api.core_v1 import ENDPOINTS, SERVICES, Endpoints, Pod, Service
+from minik8s.api.core_v1 import ENDPOINTS, SERVICES, Endpoints, Service
 from minik8s.api.meta_v1 import key_of, split_key
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
-from minik8s.control.controllers.network.endpointslice import endpoint_of, inherited_labels, ip_families_of, ports_of
+from minik8s.control.controllers.network.endpoint_subsets import ADDRESSES_MAX, ServiceAddresses
+from minik8s.control.controllers.network.endpoint_subsets import subsets_of as subsets_of
+from minik8s.control.controllers.network.endpoint_subsets import truncate_addresses as truncate_addresses
+from minik8s.control.controllers.network.endpointslice import inherited_labels
 from minik8s.control.controllers.network.service_selectors import (
     can_change_endpoints,
     index_selectors,
     keys_of_services,
     selected_pods,
+    selects_pod,
 )
-from minik8s.control.controllers.shared import pod_states as pod_rules
+from minik8s.control.controllers.shared import reconcile_pacing
 from minik8s.control.controllers.shared.context import Context, Watch
-from minik8s.control.controllers.shared.reconcile_pacing import ReconcilePacing, compute_in_thread_if_large
+from minik8s.control.controllers.shared.reconcile_pacing import ReconcilePacing
 from minik8s.control.controllers.shared.selector_indexes import LabelIndex
 
 MANAGED_BY = "endpoints.kubernetes.io/managed-by"
 MANAGER = "endpoint-controller"
 OVER_CAPACITY = "endpoints.kubernetes.io/over-capacity"
-_ADDRESSES_MAX = 1000
+_STEP_PODS = 2000
 
 Document = dict[str, Any]
-
-
-def subsets_of(service: Service, pods: Iterable[Pod]) -> list[Document]:
-    """Returns the addresses of the pods that the Service selects, in its primary IP family.
-
-    As upstream, ports with the same addresses share a subset.
-    """
-    assert service.spec is not None
-    family = ip_families_of(service)[0]
-    by_port: dict[bytes, dict[str, Document]] = {}  # ports → addresses by pod UID
-    ready: set[str] = set()
-    for pod in pods:
-        if pod_rules.is_terminating(pod) and not service.spec.publishNotReadyAddresses:
-            continue
-        endpoint = endpoint_of(service, pod, family)
-        if endpoint is None:
-            continue
-        uid = endpoint["targetRef"]["uid"]
-        if endpoint["conditions"]["ready"]:
-            ready.add(uid)
-        address = {"ip": endpoint["addresses"][0], "targetRef": endpoint["targetRef"]}
-        address |= {name: endpoint[name] for name in ("hostname", "nodeName") if name in endpoint}
-        # A headless Service may have no ports.
-        ports = ports_of(service, pod) if service.spec.ports else [{}]
-        for port in ports:
-            by_port.setdefault(msgspec.json.encode(port), {})[uid] = address
-    subsets: dict[frozenset[str], Document] = {}
-    for encoded, addresses in by_port.items():
-        subset = subsets.setdefault(frozenset(addresses), {})
-        for uid, address in sorted(addresses.items(), key=lambda item: (item[1]["ip"], item[0])) if not subset else ():
-            subset.setdefault("addresses" if uid in ready else "notReadyAddresses", []).append(address)
-        if port := {name: value for name, value in msgspec.json.decode(encoded).items() if value}:
-            subset.setdefault("ports", []).append(port)
-    return sorted(subsets.values(), key=lambda subset: msgspec.json.encode(subset.get("ports")))
-
-
-def truncate_addresses(subsets: Iterable[Document]) -> bool:
-    """Reduces the addresses to the limit of one object, and returns whether some were removed.
-
-    Each subset keeps its share, ready addresses first.
-    """
-    subsets = list(subsets)
-    totals = {kind: sum(len(subset.get(kind, ())) for subset in subsets) for kind in ("addresses", "notReadyAddresses")}
-    if sum(totals.values()) <= _ADDRESSES_MAX:
-        return False
-    kind, room = "notReadyAddresses", _ADDRESSES_MAX - totals["addresses"]
-    if room < 0:
-        kind, room = "addresses", _ADDRESSES_MAX
-    left = room
-    for subset in subsets:
-        if kind == "addresses":
-            subset.pop("notReadyAddresses", None)
-        share = min(left, math.ceil(len(subset.get(kind, ())) * room / totals[kind]))
-        kept = subset.pop(kind, [])[:share]
-        left -= len(kept)
-        if kept:
-            subset[kind] = kept
-    return True
 
 
 class EndpointsController:
@@ -101,10 +47,14 @@ class EndpointsController:
 
     def __init__(self, context: Context) -> None:
         self._services = context.informer(SERVICES)
-        self._pods = LabelIndex(context.informer(COMPACT_PODS))
+        self._pods = context.informer(COMPACT_PODS)
+        self._pods_by_label = LabelIndex(self._pods)
         self._endpoints = context.informer(ENDPOINTS)
         self._pacing = ReconcilePacing(context.clock, pause_per_object_s=500e-6)
+        self._followed: dict[str, ServiceAddresses] = {}  # of large Services; events of pods keep them current
         index_selectors(self._services)
+        self._services.add_handler(self._on_service_changed)
+        self._pods.add_handler(self._on_pod_changed)
 
     def watches(self) -> Iterable[Watch]:
         return (
@@ -125,21 +75,51 @@ class EndpointsController:
             return None
         if left_s := self._pacing.pause_left_s(key):
             return left_s
-        pods = selected_pods(self._pods, service)
-        await _write_endpoints(
-            service, endpoints, await compute_in_thread_if_large(len(pods), partial(subsets_of, service, pods)), writes
-        )
-        self._pacing.start_pause(key, len(pods))
+        followed = self._followed.get(key)
+        addresses = followed or await self._collect_addresses(key, service)
+        subsets, is_truncated = addresses.subsets()
+        await _write_endpoints(service, endpoints, subsets, writes, is_truncated=is_truncated)
+        self._pacing.start_pause(key, min(addresses.pod_count, ADDRESSES_MAX) if followed else addresses.pod_count)
         return None
+
+    async def _collect_addresses(self, key: str, service: Service) -> ServiceAddresses:
+        """Looks at all pods of a Service. If they are many, events update the result from then on."""
+        addresses, pods = ServiceAddresses(service), selected_pods(self._pods_by_label, service)
+        if len(pods) > reconcile_pacing.FEW:
+            self._followed[key] = addresses
+        try:
+            for number, pod in enumerate(pods, 1):
+                # A pod may have changed while other tasks ran.
+                if (current := self._pods.get(key_of(pod))) and selects_pod(service, current):
+                    addresses.add(current)
+                if number % _STEP_PODS == 0:
+                    await asyncio.sleep(0)  # Let the Lease be renewed.
+        except BaseException:
+            self._followed.pop(key, None)
+            raise
+        return addresses
+
+    def _on_service_changed(self, type_: str, old: Any, new: Any) -> None:
+        self._followed.pop(key_of(new), None)
+
+    def _on_pod_changed(self, type_: str, old: Any, new: Any) -> None:
+        if not self._followed or not can_change_endpoints(type_, old, new):
+            return
+        for key in keys_of_services(self._services, old) if old else ():
+            if addresses := self._followed.get(key):
+                addresses.remove(old.metadata.name)
+        for key in keys_of_services(self._services, new) if type_ != "DELETED" else ():
+            if addresses := self._followed.get(key):
+                addresses.add(new)
 
 
 async def _write_endpoints(
-    service: Service, endpoints: Endpoints | None, subsets: list[Document], writes: Writes
+    service: Service, endpoints: Endpoints | None, subsets: list[Document], writes: Writes, *, is_truncated: bool
 ) -> None:
     assert service.metadata is not None and service.spec is not None
     meta = service.metadata
     labels = inherited_labels(service) | {MANAGED_BY: MANAGER}
-    over = {OVER_CAPACITY: "truncated"} if truncate_addresses(subsets) else {}
+    over = {OVER_CAPACITY: "truncated"} if is_truncated else {}
     if endpoints is None:
         metadata = {"name": meta.name, "namespace": meta.namespace, "labels": labels, "annotations": over}
         await writes.create(ENDPOINTS, {"metadata": metadata, "subsets": subsets})
