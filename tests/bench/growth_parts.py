@@ -1,6 +1,7 @@
 """The cases of growth.py that call parts of minik8s in this process, as they would need root or thousands of pods."""
 
 import asyncio
+import gc
 import random
 import time
 from collections.abc import Callable
@@ -11,6 +12,7 @@ import msgspec
 from minik8s.api.core_v1 import Pod, Service
 from minik8s.api.discovery_v1 import EndpointSlice
 from minik8s.api.networking_v1 import NetworkPolicy
+from minik8s.cli.options.component import COLLECTIONS
 from minik8s.client.client import Client
 from minik8s.control.controllers.manager import make_manager
 from minik8s.control.controllers.network.endpoints import EndpointsController
@@ -18,8 +20,7 @@ from minik8s.control.controllers.network.endpointslice import EndpointSliceContr
 from minik8s.control.controllers.shared.context import Config
 from minik8s.control.controllers.workloads.replicaset import ReplicaSetController
 from minik8s.kit.time.clock import LoopClock
-from minik8s.node.policy.allowed_traffic import PolicyPeerResolver
-from minik8s.node.policy.nft import render
+from minik8s.node.policy.nft_changes import IncrementalPolicyRenderer
 from minik8s.node.proxy.nft_changes import IncrementalNftRenderer
 from minik8s.node.proxy.rules import RuleRenderer
 from minik8s.node.proxy.traffic_policy import ProxyNodeSets
@@ -43,10 +44,10 @@ def _address(prefix: int, number: int) -> str:
 def policies(count: int) -> dict[str, float]:
     """pods on ten nodes, with a NetworkPolicy for every six; the agent of one node"""
 
-    def pod(number: int) -> Pod:
+    def pod(number: int, prefix: int = 0) -> Pod:
         meta = {"name": f"p{number}", "namespace": f"n{number % 10}", "labels": {"app": f"a{number % 20}"}}
         spec = {"nodeName": f"node-{number % 10}", "containers": []}
-        return msgspec.convert({"metadata": meta, "spec": spec, "status": {"podIP": _address(0, number)}}, Pod)
+        return msgspec.convert({"metadata": meta, "spec": spec, "status": {"podIP": _address(prefix, number)}}, Pod)
 
     def policy(number: int) -> NetworkPolicy:
         peers = [{"podSelector": {"matchLabels": {"app": "a1"}}}, {"namespaceSelector": {"matchLabels": {"t": "x"}}}]
@@ -54,17 +55,28 @@ def policies(count: int) -> dict[str, float]:
         meta = {"name": f"q{number}", "namespace": f"n{number % 10}"}
         return msgspec.convert({"metadata": meta, "spec": spec}, NetworkPolicy)
 
-    pods, rules = list(map(pod, range(count))), list(map(policy, range(count // 6)))
-    namespaces = {f"n{number}": {"t": "y"} for number in range(10)}
-    peers = PolicyPeerResolver(pods, namespaces)
-    render(peers, rules, "node-1", "")
+    renderer = IncrementalPolicyRenderer("node-1")
+    for each in map(pod, range(count)):
+        renderer.set_pod(each.metadata.namespace, each.metadata.name, each)
+    for rule in map(policy, range(count // 6)):
+        renderer.set_policy(rule.metadata.namespace, rule.metadata.name, rule)
+    renderer.render_whole_script()
+
+    def new_addresses_ms(number: int, node: str, *, changes_rules: bool) -> float:
+        versions = [pod(number, prefix) for prefix in range(1, 101)]
+        for version in versions:
+            version.spec.nodeName = node
+
+        def change(step: int) -> None:
+            renderer.set_pod(versions[step].metadata.namespace, versions[step].metadata.name, versions[step])
+            assert bool(renderer.render_update_script()) == changes_rules
+
+        return _cpu_ms(change, len(versions))
+
     return {
-        "a pod changes that no rule of the node refers to": _cpu_ms(
-            lambda _: peers.matches_any_resolved_peer(pods[2]), 1000
-        ),
-        "a pod of the rules changes": _cpu_ms(
-            lambda _: render(PolicyPeerResolver(pods, namespaces), rules, "node-1", "")
-        ),
+        "a pod changes that no rule of the node refers to": new_addresses_ms(2, "node-2", changes_rules=False),
+        "a pod of the rules changes": new_addresses_ms(21, "node-2", changes_rules=True),
+        "a pod of the node changes; 1 in 20 policies selects it": new_addresses_ms(1, "node-1", changes_rules=True),
     }
 
 
@@ -88,9 +100,9 @@ def nftables(count: int) -> dict[str, float]:
     )
 
     def change(number: int) -> None:
-        assert changes.render_update_script(renderer.update({"d/s0": (services[0], [slice_(0, number + 1)])}, host))
+        assert changes.render_changes(renderer.render_changes({"d/s0": (services[0], [slice_(0, number + 1)])}, host))
 
-    return {"an endpoint changes": _cpu_ms(change)}
+    return {"an endpoint changes": _cpu_ms(change, 100)}
 
 
 def large_service(count: int) -> dict[str, float]:
@@ -100,10 +112,15 @@ def large_service(count: int) -> dict[str, float]:
         "EndpointSlices": [EndpointSliceController],
         "Endpoints": [EndpointsController],
     }
-    return {
-        f"a pod is replaced, 10 a second: {name}": run_virtual(_replace_pods(count, which))
-        for name, which in controllers.items()
-    }
+    thresholds = gc.get_threshold()
+    gc.set_threshold(*COLLECTIONS)  # as in the process of the controllers
+    try:
+        return {
+            f"a pod is replaced, 10 a second: {name}": run_virtual(_replace_pods(count, which))
+            for name, which in controllers.items()
+        }
+    finally:
+        gc.set_threshold(*thresholds)
 
 
 async def _replace_pods(count: int, controllers: list[Any]) -> float:
