@@ -14,7 +14,7 @@ FORMAT = 1
 class ObjectIdentity(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """An object, which may have been deleted. An object with the same name and another uid is another one."""
 
-    id: int  # its index in `object_history`
+    id: int  # its index in `objects`
     kind: str
     api_version: str
     resource: str  # the plural name of its kind, such as pods

@@ -19,8 +19,8 @@ _SUPERVISOR = b"minik8s.cluster.processes.supervisor"
 def find_container_processes(directory: Path, node: str = "") -> list[Process]:
     """Return the processes of containers whose runtime has its state below `directory`; only those of `node`, if given.
 
-    Containers of the engine `process_identity` are recognized by their environment, those of `oci` by their cgroup, and
-    the processes that wait for them by their arguments.
+    Containers of the engine `process` are recognized by their environment, those of `oci` by their cgroup, and the
+    processes that wait for them by their arguments.
     """
     place = f"runtime-{node}/" if node else ""
     mark, names = f"\0MINIK8S_CONTAINER={directory}/{place}".encode(), _container_cgroup_names(directory, node or "*")

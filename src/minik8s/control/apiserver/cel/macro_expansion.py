@@ -89,7 +89,7 @@ class _MacroExpander:
         )
 
     def expand_exists(self, target: Node, arguments: tuple[Node, ...]) -> Node:
-        """Expands `expand_exists`."""
+        """Expands `exists`."""
         step = syntax_nodes.LogicalOperation(self._at, "||", (self._accumulator_node(), arguments[-1]))
         condition = self._function_call_node(
             "@not_strictly_false", self._function_call_node("!_", self._accumulator_node())

@@ -45,7 +45,7 @@ class PortRoutes(msgspec.Struct):
 
     @property
     def server_kind(self) -> str:
-        """What serves the port: `http`, `https`, `streams` if a listener relays connections, or `udp_relay`."""
+        """What serves the port: `http`, `https`, `streams` if a listener relays connections, or `datagrams`."""
         if any(listener.mode == "UDP" for listener in self.listeners.values()):
             return "datagrams"
         if any(listener.mode != "HTTP" for listener in self.listeners.values()):
