@@ -3,6 +3,7 @@
 import asyncio
 import gc
 import random
+from collections.abc import Iterator
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -10,6 +11,7 @@ from typing import Any
 import pytest
 
 from minik8s.kit.time.clock import SystemClock
+from minik8s.node.runtime.engines import pause
 from minik8s.node.runtime.engines.engine import EngineOptions
 from minik8s.node.runtime.engines.process import ProcessEngine
 from minik8s.node.runtime.engines.process_or_image import create_process_engine
@@ -19,6 +21,16 @@ from minik8s.node.runtime.state import RuntimeStateStore
 from minik8s.node.runtime.streaming.server import StreamServer
 from minik8s.wire.cri import api_pb2 as cri
 from tests.node.runtime.images.tars import entry, image, oci_archive, tar
+
+
+@pytest.fixture(autouse=True)
+def no_pause_process_stays(tmp_path: Path) -> Iterator[None]:
+    """The pod of these tests shares its processes, which is the default of CRI. So its sandbox has a process."""
+    yield
+    left = [file.parent for file in tmp_path.glob("sandboxes/*/pause")]
+    for home in left:
+        pause.stop(home)
+    assert not left, "the test did not stop its sandbox"
 
 
 class PausingEngine(ProcessEngine):
@@ -134,6 +146,7 @@ def test_a_container_that_is_removed_while_it_starts_leaves_nothing(tmp_path):
             engine.may_go_on.set()
             await asyncio.wait([starting, removing])
             is_running = engine.programs[0].owner.is_alive()
+            await caller.stop_sandbox(caller.sandbox.id)
         assert not is_running
         assert RuntimeStateStore(tmp_path).load_containers() == []
 
