@@ -12,6 +12,7 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
+from minik8s.node.runtime.engines.container_processes import MARK
 from minik8s.node.runtime.engines.shim import TOOLS, ProcessIdentity, read_process_identity
 from minik8s.node.runtime.errors import operation_failed
 
@@ -31,8 +32,9 @@ def start(home: Path, enter: Sequence[str], drop: Sequence[str]) -> None:
     pipe = subprocess.PIPE
     # In its own session, and not as a child of this process, as another server may be running when it ends.
     line = [shutil.which("setsid", path=TOOLS) or "setsid", "--fork", *enter, "--fork", "/bin/sh", "-c", _HOLD, "pause"]
+    env = {"PATH": TOOLS, MARK: str(home)}  # `down` finds it by the mark if its runtime was killed.
     with subprocess.Popen(
-        [*line, *drop], stdin=subprocess.DEVNULL, stdout=pipe, stderr=pipe, env={"PATH": TOOLS}, cwd="/"
+        [*line, *drop], stdin=subprocess.DEVNULL, stdout=pipe, stderr=pipe, env=env, cwd="/"
     ) as process:
         assert process.stdout and process.stderr
         if not (stat := process.stdout.readline()):
