@@ -14,6 +14,7 @@ from minik8s.cluster.addons.metrics_roles import APISERVICE, APISERVICES, PATH
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.processes.process_identity import find_process
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, SupervisorState, TaskState
+from minik8s.cluster.startup import wait_until_ready
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError, StartupWaiter
 from tests.clocks import HandClock
@@ -171,3 +172,10 @@ def test_default_storage_class_uses_directories_if_the_csi_socket_path_is_too_lo
     startup = StartupWaiter(cluster, Path(f"/{'d' * 70}"), New(), StartupProgress(said), lambda: True, 60.0, b"")
     assert ensure_default_classes(New(), cluster, startup._disks_unavailable_reason)
     assert "minik8s.io/local-directory" in made and "too long for the path of a Unix socket" in said.getvalue()
+
+
+def test_pauses_between_looks_begin_short_and_grow(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    pauses: list[float] = []
+    monkeypatch.setattr(wait_until_ready, "sleep", pauses.append)
+    wait_until_ready.wait_for(lambda: len(pauses) == 6, "six looks", tmp_path, lambda: True, 1, clock=HandClock())
+    assert pauses == [0.005, 0.01, 0.02, 0.04, 0.05, 0.05]

@@ -31,7 +31,7 @@ from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.kit.time.clock import Clock, SystemClock
 from minik8s.node.disks import driver_socket, loop_devices
 
-_LOOK_EVERY_S = 0.05
+_FIRST_PAUSE_S, _LOOK_EVERY_S = 0.005, 0.05  # Most conditions of a start are reached soon after the one before.
 _FAILURES_MAX = 4  # 0.1 + 0.2 + 0.4 s of back-off
 _LOG_LINES = 12
 _NAMES_MAX = 10  # above this number, nodes are counted and not listed
@@ -205,7 +205,7 @@ def wait_for(
     """Wait for a condition that depends on the components in `directory`. Those for which `concerns` returns True must
     not fail meanwhile. Raises StartupError.
     """
-    deadline_s = clock.monotonic_s() + wait_s
+    deadline_s, pause_s = clock.monotonic_s() + wait_s, _FIRST_PAUSE_S
     while not is_reached():
         if not is_supervised():
             raise _build_startup_error(
@@ -224,7 +224,8 @@ def wait_for(
             raise _build_startup_error(
                 directory, f"waited {round(wait_s, 1):g} s for {what}; logs: {directory / 'logs'}"
             )
-        sleep(_LOOK_EVERY_S)
+        sleep(pause_s)
+        pause_s = min(2 * pause_s, _LOOK_EVERY_S)
 
 
 def _is_crash_looping(task: TaskState) -> bool:
