@@ -23,6 +23,7 @@ from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.node.networks import Place, needs_networks
 from tests.node.policy.random_cluster import ADDRESSES, NODE, PORTS, PROTOCOLS, RandomCluster
 from tests.node.policy.test_policy import WEB, pod, policy
+from tests.waiting import until
 
 
 class Tables:
@@ -208,3 +209,40 @@ async def test_agent_loads_the_whole_table_after_a_rejected_change(monkeypatch):
         assert "ingress-10.4.0.2 drop" in change and "delete table" not in change
         assert "ingress-10.4.0.2 drop" in whole and "delete table" in whole
         running.cancel()
+
+
+@pytest.mark.slow
+@needs_networks
+@scenario
+async def test_rules_that_were_flushed_are_back_after_a_change(monkeypatch):
+    place = Place()
+
+    def nft(*arguments: str, script: str = "") -> str:
+        return place.call(lambda: subprocess.check_output(["nft", *arguments], input=script, text=True))
+
+    async def run(program, *arguments, stdin):
+        return 0, nft(*arguments, script=stdin)
+
+    async def is_enforcing() -> bool:
+        return "vmap @ingress-pods" in nft("list", "ruleset")
+
+    monkeypatch.setattr(agent_module, "run", run)
+    monkeypatch.setattr(agent_module, "RELOAD_S", 0.1, raising=False)
+    async with local_api() as api:
+        client = Client(api.as_user(ADMIN), field_manager="test")
+        spec = {"nodeName": "n", "containers": [{"name": "c", "image": "i"}]}
+        await client.create(PODS, {"metadata": {"name": "p"}, "spec": spec}, namespace="default")
+        await client.patch(PODS, "p", {"status": {"podIP": "10.4.0.2"}}, namespace="default", subresource="status")
+        agent = agent_module.NetworkPolicyAgent(
+            agent_module.Config("n"), client, clock=LoopClock(), rng=random.Random(1)
+        )
+        running = asyncio.create_task(agent.run())
+        try:
+            await until(is_enforcing)
+            nft("flush", "table", "ip", "network-policies")  # Chains and sets stay, so the kernel accepts changes.
+            deny = {"metadata": {"name": "deny"}, "spec": {"podSelector": {}}}
+            await client.create(NETWORKPOLICIES, deny, namespace="default")
+            await until(is_enforcing)
+        finally:
+            running.cancel()
+            place.close()

@@ -1,6 +1,7 @@
 """The network policy agent: watches NetworkPolicies, pods and namespaces, and loads the rules into the kernel."""
 
 import asyncio
+import contextlib
 import random
 import shutil
 from asyncio import sleep
@@ -27,6 +28,8 @@ from minik8s.node.policy.nft_changes import IncrementalPolicyRenderer
 log = get_logger(__name__)
 
 RETRY_S = 2.0
+RELOAD_S = 60.0
+"""The whole table is loaded this long after a change, as the kernel accepts changes even after `nft flush table`."""
 
 
 class Config(DataclassCompatible, msgspec.Struct, frozen=True):
@@ -54,6 +57,7 @@ class NetworkPolicyAgent:
         self._dirty = asyncio.Event()
         self._was_loaded = False
         self._needs_whole_table = True
+        self._reload_at_s: float | None = None  # in the time of the event loop; None: no change since the whole table
         self._syncs = Histogram("minik8s_policy_sync_seconds", "Time to load rules.", registry=self.registry)
 
     def checks(self) -> Mapping[str, Check]:
@@ -74,7 +78,9 @@ class NetworkPolicyAgent:
             while True:
                 self._dirty.clear()
                 await self._sync_rules()
-                await self._dirty.wait()
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout_at(self._reload_at_s):
+                        await self._dirty.wait()
                 await sleep(self._config.batch_s)
 
     def _on_policy_changed(self, type_: str, old: Any, new: Any) -> None:
@@ -97,10 +103,13 @@ class NetworkPolicyAgent:
             self._dirty.set()
 
     async def _sync_rules(self) -> None:
-        is_whole = self._needs_whole_table
+        now_s = asyncio.get_running_loop().time()
+        reload_at_s = self._reload_at_s or now_s + RELOAD_S
+        is_whole = self._needs_whole_table or now_s >= reload_at_s
         script = self._renderer.render_whole_script() if is_whole else self._renderer.render_update_script()
         if not script:
             return
+        self._reload_at_s = None if is_whole else reload_at_s
         with self._syncs.time():
             code, output = await run("nft", "-f", "-", stdin=script)
         self._needs_whole_table = code != 0
