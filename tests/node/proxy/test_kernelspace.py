@@ -218,6 +218,29 @@ def test_udp_clients_follow_endpoint_changes_and_flushed_rules_are_reloaded(netw
     networks.node.call(lambda: asyncio.run(with_proxy(networks.mode, scenario)))
 
 
+@pytest.mark.parametrize("networks", ["nftables"], indirect=True)
+def test_udp_client_that_sent_while_the_rules_were_gone_is_served_again(networks: Kernel) -> None:
+    dns, other = (ServiceFrontend(ip, 53, "UDP") for ip in ("10.5.0.11", "10.5.0.12"))
+
+    def ask(from_port: int) -> str:
+        return networks.ask(networks.pods[FIRST], dns.ip, dns.port, from_port=from_port, timeout_s=0.3)[0]
+
+    async def scenario(proxy: KernelProxy) -> None:
+        rules = {dns: FrontendRule("d/dns", (B,)), other: FrontendRule("d/other", (B,))}
+        proxy.apply(rules)
+        await until(lambda: asyncio.to_thread(ask, 4001), failures=OSError)
+        # As the rules of policies do, this keeps the tracking of connections on.
+        networks.run("nft", "add table ip own { chain c { type filter hook forward priority 0; ct state new; }; }")
+        networks.run("nft", "delete table ip kube-proxy")
+        with pytest.raises(TimeoutError):
+            await asyncio.to_thread(ask, 4002)
+        proxy.apply(rules | {other: FrontendRule("d/other", (A,))})
+        assert await until(lambda: asyncio.to_thread(ask, 4002), failures=OSError) == SECOND
+        networks.run("nft", "delete table ip own")
+
+    networks.node.call(lambda: asyncio.run(with_proxy(networks.mode, scenario)))
+
+
 def test_client_of_an_endpoint_on_an_unreachable_node_is_rerouted(networks: Kernel) -> None:
     heard: list[frozenset[str]] = [frozenset()]
 

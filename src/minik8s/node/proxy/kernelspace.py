@@ -104,6 +104,8 @@ class KernelProxy:
                         await sleep(RETRY_S)
                     is_loaded = False
                     self._force_full_sync()
+                    # The rules may have been gone, so that any frontend can have stale flows.
+                    changes, loaded = {**loaded, **changes}, {}
                     continue
                 is_loaded = True
                 if not is_alone:
@@ -114,7 +116,7 @@ class KernelProxy:
             udp = {
                 frontend: rule or FrontendRule("", ())
                 for frontend, rule in changes.items()
-                if frontend.protocol == "UDP" and rule != loaded.get(frontend)
+                if frontend.protocol == "UDP" and (rule is None or rule != loaded.get(frontend))
             }
             apply_changes(loaded, changes)
             changes = {}
