@@ -81,3 +81,24 @@ def test_store_in_light_use_takes_snapshots_early(state_bytes, entry_bytes, snap
         return len(taken)
 
     assert run(main()) == snapshots
+
+
+@pytest.mark.parametrize("entry_bytes", [10, 1000], ids=["due by size", "due by time"])
+def test_members_take_early_snapshots_in_turns(entry_bytes):
+    members = ClusterConfiguration({name: MemberAddress("h", port) for port, name in enumerate("abc")})
+
+    async def first_snapshot_index(name):
+        world, journal = World(1, faults=CALM), Journal(None, members)
+        config = RaftConfig(name, Path("none"), {name: ("h", 1)}, ("h", 1), early_snapshot_bytes=1000)
+        keeper = RaftSnapshotter(
+            config, journal, Disk(world), Machine(world), LoopClock(), snapshot_index=0, sending=lambda: None
+        )
+        for index in range(1, 200):
+            keeper.on_entry_applied(index, entry_bytes)
+            if keeper._due.is_set():
+                return index
+            await asyncio.sleep(1)
+        return None
+
+    a, b, c = (run(first_snapshot_index(name)) for name in "abc")
+    assert a + 10 < b < c - 10

@@ -56,8 +56,7 @@ class RaftSnapshotter:
         self._plan: tuple[int, int] | None = None
         """The indexes of the snapshot and of the configuration from which the next two were computed."""
         self._due_index, self._due_bytes = 0, 0.0
-        self._early_bytes: float = config.early_snapshot_bytes
-        self._early_from_s = clock.monotonic_s() + config.early_snapshot_s
+        self._plan_early_snapshot(last_size_bytes=0)
         self._due = asyncio.Event()
 
     def on_entry_applied(self, index: int, size_bytes: int) -> None:
@@ -89,6 +88,12 @@ class RaftSnapshotter:
             # Only now: every entry that was applied meanwhile has found the same snapshot due.
             self._due.clear()
 
+    def _plan_early_snapshot(self, *, last_size_bytes: int) -> None:
+        """Set the size of the log and the time that the next early snapshot needs. Both differ between members."""
+        factor = 1 + self._stagger_fraction()
+        self._early_bytes = factor * max(self._config.early_snapshot_bytes, _EARLY_SHARE * last_size_bytes)
+        self._early_from_s = self._clock.monotonic_s() + factor * self._config.early_snapshot_s
+
     def _stagger_fraction(self) -> float:
         """The position of this member among all members, from 0 to 1."""
         names = sorted(self._journal.configuration.members)
@@ -108,8 +113,7 @@ class RaftSnapshotter:
         header = SnapshotHeader(index, self._journal.term_at(index), self._journal.configuration_at(index))
         chunks = self._machine.snapshot()
         size_bytes = await self._write_snapshot(header, chunks)
-        self._early_bytes = max(self._config.early_snapshot_bytes, _EARLY_SHARE * size_bytes)
-        self._early_from_s = self._clock.monotonic_s() + self._config.early_snapshot_s * (1 + self._stagger_fraction())
+        self._plan_early_snapshot(last_size_bytes=size_bytes)
         if self._snapshot_index >= index:
             return
         self._snapshot_index = index
