@@ -114,6 +114,13 @@ class RuleRenderer:
             rules |= own
         return rules
 
+    def update(
+        self, changed: Mapping[str, tuple[Service | None, Iterable[EndpointSlice]]], host: ProxyNodeSets
+    ) -> Rules:
+        """Does as `render_changes`, and returns the rules of all Services. For programs of earlier releases."""
+        self.render_changes(changed, host)
+        return {frontend: claims[max(claims)] for frontend, claims in self._claims.items()}
+
     def render_changes(
         self, changed: Mapping[str, tuple[Service | None, Iterable[EndpointSlice]]], host: ProxyNodeSets
     ) -> RuleChanges:
