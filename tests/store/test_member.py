@@ -11,7 +11,7 @@ from minik8s.store.initial_cluster import parse_cluster
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.ports import free_port
 
-PUTS = 400
+PUTS = 396  # The member pauses just before the last put, whose commit is not in its log.
 
 
 def test_restarted_member_is_not_ready_before_it_has_applied_its_log(tmp_path, monkeypatch):

@@ -81,7 +81,7 @@ class RaftNode:
         self.opened = asyncio.Event()
         """Set once the log is read. From then on, proposals and reads are accepted, and wait for a leader."""
         self.replayed = asyncio.Event()
-        """Set once the entries that were committed at the start are applied. Until then, requests wait for them."""
+        """Set once the log of the start is applied, as far as it is known to be committed."""
         self._replay_index = 0
         self._machine = machine
         self._has_run = has_run
@@ -133,7 +133,7 @@ class RaftNode:
         try:
             state = await self._disk.open()
             self._recover_state(state)
-            self._replay_index = self.commit_index
+            self._replay_index = self.last_index
             error = self._turns.start()
             log.info("raft started", member=self.name, term=self.term, log=self.last_index, commit=self.commit_index)
             self._proposer.is_open = self._reads.is_open = True
@@ -339,7 +339,7 @@ class RaftNode:
     def _process_pending_work(self) -> None:
         core = self._core
         core.tick_without_replicating()
-        if not self.replayed.is_set() and core.applied_index() >= self._replay_index:
+        if not self.replayed.is_set() and core.applied_index() >= min(self._replay_index, core.commit_index()):
             self.replayed.set()
         self._leadership.notify_if_changed(core)
         self._update_network_peers()
