@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.old_names import PUBLIC_MODULES
-from minik8s.old_names_data import MODULES, NAMES
+from minik8s.old_names_data import ATTRIBUTES, MODULES, NAMES
 
 pytestmark = pytest.mark.filterwarnings("ignore:minik8s.* is deprecated:DeprecationWarning")
 
@@ -45,6 +45,19 @@ def test_no_old_name_alias_shadows_an_existing_module_or_attribute() -> None:
     assert [path for path in paths if path.with_suffix(".py").exists() or (path / "__init__.py").exists()] == []
     for module, names in NAMES.items():
         assert names.keys() & vars(importlib.import_module(f"minik8s.{module}")).keys() == set()
+
+
+def test_every_old_attribute_leads_to_one_that_exists() -> None:
+    missing = []
+    for module, names in ATTRIBUTES.items():
+        loaded = importlib.import_module(f"minik8s.{module}")
+        for old, current in names.items():
+            if "(" in old or hasattr(owner := getattr(loaded, old.partition(".")[0]), current):
+                continue
+            files = {inspect.getfile(each) for each in owner.__mro__ if each.__module__.startswith("minik8s.")}
+            if not any(re.search(rf"(self\.|    ){current}\b", Path(file).read_text()) for file in files):
+                missing.append(f"{module}.{old}")
+    assert missing == []
 
 
 def test_unknown_module_or_attribute_name_is_still_an_error() -> None:
