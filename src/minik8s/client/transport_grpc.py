@@ -11,11 +11,13 @@ import asyncio
 import contextlib
 import json
 from asyncio import sleep
+from collections import defaultdict
 from collections.abc import AsyncIterator, Sequence
 from copy import copy
 
 from minik8s.api import errors
 from minik8s.api.request import Request, Response, WatchEvent
+from minik8s.client.in_flight import InFlightLimit
 from minik8s.kit.crypto.tls import Identity
 from minik8s.kit.rpc.channel import Channel
 from minik8s.kit.rpc.client_call import ClientCall
@@ -59,18 +61,22 @@ class GrpcTransport:
         *,
         timeout_s: float = 15.0,
         server_name: str = "",
+        in_flight_max: int = 0,
     ) -> None:
         """Without an identity, the connection is plain text, for tests. `server_name` is the name that the servers'
-        certificates must contain; by default the address.
+        certificates must contain; by default the address. With `in_flight_max`, further requests for the same resource
+        wait for their turn, and their timeout begins then.
         """
         assert servers
         self._channels = [Channel(each, _LIMITS, identity=identity, server_name=server_name) for each in servers]
         self._turn = 0
         self._timeout_s = timeout_s
         self._metadata: Sequence[tuple[str, str]] = ()
+        self._in_flight_max = in_flight_max
+        self._in_flight: dict[str, InFlightLimit] = defaultdict(lambda: InFlightLimit(in_flight_max))
 
     def acting_as(self, user: str, groups: Sequence[str]) -> "GrpcTransport":
-        """Return a transport for another user that uses the same connections.
+        """Return a transport for another user that uses the same connections, and counts for the same limits.
 
         Their certificate must be that of a front proxy (--requestheader-client-ca-file of the API server).
         """
@@ -80,6 +86,16 @@ class GrpcTransport:
 
     async def call(self, request: Request) -> Response:
         """Send a single request. Raises StatusError; with the reason Timeout, the outcome of a write is unknown."""
+        if not self._in_flight_max:
+            return await self._call_with_retries(request)
+        limit = self._in_flight[request.resource]
+        turn = await limit.acquire()
+        try:
+            return await self._call_with_retries(request)
+        finally:
+            limit.release(turn)
+
+    async def _call_with_retries(self, request: Request) -> Response:
         path, message = f"/{SERVICE}/{_METHODS[request.verb]}", _request_message(request).SerializeToString()
         loop = asyncio.get_running_loop()
         deadline_s = loop.time() + self._timeout_s

@@ -51,6 +51,7 @@ def build_grpc_transport(
 
     Raises click.UsageError, which names the invalid flag.
     """
+    from minik8s.client.in_flight import IN_FLIGHT_MAX
     from minik8s.client.transport_grpc import GrpcTransport
 
     servers = [address.strip() for address in server.split(",") if address.strip()]
@@ -60,7 +61,8 @@ def build_grpc_transport(
             raise click.UsageError(f"--server: {address!r} is not HOST:PORT")
     if not servers:
         raise click.UsageError("--server: no address given")
-    return GrpcTransport(servers, _tls_identity_from_flags(certificate_authority, client_certificate, client_key))
+    identity = _tls_identity_from_flags(certificate_authority, client_certificate, client_key)
+    return GrpcTransport(servers, identity, in_flight_max=IN_FLIGHT_MAX)
 
 
 def _tls_identity_from_flags(authority: Path | None, certificate: Path | None, key: Path | None) -> tls.Identity | None:

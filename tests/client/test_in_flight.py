@@ -1,0 +1,63 @@
+"""A component has a limited number of requests in flight for each resource; in virtual time."""
+
+import asyncio
+from collections import Counter
+
+import pytest
+
+from minik8s.api.request import Request
+from minik8s.cli.options.client import build_grpc_transport
+from minik8s.client.in_flight import COUNTED_S, IN_FLIGHT_MAX, InFlightLimit
+from minik8s.kit.rpc.channel import Channel
+from tests.sim.store.virtual_loop import run
+
+
+@pytest.fixture
+def sent(monkeypatch):
+    """Counts the calls that reach a server, which never responds."""
+    calls = Counter()
+
+    async def call(self, path, message, **options):
+        calls[path.rpartition("/")[2]] += 1
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(Channel, "is_ready", True)
+    monkeypatch.setattr(Channel, "call", call)
+    return calls
+
+
+def test_the_users_of_one_connection_share_a_limit_that_does_not_delay_other_resources(sent):
+    async def main():
+        shared = build_grpc_transport(
+            server="127.0.0.1:1", certificate_authority=None, client_certificate=None, client_key=None
+        )
+        pod, lease = Request("create", "", "v1", "pods"), Request("patch", "coordination.k8s.io", "v1", "leases")
+        calls = [asyncio.create_task(shared.acting_as(f"n{number}", ()).call(pod)) for number in range(100)]
+        calls.append(asyncio.create_task(shared.call(lease)))
+        await asyncio.sleep(COUNTED_S / 2)
+        assert sent == {"Create": IN_FLIGHT_MAX, "Patch": 1}
+        await asyncio.sleep(COUNTED_S)
+        assert sent["Create"] == 2 * IN_FLIGHT_MAX  # Slow requests do not hold up the others for ever.
+
+    run(main())
+
+
+def test_requests_begin_in_their_order_and_cancelled_ones_give_up_their_turn():
+    async def main():
+        limit, begun = InFlightLimit(1), []
+
+        async def request(number):
+            turn = await limit.acquire()
+            begun.append(number)
+            limit.release(turn)
+
+        first = await limit.acquire()
+        requests = [asyncio.create_task(request(number)) for number in range(4)]
+        await asyncio.sleep(0)
+        requests[1].cancel()  # while it waits
+        limit.release(first)
+        requests[0].cancel()  # when its turn has just come
+        await asyncio.sleep(COUNTED_S / 2)
+        assert begun == [2, 3]
+
+    run(main())
