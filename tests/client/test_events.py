@@ -5,7 +5,8 @@ import random
 
 import pytest
 
-from minik8s.api.core_v1 import CONFIGMAPS, EVENTS
+from minik8s.api.core_v1 import CONFIGMAPS, EVENTS, ConfigMap
+from minik8s.api.meta_v1 import ObjectMeta
 from minik8s.api.rbac_v1 import CLUSTERROLES
 from minik8s.client.client import Client
 from minik8s.client.events import NORMAL, QUEUE_MAX, WARNING, EventRecorder
@@ -121,4 +122,25 @@ def test_unwritable_event_is_dropped_and_later_ones_are_written():
             assert not task.done()
             task.cancel()
 
+    run(main())
+
+
+def test_events_that_come_faster_than_one_write_takes_are_all_written_in_the_order_of_their_object():
+    class SlowApi:
+        async def create(self, kind, document):
+            await asyncio.sleep(0.05 if document["reason"] == "First" else 0.01)
+            written.setdefault(document["involvedObject"]["name"], []).append(document["reason"])
+
+    async def main():
+        recorder = EventRecorder(SlowApi(), "me", clock=LoopClock())
+        async with running(recorder.run()):
+            for number in range(QUEUE_MAX):
+                obj = ConfigMap(metadata=ObjectMeta(name=f"c{number}", namespace="default"))
+                recorder.event(obj, NORMAL, "First", "")
+                recorder.event(obj, NORMAL, "Second", "")
+                await asyncio.sleep(0.005)
+            await asyncio.sleep(1)
+        assert list(written.values()) == [["First", "Second"]] * QUEUE_MAX
+
+    written = {}
     run(main())

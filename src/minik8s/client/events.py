@@ -2,6 +2,7 @@
 
 `event` only adds an event to a queue; `run` writes it to the API, as `event_correlator` decides. The queue has room for
 1,000 events. When it is full, new ones are dropped and counted, so that recording never blocks a component.
+Events are written in their order. If many wait, those of different objects are written at the same time.
 """
 
 import asyncio
@@ -11,12 +12,15 @@ from minik8s.api.core_v1 import EVENTS
 from minik8s.api.errors import StatusError
 from minik8s.client.client import Client
 from minik8s.client.event_correlator import CorrelatedEvent, EventCorrelator, EventKey
+from minik8s.kit.data.lightweight_queue import LightweightAsyncQueue
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock, timestamp
 
 log = get_logger(__name__)
 
 QUEUE_MAX = 1000
+_IN_ORDER_MAX = 16  # With more waiting events, a single writer would not catch up.
+_WRITERS = 32
 
 NORMAL = "Normal"
 WARNING = "Warning"
@@ -30,7 +34,7 @@ class EventRecorder:
         self._component = component
         self._host = host
         self._clock = clock
-        self._queue: asyncio.Queue[EventKey] = asyncio.Queue(QUEUE_MAX)
+        self._queue: LightweightAsyncQueue[EventKey] = LightweightAsyncQueue()
         self._correlator = EventCorrelator(clock)
         self.dropped = 0
 
@@ -54,24 +58,45 @@ class EventRecorder:
             component or self._component,
             field_path,
         )
-        try:
+        if self._queue.qsize() < QUEUE_MAX:
             self._queue.put_nowait(note)
-        except asyncio.QueueFull:
+        else:
             self.dropped += 1
 
     async def run(self) -> None:
         """Write the queued events until cancelled."""
         while True:
-            note = await self._queue.get()
-            event = self._correlator.correlate(note)
-            if event is None:
-                self.dropped += 1
-                continue
-            try:
-                await self._write_event(note, event)
-            except StatusError as error:
-                # As upstream, an Event that cannot be written is dropped: the namespace may be gone.
-                log.debug("event not written", reason=note.reason, object=note.name, error=error.message)
+            await self._record(await self._queue.get())
+            while self._queue.qsize() > _IN_ORDER_MAX:
+                await self._record_waiting()
+
+    async def _record_waiting(self) -> None:
+        """Write all events that wait, with several writers. Those of one object keep their order."""
+        by_object: dict[tuple[str, str, str], list[EventKey]] = {}
+        while not self._queue.empty():
+            note = self._queue.get_nowait()
+            by_object.setdefault((note.kind, note.namespace, note.name), []).append(note)
+        waiting = iter(by_object.values())
+
+        async def write() -> None:
+            for notes in waiting:
+                for note in notes:
+                    await self._record(note)
+
+        async with asyncio.TaskGroup() as writers:
+            for _ in range(min(_WRITERS, len(by_object))):
+                writers.create_task(write())
+
+    async def _record(self, note: EventKey) -> None:
+        event = self._correlator.correlate(note)
+        if event is None:
+            self.dropped += 1
+            return
+        try:
+            await self._write_event(note, event)
+        except StatusError as error:
+            # As upstream, an Event that cannot be written is dropped: the namespace may be gone.
+            log.debug("event not written", reason=note.reason, object=note.name, error=error.message)
 
     async def _write_event(self, note: EventKey, event: CorrelatedEvent) -> None:
         now = timestamp(self._clock)
