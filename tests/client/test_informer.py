@@ -8,7 +8,7 @@ import pytest
 from minik8s.api import errors
 from minik8s.api.core_v1 import CONFIGMAPS, SERVICES, ConfigMap
 from minik8s.api.meta_v1 import ObjectMeta
-from minik8s.client.client import Client
+from minik8s.client.client import Client, ObjectList
 from minik8s.client.informer import Informer, Store
 from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.harness import ADMIN, local_api
@@ -174,3 +174,27 @@ def test_informer_accepts_conditions_without_last_transition_time():
             task.cancel()
 
     run(main())
+
+
+@pytest.mark.parametrize(("relists", "lists"), [(False, 1), (True, 2)])
+def test_an_informer_lists_again_after_a_failed_watch_only_on_request(relists, lists):
+    class Api:
+        async def list(self, kind, **options):
+            requests.append("list")
+            return ObjectList([], 1)
+
+        async def watch(self, kind, **options):
+            requests.append("watch")
+            if requests.count("watch") == 1:
+                raise errors.service_unavailable("the server has ended")
+            await asyncio.Event().wait()
+
+    async def main():
+        informer = Informer(Api(), CONFIGMAPS, clock=LoopClock(), rng=random.Random(1), relists=relists)
+        task = asyncio.create_task(informer.run())
+        await asyncio.sleep(10)
+        task.cancel()
+
+    requests = []
+    run(main())
+    assert (requests.count("list"), requests.count("watch")) == (lists, 2)

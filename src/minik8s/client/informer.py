@@ -30,6 +30,7 @@ from minik8s.api.request import WatchEvent
 from minik8s.client.client import Client
 from minik8s.client.transport import WatchStream
 from minik8s.kit.data.backoff import Backoff
+from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 
@@ -191,7 +192,11 @@ class Informer(Generic[T]):
         field_selector: str = "",
         clock: Clock,
         rng: random.Random,
+        relists: bool = False,
     ) -> None:
+        """With `relists`, a failed watch is followed by a list. That suits a selector for a few of many objects: to
+        resume its watch, the server would read the changes of all.
+        """
         self.kind = kind
         self.synced = asyncio.Event()  # set once the first list is in; stays set
         self.store: Store[T] = Store()
@@ -201,11 +206,12 @@ class Informer(Generic[T]):
         self._label_selector = label_selector
         self._field_selector = field_selector
         self._clock = clock
+        self._relists = relists
         self._backoff = Backoff(rng, first_s=0.1, max_s=5.0)
         self._handlers = list(self.observers)
         self._decode = model_decoder(kind.model)
         self._stream: WatchStream | None = None
-        self._moved = asyncio.Event()  # set and replaced whenever `revision` grows
+        self._moved = LightweightAsyncEvent()  # set and replaced whenever `revision` grows
 
     @property
     def revision(self) -> int:
@@ -256,6 +262,7 @@ class Informer(Generic[T]):
                 await self._watch_events()
             except StatusError as error:
                 self.store.fail(error)
+                self.store.must_list |= self._relists and error.reason != "TooManyRequests"
                 delay_s = self._backoff.next_delay_s()
                 if self._backoff.attempts > 3:
                     log.warning("watch interrupted", kind=self.kind.name, reason=error.reason, error=error.message)
@@ -318,7 +325,7 @@ class Informer(Generic[T]):
 
     def _wake_revision_waiters(self) -> None:
         self._moved.set()
-        self._moved = asyncio.Event()
+        self._moved = LightweightAsyncEvent()
 
 
 async def reach_all(informers: Iterable[Informer[Any]], revision: int) -> None:
