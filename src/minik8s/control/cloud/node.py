@@ -11,6 +11,7 @@ from typing import Any
 from minik8s.api import errors
 from minik8s.api.core_v1 import NODES, Node
 from minik8s.api.meta_v1 import document_of, key_of
+from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL
 from minik8s.control.cloud.context import Context, Watch
@@ -59,12 +60,12 @@ class CloudNodeController:
     def __init__(self, context: Context, provider: Provider) -> None:
         assert provider.instances is not None
         self._context = context
-        self._nodes = context.informer(NODES)
+        self._nodes = context.informer(COMPACT_NODES)
         self._instances = provider.instances
         self._looked_s: dict[str, float] = {}  # node name → time of the last request to the cloud
 
     def watches(self) -> Iterable[Watch]:
-        return (Watch(NODES, lambda node: [key_of(node)]),)
+        return (Watch(COMPACT_NODES, lambda node: [key_of(node)]),)
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         node = self._nodes.get(key)

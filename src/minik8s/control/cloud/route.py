@@ -12,6 +12,7 @@ from typing import Any
 from minik8s.api.core_v1 import NODES, Node
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
+from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.controller import Writes
 from minik8s.client.events import WARNING
 from minik8s.control.cloud.context import Context, Watch
@@ -77,14 +78,14 @@ class RouteController:
     def __init__(self, context: Context, provider: Provider) -> None:
         assert provider.routes is not None
         self._context = context
-        self._nodes = context.informer(NODES)
+        self._nodes = context.informer(COMPACT_NODES)
         self._routes = provider.routes
         self._calls = asyncio.Semaphore(_CALLS_MAX)
         self._seen: list[Route] = []  # the required routes at the last comparison with the cloud
         self._next_s = 0.0
 
     def watches(self) -> Iterable[Watch]:
-        return (Watch(NODES, lambda node: (_ALL_NODES,)),) if self._context.config.cluster_cidr else ()
+        return (Watch(COMPACT_NODES, lambda node: (_ALL_NODES,)),) if self._context.config.cluster_cidr else ()
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         config, now_s = self._context.config, self._context.clock.monotonic_s()

@@ -11,8 +11,9 @@ from typing import Any, NamedTuple
 import msgspec
 
 from minik8s.api import errors
-from minik8s.api.core_v1 import NODES, SERVICES, Node, Service
+from minik8s.api.core_v1 import SERVICES, Node, Service
 from minik8s.api.meta_v1 import key_of
+from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
 from minik8s.control.cloud.context import Context, Watch
@@ -54,12 +55,15 @@ class ServiceController:
         assert provider.load_balancer is not None
         self._events = context.events
         self._services = context.informer(SERVICES)
-        self._nodes = context.informer(NODES)
+        self._nodes = context.informer(COMPACT_NODES)
         self._balancers = provider.load_balancer
         self._ensured: dict[str, LoadBalancerState] = {}
 
     def watches(self) -> Iterable[Watch]:
-        return (Watch(SERVICES, lambda service: [key_of(service)]), Watch(NODES, lambda node: list(self._ensured)))
+        return (
+            Watch(SERVICES, lambda service: [key_of(service)]),
+            Watch(COMPACT_NODES, lambda node: list(self._ensured)),
+        )
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         service = self._services.get(key)

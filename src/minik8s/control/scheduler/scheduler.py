@@ -24,6 +24,7 @@ from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.policy_v1 import PODDISRUPTIONBUDGETS
 from minik8s.client.client import Client
+from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.events import EventRecorder
 from minik8s.client.informer import Informer
@@ -108,7 +109,7 @@ class Scheduler:
         # Extenders and users' plugins receive pods, and may need all of their fields.
         has_user_code = bool(self._extenders) or any(profile.user_plugins for profile in self._profiles.values())
         self._pods: Informer[Any] = Informer(client, PODS if has_user_code else COMPACT_PODS, clock=clock, rng=rng)
-        self._nodes = Informer(client, NODES, clock=clock, rng=rng)
+        self._nodes = Informer(client, COMPACT_NODES, clock=clock, rng=rng)
         self._volumes = PodVolumeBinder(
             client, clock=clock, rng=rng, on_change=lambda: self._queue.on_cluster_change(queueing_hints.VOLUMES)
         )

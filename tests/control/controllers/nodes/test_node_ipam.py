@@ -3,6 +3,7 @@
 import pytest
 
 from minik8s.api.core_v1 import NODES
+from minik8s.control.controllers.nodes import node_ipam
 from minik8s.control.controllers.nodes.node_ipam import NodeIpamController, allocate_pod_cidrs, cluster_cidr_error
 from minik8s.control.controllers.shared.context import Config
 from tests.control.apiserver.harness import local_api, scenario
@@ -58,3 +59,24 @@ async def test_a_node_gets_a_range_of_each_ip_family():
             return await ranges() == expected
 
         await until(has_both)
+
+
+@scenario
+async def test_only_nodes_without_a_range_are_read_for_a_new_node(monkeypatch):
+    read = set()
+
+    def allocate(cidr, size, nodes, *taken):
+        read.update(each.metadata.name for each in nodes)
+        return allocate_pod_cidrs(cidr, size, nodes, *taken)
+
+    monkeypatch.setattr(node_ipam, "allocate_pod_cidrs", allocate)
+    config = Config(cluster_cidr="10.0.0.0/16")
+    async with local_api() as api, controllers(api, NodeIpamController, config=config) as manager:
+        await manager._client.create(NODES, {"metadata": {"name": "old"}, "spec": {"podCIDR": "10.0.0.0/23"}})
+        await manager._client.create(NODES, {"metadata": {"name": "new"}})
+
+        async def has_range():
+            return (await manager._client.get(NODES, "new")).spec.podCIDR == "10.0.2.0/24"
+
+        await until(has_range)
+        assert read == {"new"}

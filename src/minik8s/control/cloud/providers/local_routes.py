@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from ipaddress import IPv4Address, IPv4Network
 from typing import Any
 
-from minik8s.api.core_v1 import NODES
+from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.control.cloud.context import Context
 from minik8s.control.cloud.provider import CloudError, Route, wanted_routes
 from minik8s.kit.linux.kernel import ROUTES_MADE_BY
@@ -24,7 +24,7 @@ class LocalRoutes:
 
     def __init__(self, context: Context) -> None:
         self._cidr = context.config.cluster_cidr
-        self._nodes = context.informer(NODES)
+        self._nodes = context.informer(COMPACT_NODES)
 
     async def list_routes(self) -> Sequence[Route]:
         here = {entry["dst"] for entry in await _read_kernel_routes("table", "local", "type", "local")}

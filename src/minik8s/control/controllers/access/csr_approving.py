@@ -16,8 +16,9 @@ from cryptography.x509.oid import NameOID
 
 from minik8s.api.authorization_v1 import SUBJECTACCESSREVIEWS
 from minik8s.api.certificates_v1 import CERTIFICATESIGNINGREQUESTS, CertificateSigningRequest
-from minik8s.api.core_v1 import NODES, Node
+from minik8s.api.core_v1 import Node
 from minik8s.api.meta_v1 import document_of
+from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.controller import Writes
 from minik8s.control.controllers.access.csr_signing import refusal_reason
 from minik8s.control.controllers.shared.context import Context, Watch
@@ -39,10 +40,10 @@ class CertificateApprover:
         self._client, self._clock = context.client, context.clock
         self._reserved = context.config.reserved_names
         self._requests = context.informer(CERTIFICATESIGNINGREQUESTS)
-        self._nodes = context.informer(NODES)
+        self._nodes = context.informer(COMPACT_NODES)
 
     def watches(self) -> Iterable[Watch]:
-        return (Watch(CERTIFICATESIGNINGREQUESTS, _kubelet_csr_keys), Watch(NODES, lambda _: ()))
+        return (Watch(CERTIFICATESIGNINGREQUESTS, _kubelet_csr_keys), Watch(COMPACT_NODES, lambda _: ()))
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         request = self._requests.get(key)

@@ -13,10 +13,11 @@ from typing import Any
 
 import msgspec
 
-from minik8s.api.core_v1 import NODES, SERVICES, Pod, Service
+from minik8s.api.core_v1 import SERVICES, Pod, Service
 from minik8s.api.discovery_v1 import ENDPOINTSLICES, EndpointSlice
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import document_of, key_of
+from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
@@ -215,7 +216,7 @@ class EndpointSliceController:
         self._services = context.informer(SERVICES)
         self._pods = LabelIndex(context.informer(COMPACT_PODS))
         self._slices = context.informer(ENDPOINTSLICES)
-        self._nodes = context.informer(NODES)
+        self._nodes = context.informer(COMPACT_NODES)
         index_selectors(self._services)
         self._services.add_index("auto", lambda service: ["auto"] if wants_topology_hints(service) else [])
         self._pacing = ReconcilePacing(context.clock, pause_per_object_s=250e-6)
@@ -226,7 +227,7 @@ class EndpointSliceController:
             Watch(SERVICES, lambda service: [key_of(service)]),
             Watch(COMPACT_PODS, partial(keys_of_services, self._services), can_change_endpoints),
             Watch(ENDPOINTSLICES, _service_keys),
-            Watch(NODES, lambda node: [key_of(service) for service in self._services.by_index("auto", "auto")]),
+            Watch(COMPACT_NODES, lambda node: [key_of(service) for service in self._services.by_index("auto", "auto")]),
         )
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:

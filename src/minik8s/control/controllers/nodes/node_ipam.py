@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator
 
 from minik8s.api.core_v1 import NODES, Node
 from minik8s.api.errors import StatusError
+from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL
 from minik8s.control.controllers.shared.concurrent_writes import write_concurrently
@@ -23,14 +24,23 @@ _ALL_NODES = "nodes"
 _CONFLICT_RETRY_S = 0.1
 
 
-def allocate_pod_cidrs(cluster_cidr: str, mask_size: int, nodes: Iterable[Node]) -> dict[str, str]:
-    """Returns podCIDRs for the nodes that have none, by node name, as long as free ones are left."""
+def allocate_pod_cidrs(
+    cluster_cidr: str, mask_size: int, nodes: Iterable[Node], taken: Iterable[str] = ()
+) -> dict[str, str]:
+    """Returns podCIDRs for the nodes that have none, by node name, as long as free ones are left.
+
+    `taken` are the podCIDRs of further nodes.
+    """
     nodes = list(nodes)
     waiting = sorted(node.metadata.name for node in nodes if not (node.spec and node.spec.podCIDR))
     if not waiting:
         return {}
-    used = [cidr for node in nodes if node.spec for cidr in node.spec.podCIDRs or [node.spec.podCIDR] if cidr]
+    used = [*taken, *(cidr for node in nodes for cidr in _pod_cidrs(node))]
     return dict(zip(waiting, _free_subnets(cluster_cidr, mask_size, used), strict=False))
+
+
+def _pod_cidrs(node: Node) -> list[str]:
+    return [cidr for cidr in node.spec.podCIDRs or [node.spec.podCIDR] if cidr] if node.spec else []
 
 
 def _free_subnets(cluster_cidr: str, mask_size: int, used: Iterable[str]) -> Iterator[str]:
@@ -39,7 +49,8 @@ def _free_subnets(cluster_cidr: str, mask_size: int, used: Iterable[str]) -> Ite
     address = type(cluster.network_address)
     start, end = _address_bounds(cluster_cidr)
     size = 2 ** (cluster.max_prefixlen - mask_size)
-    for first, last in sorted(_address_bounds(cidr) for cidr in used if (":" in cidr) == (cluster.version == 6)):
+    is_ipv6 = cluster.version == 6
+    for first, last in sorted([_address_bounds(cidr) for cidr in used if (":" in cidr) == is_ipv6]):
         while start + size <= first and start < end:
             yield f"{address(start)}/{mask_size}"
             start += size
@@ -98,20 +109,22 @@ class NodeIpamController:
             if config.cluster_cidr
             else {}
         )
-        self._nodes = context.informer(NODES)
-        self._pacing = ReconcilePacing(context.clock, pause_per_object_s=50e-6)
+        self._nodes = context.informer(COMPACT_NODES)
+        self._holders: dict[str, dict[str, Node]] = {}  # podCIDR → its nodes
+        self._nodes.add_index("podCIDR", _pod_cidrs, buckets=self._holders)
+        self._nodes.add_index("without podCIDR", lambda node: () if node.spec and node.spec.podCIDR else (_ALL_NODES,))
+        self._pacing = ReconcilePacing(context.clock, pause_per_object_s=20e-6)
 
     def watches(self) -> Iterable[Watch]:
         if not self._cluster_cidr:
             return ()
-        return (Watch(NODES, lambda node: () if node.spec and node.spec.podCIDR else (_ALL_NODES,)),)
+        return (Watch(COMPACT_NODES, lambda node: () if node.spec and node.spec.podCIDR else (_ALL_NODES,)),)
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         if left_s := self._pacing.pause_left_s(key):
             return left_s
-        nodes = list(self._nodes.items.values())
-        allocated = [allocate_pod_cidrs(cidr, size, nodes) for cidr, size in self._ranges.items()]
-        without = [node for node in nodes if not (node.spec and node.spec.podCIDR)]
+        without = self._nodes.by_index("without podCIDR", _ALL_NODES)
+        allocated = [allocate_pod_cidrs(cidr, size, without, self._holders) for cidr, size in self._ranges.items()]
         served = [node for node in without if all(node.metadata.name in each for each in allocated)]
         changed: list[Node] = []
 
@@ -129,7 +142,7 @@ class NodeIpamController:
                 changed.append(node)
 
         await write_concurrently(served, assign)
-        self._pacing.start_pause(key, len(nodes))
+        self._pacing.start_pause(key, len(self._nodes.items))
         if changed:
             return _CONFLICT_RETRY_S
         for node in without:

@@ -11,6 +11,7 @@ from minik8s.api.core_v1 import NODES, PODS, Node, Pod, Taint
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
+from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
@@ -48,7 +49,7 @@ class NodeLifecycleController:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._grace_s = context.config.node_monitor_grace_s
-        self._nodes = context.informer(NODES)
+        self._nodes = context.informer(COMPACT_NODES)
         self._pods = context.informer(COMPACT_PODS)
         self._leases = context.informer(LEASES)
         self._pods.add_index("node", lambda pod: [pod.spec.nodeName] if pod.spec and pod.spec.nodeName else [])
@@ -59,7 +60,7 @@ class NodeLifecycleController:
 
     def watches(self) -> Iterable[Watch]:
         # Leases are not watched, because they change all the time. Each reconcile reads the node's Lease.
-        return (Watch(NODES, lambda node: [key_of(node)]), Watch(COMPACT_PODS, self._keys_of_pod))
+        return (Watch(COMPACT_NODES, lambda node: [key_of(node)]), Watch(COMPACT_PODS, self._keys_of_pod))
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         node = self._nodes.get(key)

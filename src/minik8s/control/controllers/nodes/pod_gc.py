@@ -12,6 +12,7 @@ from typing import Any
 from minik8s.api.core_v1 import NODES, PODS, Node, Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
+from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.control.controllers.nodes.node_health import ready_status
@@ -58,7 +59,7 @@ class PodGarbageCollector:
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._nodes = context.informer(NODES)
+        self._nodes = context.informer(COMPACT_NODES)
         self._pods = context.informer(COMPACT_PODS)
         self._pods.add_index("node", lambda pod: [pod.spec.nodeName] if pod.spec and pod.spec.nodeName else [])
         self._pods.add_index("unplaced", lambda pod: [_UNPLACED] if _is_unscheduled_terminating(pod) else [])
@@ -67,7 +68,7 @@ class PodGarbageCollector:
         self._missing: dict[str, float] = {}  # node → since when it has been missing
 
     def watches(self) -> Iterable[Watch]:
-        return (Watch(NODES, lambda node: [node.metadata.name]), Watch(COMPACT_PODS, self._keys_of_pod))
+        return (Watch(COMPACT_NODES, lambda node: [node.metadata.name]), Watch(COMPACT_PODS, self._keys_of_pod))
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         if key == _ENDED:

@@ -8,9 +8,10 @@ from minik8s.api.apiregistration_v1 import APISERVICES
 from minik8s.api.apps_v1 import CONTROLLERREVISIONS, DAEMONSETS, DEPLOYMENTS, REPLICASETS, STATEFULSETS
 from minik8s.api.autoscaling_v2 import HORIZONTALPODAUTOSCALERS
 from minik8s.api.batch_v1 import CRONJOBS, JOBS
-from minik8s.api.core_v1 import ENDPOINTS, EVENTS, PODS, REPLICATIONCONTROLLERS, SERVICES
+from minik8s.api.core_v1 import ENDPOINTS, EVENTS, NODES, PODS, REPLICATIONCONTROLLERS, SERVICES
 from minik8s.api.discovery_v1 import ENDPOINTSLICES
 from minik8s.api.kind import Kind
+from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.compact_pods import COMPACT_PODS
 
 # Owners come before their dependents, so that controllers do not create objects while a namespace is emptied.
@@ -28,6 +29,7 @@ _FIRST: tuple[Kind[Any], ...] = (
     ENDPOINTS,
     ENDPOINTSLICES,
     COMPACT_PODS,
+    COMPACT_NODES,
 )
 _LAST: tuple[Kind[Any], ...] = (EVENTS,)  # Events come last: they report the deletions.
 _LEFT_OUT: tuple[Kind[Any], ...] = (
@@ -36,6 +38,7 @@ _LEFT_OUT: tuple[Kind[Any], ...] = (
     CUSTOMRESOURCEDEFINITIONS,
     APISERVICES,
     PODS,
+    NODES,
 )
 _OTHERS = tuple(kind for kind in kinds.ALL.values() if kind.is_stored and kind not in (*_FIRST, *_LAST, *_LEFT_OUT))
 KINDS: tuple[Kind[Any], ...] = (*_FIRST, *_OTHERS, *_LAST)

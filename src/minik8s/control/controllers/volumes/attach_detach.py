@@ -23,6 +23,7 @@ from minik8s.api.meta_v1 import key_of
 from minik8s.api.storage_v1 import CSIDRIVERS, VOLUMEATTACHMENTS, VolumeAttachment
 from minik8s.api.volumes import volume_matching
 from minik8s.api.volumes.attachments import attachment_name, is_attachment_name, must_be_attached, unique_volume_name
+from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
@@ -113,7 +114,7 @@ class AttachDetachController:
     def __init__(self, context: Context) -> None:
         self._clock = context.clock
         self._events = context.events
-        self._nodes = context.informer(NODES)
+        self._nodes = context.informer(COMPACT_NODES)
         self._pods = context.informer(COMPACT_PODS)
         self._claims = context.informer(PERSISTENTVOLUMECLAIMS)
         self._volumes = context.informer(PERSISTENTVOLUMES)
@@ -134,7 +135,7 @@ class AttachDetachController:
     def watches(self) -> Iterable[Watch]:
         return (
             Watch(COMPACT_PODS, _nodes_of_pod),
-            Watch(NODES, _keys_of_node),
+            Watch(COMPACT_NODES, _keys_of_node),
             Watch(VOLUMEATTACHMENTS, self._nodes_of_attachment),
             Watch(PERSISTENTVOLUMECLAIMS, self._nodes_of_claim),
         )

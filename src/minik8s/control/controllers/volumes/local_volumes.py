@@ -13,7 +13,6 @@ from collections.abc import Iterable
 from typing import Any
 
 from minik8s.api.core_v1 import (
-    NODES,
     PERSISTENTVOLUMECLAIMS,
     PERSISTENTVOLUMES,
     Node,
@@ -24,6 +23,7 @@ from minik8s.api.errors import StatusError, internal
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.storage_v1 import STORAGECLASSES, StorageClass
 from minik8s.api.volumes import provisioning, volume_matching
+from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
 from minik8s.control.controllers.shared.context import Context, Watch
@@ -97,7 +97,7 @@ class LocalVolumeProvisioner:
         self._claims = context.informer(PERSISTENTVOLUMECLAIMS)
         self._volumes = context.informer(PERSISTENTVOLUMES)
         self._classes = context.informer(STORAGECLASSES)
-        self._nodes = context.informer(NODES)
+        self._nodes = context.informer(COMPACT_NODES)
         self._begun: dict[str, str] = {}  # claim → its directory, until the PersistentVolume exists
 
     def watches(self) -> Iterable[Watch]:

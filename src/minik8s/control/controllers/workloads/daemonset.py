@@ -13,8 +13,9 @@ from typing import Any
 import msgspec
 
 from minik8s.api.apps_v1 import DAEMONSETS, DaemonSet
-from minik8s.api.core_v1 import NODES, Node, Pod
+from minik8s.api.core_v1 import Node, Pod
 from minik8s.api.meta_v1 import key_of
+from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
@@ -104,7 +105,7 @@ class DaemonSetController:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._daemonsets = context.informer(DAEMONSETS)
-        self._nodes = context.informer(NODES)
+        self._nodes = context.informer(COMPACT_NODES)
         self._pods = context.informer(COMPACT_PODS)
         self._owners = OwnerIndex(self._daemonsets, self._pods)
         self._pacing = ReconcilePacing(context.clock, pause_per_object_s=200e-6)
@@ -117,7 +118,7 @@ class DaemonSetController:
         return (
             Watch(DAEMONSETS, lambda daemonset: [key_of(daemonset)]),
             Watch(COMPACT_PODS, self._owners.owner_keys),
-            Watch(NODES, lambda node: list(self._daemonsets.items), _can_change_eligibility),
+            Watch(COMPACT_NODES, lambda node: list(self._daemonsets.items), _can_change_eligibility),
             self._history.revision_watch(),
         )
 
