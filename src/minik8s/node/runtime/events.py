@@ -1,9 +1,9 @@
 """Sends container events to the clients of GetContainerEvents, so that the kubelet need not poll."""
 
-import asyncio
 import contextlib
 from collections.abc import AsyncIterator
 
+from minik8s.kit.data.lightweight_queue import LightweightAsyncQueue
 from minik8s.node.runtime.errors import CriCallError
 from minik8s.wire.cri import api_pb2 as cri
 
@@ -17,7 +17,7 @@ class ContainerEventBroadcaster:
     """
 
     def __init__(self) -> None:
-        self._queues: set[asyncio.Queue[cri.ContainerEventResponse | None]] = set()
+        self._queues: set[LightweightAsyncQueue[cri.ContainerEventResponse | None]] = set()
 
     def publish(self, event: cri.ContainerEventResponse) -> None:
         """Sends an event to all subscribers without waiting."""
@@ -30,7 +30,7 @@ class ContainerEventBroadcaster:
 
     async def subscribe(self) -> AsyncIterator[cri.ContainerEventResponse]:
         """Yields all events from now on. Raises CriCallError if the subscriber is too slow."""
-        queue: asyncio.Queue[cri.ContainerEventResponse | None] = asyncio.Queue()
+        queue: LightweightAsyncQueue[cri.ContainerEventResponse | None] = LightweightAsyncQueue()
         self._queues.add(queue)
         try:
             while event := await queue.get():

@@ -10,7 +10,7 @@ import os
 import random
 import socket
 from collections.abc import AsyncGenerator, Callable, Mapping
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +21,7 @@ from google.protobuf.message_factory import GetMessageClass
 from prometheus_client import CollectorRegistry, Counter
 
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
+from minik8s.kit.data.lazy_mapping import LazyMapping
 from minik8s.kit.process.health import Check
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
@@ -45,6 +46,10 @@ log = get_logger(__name__)
 
 SOCKET_PATH_BYTES_MAX = 107  # the size of sun_path without the terminating zero
 
+_METHODS = [method for service in cri.DESCRIPTOR.services_by_name.values() for method in service.methods]
+_METHODS_BY_PATH = {method_path(method): method for method in _METHODS}
+_METHODS_BY_REQUEST = {method.input_type.full_name: method for method in _METHODS}
+
 
 class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     """The settings of a container runtime, from its command line."""
@@ -59,12 +64,30 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     stream_idle_s: float = 4 * 3600.0  # after this time without data, exec, attach and port-forward end; as upstream
 
 
+class _CallCounters:
+    """The metrics of a runtime: its CRI calls, and those that failed."""
+
+    def __init__(self, registry: CollectorRegistry) -> None:
+        labels = ["operation_type"]
+        self._operations = Counter("kubelet_runtime_operations", "CRI calls served.", labels, registry=registry)
+        self._counts: dict[str, Counter] = {}  # of each operation
+        self.failures = Counter(
+            "kubelet_runtime_operations_errors", "CRI calls that failed.", labels, registry=registry
+        )
+
+    def count_call(self, operation: str) -> None:
+        if (count := self._counts.get(operation)) is None:
+            count = self._counts[operation] = self._operations.labels(operation)
+        count.inc()
+
+
 class RuntimeServer:
     """The container runtime of a node, which serves CRI on a unix socket."""
 
     name = "runtime"
 
-    def __init__(self, config: Config, *, clock: Clock, rng: random.Random) -> None:
+    def __init__(self, config: Config, *, clock: Clock, rng: random.Random, has_metrics: bool = True) -> None:
+        """Without `has_metrics`, calls are not counted: nothing serves the metrics of simulated runtimes."""
         self.registry = CollectorRegistry()
         self.connection = InProcessConnection()
         """For a kubelet in this process."""
@@ -72,13 +95,7 @@ class RuntimeServer:
         self._clock = clock
         self._rng = rng
         self._is_listening = False
-        self._operations = Counter(
-            "kubelet_runtime_operations", "CRI calls served.", ["operation_type"], registry=self.registry
-        )
-        self._counts: dict[str, Counter] = {}  # of each operation
-        self._failures = Counter(
-            "kubelet_runtime_operations_errors", "CRI calls that failed.", ["operation_type"], registry=self.registry
-        )
+        self._meters = _CallCounters(self.registry) if has_metrics else None
 
     def checks(self) -> Mapping[str, Check]:
         return {"listening": lambda: None if self._is_listening else "not listening yet"}
@@ -96,19 +113,14 @@ class RuntimeServer:
                 service = RuntimeService(engine, state, streams, clock=self._clock, rng=self._rng)
                 await service.restore_state(group.create_task)
                 stream_runner = await streams.start()
-                methods = {
-                    **self._grpc_methods("RuntimeService", service),
-                    **self._grpc_methods("ImageService", engine.image_service),
-                }
+                services = {"RuntimeService": service, "ImageService": engine.image_service}
+                methods = LazyMapping(_METHODS_BY_PATH, partial(self._grpc_method, services))
                 server = RpcServer(
                     method_resolver(methods), RpcLimits(message_bytes_max=self._config.message_bytes_max)
                 )
                 await server.listen_unix(self._config.listen)
                 self.connection.set_handlers(
-                    {
-                        **self._in_process_handlers("RuntimeService", service),
-                        **self._in_process_handlers("ImageService", engine.image_service),
-                    }
+                    LazyMapping(_METHODS_BY_REQUEST, partial(self._in_process_handler, services))
                 )
                 self._is_listening = True
                 log.info("runtime ready", socket=str(self._config.listen), engine=self._config.engine)
@@ -126,23 +138,13 @@ class RuntimeServer:
             self._is_listening = False
             os.close(lock)
 
-    def _grpc_methods(self, name: str, service: object) -> dict[str, Method]:
-        methods: dict[str, Method] = {}
-        for method in cri.DESCRIPTOR.services_by_name[name].methods:
-            call = getattr(service, _snake_case(method.name), _unimplemented_handler(method.name))
-            serve = self._streaming_method if method.server_streaming else self._unary_method
-            methods[method_path(method)] = serve(method, call)
-        return methods
+    def _grpc_method(self, services: Mapping[str, object], method: MethodDescriptor) -> Method:
+        serve = self._streaming_method if method.server_streaming else self._unary_method
+        return serve(method, _service_function(services, method))
 
-    def _in_process_handlers(self, name: str, service: object) -> dict[str, Callable[[Any], Any]]:
-        """Returns the methods of a service for calls from this process, by the full name of their request type."""
-        functions: dict[str, Callable[[Any], Any]] = {}
-        for method in cri.DESCRIPTOR.services_by_name[name].methods:
-            call = getattr(service, _snake_case(method.name), _unimplemented_handler(method.name))
-            functions[method.input_type.full_name] = (
-                call if method.server_streaming else self._wrap_handler(method, call)
-            )
-        return functions
+    def _in_process_handler(self, services: Mapping[str, object], method: MethodDescriptor) -> Callable[[Any], Any]:
+        call = _service_function(services, method)
+        return call if method.server_streaming else self._wrap_handler(method, call)
 
     def _wrap_handler(self, method: MethodDescriptor, call: Callable[[Any], Any]) -> Callable[[Any], Any]:
         operation = method.name
@@ -178,13 +180,13 @@ class RuntimeServer:
         return StreamingMethod(serve)
 
     def _count_call(self, operation: str) -> None:
-        if (count := self._counts.get(operation)) is None:
-            count = self._counts[operation] = self._operations.labels(operation)
-        count.inc()
+        if self._meters:
+            self._meters.count_call(operation)
 
     def _record_failure(self, operation: str, error: CriCallError | OSError) -> RpcError:
         """Counts a failed call, and returns its gRPC error."""
-        self._failures.labels(operation).inc()
+        if self._meters:
+            self._meters.failures.labels(operation).inc()
         if isinstance(error, CriCallError):
             return RpcError(StatusCode[error.code], error.message)
         log.warning("CRI call failed", operation=operation, error=str(error))
@@ -212,6 +214,11 @@ def _lock_root_directory(config: Config) -> int:
             raise StartError(f"another process is listening on {config.listen}; set another --listen")
     config.listen.unlink(missing_ok=True)
     return lock
+
+
+def _service_function(services: Mapping[str, object], method: MethodDescriptor) -> Callable[[Any], Any]:
+    service = services[method.containing_service.name]
+    return getattr(service, _snake_case(method.name), _unimplemented_handler(method.name))
 
 
 def _unimplemented_handler(operation: str) -> Callable[[Any], Any]:

@@ -46,11 +46,9 @@ class StreamServer:
         """The expiry time and the session of each path, the oldest first."""
         self._address = ""
 
-    async def start(self) -> web.AppRunner:
+    async def start(self) -> web.ServerRunner:
         """Listens on a loopback port. The caller stops the returned runner. Raises OSError."""
-        app = web.Application()
-        app.router.add_route("*", "/{path:.*}", self._serve_session)
-        runner = web.AppRunner(app, access_log=None, shutdown_timeout=0.5)
+        runner = web.ServerRunner(web.Server(self._serve_session, access_log=None), shutdown_timeout=0.5)
         await runner.setup()
         await web.TCPSite(runner, "127.0.0.1", 0).start()
         host, port = runner.addresses[0]
@@ -70,7 +68,7 @@ class StreamServer:
         self._offers[path] = (now_s + OFFER_S, session)
         return f"http://{self._address}{path}"
 
-    async def _serve_session(self, request: web.Request) -> web.Response:
+    async def _serve_session(self, request: web.BaseRequest) -> web.Response:
         until_s, session = self._offers.pop(request.path, (0.0, None))
         if session is None or until_s <= self._clock.monotonic_s():
             return web.Response(status=404, text="404 page not found\n")
