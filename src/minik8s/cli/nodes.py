@@ -131,6 +131,14 @@ Example:
     "time, which must be shorter than --node-monitor-grace-period of the controllers.",
 )
 @click.option(
+    "--node-status-report-frequency",
+    type=POSITIVE_DURATION,
+    default="5m",
+    show_default=True,
+    help="Interval at which each node sends its status if that does not change. A node looks for new images to report "
+    "ten times as often, but at most every 30 seconds.",
+)
+@click.option(
     "--concurrent-starts",
     type=click.IntRange(min=1),
     default=CONCURRENT_STARTS,
@@ -181,6 +189,7 @@ def command(
     devices: str,
     device_slices: Path | None,
     node_lease_duration: float,
+    node_status_report_frequency: float,
     concurrent_starts: int,
     node_labels: str,
     container_restart_backoff: float,
@@ -201,6 +210,7 @@ def command(
     from minik8s.node.kubelet.kubelet import Kubelet
     from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy
     from minik8s.node.kubelet.node.node_object import StaticNodeInfo
+    from minik8s.node.kubelet.server.router import KubeletRouter
     from minik8s.node.runtime import server as runtime
 
     raise_open_files_limit()
@@ -209,7 +219,7 @@ def command(
     clock, rng = SystemClock(), ids.system_random()
     crash_loop = CrashLoopPolicy(first_s=container_restart_backoff, max_s=30 * container_restart_backoff)
     kubelets: dict[str, Kubelet] = {}
-    runtimes, offers = [], []
+    runtimes, offers, router = [], [], KubeletRouter()
     slices = _resource_slice_specs(devices, device_slices)
     addresses_of_nodes = parse_named_addresses("--instances", instances)
     authority = _certificate_path(certificates_dir, "ca.crt")
@@ -255,10 +265,11 @@ def command(
             completion=completion,
             has_short_lifecycle=pod_lifecycle == "short",
             lease_duration_s=math.ceil(node_lease_duration),
+            status_report_s=node_status_report_frequency,
         )
         # Stopping simulated containers would only take time. Pods are unchanged when the nodes start again.
         beneath = runtime.Config(listen=home / "cri.sock", root=home / "runtime", engine="fake", stop_grace_s=None)
-        runtimes.append(server_of_node := runtime.RuntimeServer(beneath, clock=clock, rng=rng))
+        runtimes.append(server_of_node := runtime.RuntimeServer(beneath, clock=clock, rng=rng, has_metrics=False))
         client = Client(transport, field_manager="kubelet")
         offering = home / "offers-devices"  # exists if the API may have ResourceSlices of this or an earlier start
         if slices:
@@ -272,6 +283,7 @@ def command(
             clock=clock,
             rng=rng,
             connection=server_of_node.connection,
+            router=router,
         )
     return SimulatedNodes(kubelets, runtimes, offers, concurrent_starts)
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from prometheus_client import CollectorRegistry, Gauge
 
 from minik8s.kit.process.health import Check
+from minik8s.kit.time.aligned_ticks import seconds_until_next_tick
 
 CONCURRENT_STARTS = 32
 _STARTING_S, _READY_CHECK_S = 20.0, 0.1
@@ -72,8 +73,9 @@ class SimulatedNodes:
 
 async def _release_when_ready(kubelet: "Kubelet", starting: asyncio.Semaphore) -> None:
     """Lets the next node start when this one is ready, or after a limit, as its problem may last."""
+    checks = kubelet.checks().values()
     with suppress(TimeoutError):
         async with asyncio.timeout(_STARTING_S):
-            while any(check() for check in kubelet.checks().values()):  # noqa: ASYNC110 - the checks have no events
-                await asyncio.sleep(_READY_CHECK_S)
+            while any(check() for check in checks):  # noqa: ASYNC110 - the checks have no events
+                await asyncio.sleep(seconds_until_next_tick(asyncio.get_running_loop().time(), _READY_CHECK_S))
     starting.release()

@@ -40,7 +40,9 @@ _SHARED = frozenset({"controllers", "nodes", "metrics", "scheduler", "cloud", "p
 _SERVER_GRACE = "10s"  # how long API servers and DNS servers of a lost machine stay in use
 _HISTORY_S = 150.0  # API servers keep versions for at least 300 s
 _NODE_LEASE_S = 40  # the default of kubelets, and the grace period of the controllers
-_STARTING_NODES_MAX = 40  # simulated nodes that start at the same time, in all their processes together
+_NODE_STATUS_S = 300  # the default of kubelets
+_STARTING_NODES_MAX = 120  # simulated nodes that start at the same time, in all their processes together
+_STARTING_PER_PROCESS_MAX = 32
 _METRIC_RESOLUTION, _AUTOSCALER_PERIOD = "5s", "5s"
 
 
@@ -236,7 +238,9 @@ class _TaskBuilder:
         }
         if self._node_lease_s != _NODE_LEASE_S:
             flags["node-lease-duration"] = f"{self._node_lease_s}s"
-            flags["concurrent-starts"] = math.ceil(_STARTING_NODES_MAX / len(self._cluster.node_agents))
+            flags["node-status-report-frequency"] = f"{_NODE_STATUS_S * len(self._cluster.node_agents)}s"
+            share = math.ceil(_STARTING_NODES_MAX / len(self._cluster.node_agents))
+            flags["concurrent-starts"] = min(share, _STARTING_PER_PROCESS_MAX)
         imports = ["minik8s.node.kubelet", "minik8s.node.runtime.server", "minik8s.wire.cri"]
         return build_task(name, "nodes", flags, stage=STAGE_KUBELET, imports=imports)
 

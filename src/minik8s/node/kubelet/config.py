@@ -11,7 +11,7 @@ from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.node.kubelet.images.image_gc import ImageGcPolicy
 from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy
 from minik8s.node.kubelet.logs.log_rotation import LogRotationPolicy
-from minik8s.node.kubelet.node.heartbeat import LEASE_DURATION_S
+from minik8s.node.kubelet.node.heartbeat import LEASE_DURATION_S, STATUS_S
 from minik8s.node.kubelet.node.node_object import StaticNodeInfo
 from minik8s.node.kubelet.pod_eviction.eviction_manager import EvictionPolicy
 from minik8s.node.kubelet.pods.cgroups import Driver
@@ -53,3 +53,4 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
         default_factory=dict
     )  # certificates to renew: PEM files that also contain the key
     lease_duration_s: int = LEASE_DURATION_S  # of the node's Lease
+    status_report_s: float = STATUS_S  # interval at which the node's status is sent if it does not change

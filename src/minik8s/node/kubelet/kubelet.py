@@ -21,9 +21,10 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 from prometheus_client import CollectorRegistry
 
-from minik8s.api.core_v1 import NODES, Node, Pod
+from minik8s.api.core_v1 import Node, Pod
 from minik8s.api.meta_v1 import ObjectMeta
 from minik8s.client.client import Client
+from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.delegated_access import DelegatingAuthorizer
 from minik8s.client.events import WARNING
 from minik8s.client.informer import Informer
@@ -51,6 +52,7 @@ from minik8s.node.kubelet.runtime.pleg import PodLifecycleEventGenerator
 from minik8s.node.kubelet.server.authorization import KubeletAuthorizer
 from minik8s.node.kubelet.server.http import KubeletHttpServer
 from minik8s.node.kubelet.server.metrics import KubeletMetrics
+from minik8s.node.kubelet.server.router import KubeletRouter
 from minik8s.node.kubelet.server.stats import KubeletStatsHandler
 from minik8s.node.kubelet.simulated_subsystems import SimulatedSubsystems
 from minik8s.node.kubelet.subsystems import KubeletSubsystems, SubsystemContext
@@ -71,6 +73,7 @@ class Kubelet:
         rng: random.Random,
         connection: ProtobufRpcConnection
         | None = None,  # to a runtime in this process; None: it is at `runtime_endpoint`
+        router: KubeletRouter | None = None,  # that it shares with other kubelets of this process
     ) -> None:
         self.registry = CollectorRegistry()
         self._config = config
@@ -80,6 +83,7 @@ class Kubelet:
         self._client = client
         self._clock = clock
         self._rng = rng
+        self._router = router
         self._workers: dict[str, PodWorker] = {}
         self._meters = KubeletMetrics(self.registry, name, clock)
         self._cri = CriClient(config.runtime_endpoint, self._meters.record_runtime_call, connection)
@@ -87,14 +91,18 @@ class Kubelet:
         self._announcer = CsiNodeWriter(client, name, rng)
         self._about = Node(apiVersion="v1", kind="Node", metadata=ObjectMeta(name=name, uid=name))  # as in events
         parts = self._parts = self._create_subsystems()
-        self._pods = Informer(client, parts.pod_kind, field_selector=f"spec.nodeName={name}", clock=clock, rng=rng)
-        self._node = Informer(client, NODES, field_selector=f"metadata.name={name}", clock=clock, rng=rng)
+        # Thousands of simulated nodes lose their watches at the same moment.
+        own = functools.partial(Informer, client, clock=clock, rng=rng, relists=config.has_fake_runtime)
+        self._pods: Informer[Pod] = own(parts.pod_kind, field_selector=f"spec.nodeName={name}")
+        self._node: Informer[Node] = own(COMPACT_NODES, field_selector=f"metadata.name={name}")
         node = functools.partial(self._node.get, name)
         self._heartbeat = NodeHeartbeatSender(
             machine,
             plugins=parts.launcher.plugins,
             lease_duration_s=config.lease_duration_s,
+            status_s=config.status_report_s,
             check_s=parts.check_s,
+            is_simulated=config.has_fake_runtime,
             client=client,
             cri=self._cri,
             node=node,
@@ -175,7 +183,7 @@ class Kubelet:
             ),
             clock=self._clock,
         )
-        runner = await http.start(machine.ip, machine.port, context)
+        runner = await http.start(machine.ip, machine.port, context, self._router)
         try:
             async with asyncio.TaskGroup() as group:
                 self._group = group

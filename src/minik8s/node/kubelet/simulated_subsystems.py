@@ -10,7 +10,7 @@ from minik8s.api.core_v1 import Pod
 from minik8s.api.kind import Kind
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.events import EventRecorder
-from minik8s.node.kubelet.node.heartbeat import IMAGES_S
+from minik8s.node.kubelet.node.heartbeat import IMAGES_S, STATUS_S
 from minik8s.node.kubelet.pods.hosts_files import EtcHostsWriter
 from minik8s.node.kubelet.pods.launcher import PodLauncher
 from minik8s.node.kubelet.pods.report_policy import StatusReportPolicy
@@ -27,11 +27,11 @@ class SimulatedSubsystems:
 
     pod_kind: Kind[Any] = COMPACT_PODS
     has_apparmor = True
-    check_s = IMAGES_S  # Only the list of images can change.
 
     def __init__(self, context: SubsystemContext) -> None:
         config, machine, client = context.config, context.machine, context.client
         self._config = config
+        self.check_s = IMAGES_S * config.status_report_s / STATUS_S  # Only the list of images can change.
         # No client attaches to a simulated container, so it is shown as running even if it completes at once.
         self.reports = (
             StatusReportPolicy(is_short=True) if config.has_short_lifecycle else StatusReportPolicy(settling_s=0.0)

@@ -16,6 +16,7 @@ from minik8s.api.core_v1 import NODES, Node
 from minik8s.api.errors import StatusError
 from minik8s.client.client import Client
 from minik8s.kit.data.backoff import Backoff
+from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time import cluster_timers
 from minik8s.kit.time.clock import Clock, micro_timestamp, timestamp
@@ -50,7 +51,7 @@ class NodeHeartbeatSender:
 
     `node` returns the Node as the informer has it, `on_ready` is called when the node becomes ready, and `pressures`
     returns the pressure conditions that are true. A ready node is checked every `check_s`, and soon after
-    its Node has changed.
+    its Node has changed. The runtime of a simulated node only waits for its pod CIDR, so it is not polled.
     """
 
     def __init__(
@@ -66,17 +67,21 @@ class NodeHeartbeatSender:
         rng: random.Random,
         plugins: DevicePluginManager | None = None,
         lease_duration_s: int = LEASE_DURATION_S,
+        status_s: float = STATUS_S,
         check_s: float = CHECK_S,
+        is_simulated: bool = False,
     ) -> None:
         self._lease_duration_s = lease_duration_s
         self._renew_s = RENEW_S * lease_duration_s / LEASE_DURATION_S
+        self._status_s = status_s
         self._check_s = check_s
+        self._is_simulated = is_simulated
         self._plugins = plugins
         self.problems: list[str] = ["container runtime status check may not have completed yet"]
         self.runtime_version = "unknown://unknown"
         self.runtime = RuntimeStatusView()
         """The runtime's state in its last response."""
-        self.met = asyncio.Event()
+        self.met = LightweightAsyncEvent()
         """Set once the runtime has reported its version."""
         self.cgroup_driver: Driver | None = None
         """None: the runtime does not report it."""
@@ -88,7 +93,7 @@ class NodeHeartbeatSender:
         self._pressures = pressures
         self._clock = clock
         self._rng = rng
-        self._node_changed = asyncio.Event()
+        self._node_changed = LightweightAsyncEvent()
         self._images: list[dict[str, Any]] = []
         self._images_at_s = -IMAGES_S
         self._sent: dict[str, Any] | None = None
@@ -170,17 +175,22 @@ class NodeHeartbeatSender:
                 continue
             now_s = self._clock.monotonic_s()
             unready_since_s = now_s if unready_since_s is None else unready_since_s
-            self._node_changed.clear()
+            needs_cidr = self._is_simulated and self.met.is_set() and not self._pod_cidr()
             with suppress(TimeoutError):
-                async with asyncio.timeout(not_ready_recheck_delay_s(now_s - unready_since_s)):
+                async with asyncio.timeout(
+                    CHECK_S if needs_cidr else not_ready_recheck_delay_s(now_s - unready_since_s)
+                ):
                     await self._node_changed.wait()
 
     async def _wait_for_next_check(self) -> None:
         """Waits until the status of a ready node may have changed."""
-        for _ in range(max(1, round(self._check_s / CHECK_S))):
-            await cluster_timers.sleep(CHECK_S)
-            if self._node_changed.is_set():
-                return
+        await cluster_timers.sleep(CHECK_S)
+        if self._check_s > CHECK_S:
+            timer = cluster_timers.call_later(self._check_s - CHECK_S, self._node_changed.set)
+            try:
+                await self._node_changed.wait()
+            finally:
+                timer.cancel()
 
     async def _refresh_runtime_state(self) -> None:
         """Gets the runtime's state, and sets the pod CIDR if its network needs one."""
@@ -237,8 +247,10 @@ class NodeHeartbeatSender:
         status["allocatable"] = extended_allocatable(node) | status["allocatable"]
         if self._machine.has_cloud and node and node.status and node.status.addresses:
             del status["addresses"]  # The cloud controller sets more accurate addresses.
+            if self._sent:
+                self._sent.pop("addresses", None)
         now_s = self._clock.monotonic_s()
-        if not has_status_changed(self._sent, status) and now_s - self._sent_at_s < STATUS_S:
+        if not has_status_changed(self._sent, status) and now_s - self._sent_at_s < self._status_s:
             return
         await self._client.patch(NODES, self._machine.name, {"status": status}, subresource="status")
         if self._sent is None or _ready_condition_status(self._sent["conditions"]) != _ready_condition_status(
@@ -312,9 +324,10 @@ class NodeHeartbeatSender:
 def lease_renewal_delay_s(now_s: float, renew_s: float) -> float:
     """Returns the time until the next renewal of the Lease: `renew_s`, or up to a tenth less.
 
-    So the nodes of a machine renew in ten groups, whose requests share writes to sockets and to the store's disk.
+    So the nodes of a machine renew in groups, at least one in each second, whose requests share writes to sockets and
+    to the store's disk.
     """
-    return renew_s - now_s % (renew_s / 10)
+    return renew_s - now_s % min(renew_s / 10, 1.0)
 
 
 def not_ready_recheck_delay_s(waited_s: float) -> float:

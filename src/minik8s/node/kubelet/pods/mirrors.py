@@ -16,6 +16,7 @@ from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import key_of
 from minik8s.client.client import Client
 from minik8s.kit.data.backoff import Backoff
+from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
 from minik8s.kit.process.log import get_logger
 from minik8s.node.kubelet.pods.static_pod_manifest import build_mirror_pod, mirrored_pod_uid
 from minik8s.node.kubelet.pods.status import has_reported_status
@@ -50,7 +51,7 @@ class MirrorPodManager:
         self._statuses: dict[str, dict[str, Any]] = {}
         # Static uid → uid of its mirror, status, and the mirror's revision with that status.
         self._sent: dict[str, tuple[str, dict[str, Any], int]] = {}
-        self._changed = asyncio.Event()
+        self._changed = LightweightAsyncEvent()
         self._has_deleted = False  # a mirror pod, on request of a user
 
     def set_status(self, uid: str, status: dict[str, Any]) -> None:
@@ -148,7 +149,7 @@ class MirrorPodStatusReporter(msgspec.Struct, frozen=True):
 
     mirrors: MirrorPodManager
     uid: str
-    _ended: asyncio.Event = msgspec.field(default_factory=asyncio.Event)
+    _ended: LightweightAsyncEvent = msgspec.field(default_factory=LightweightAsyncEvent)
 
     def set_status(self, status: dict[str, Any]) -> None:
         """As `Reports`."""

@@ -17,6 +17,7 @@ import msgspec
 
 from minik8s.api.core_v1 import Pod
 from minik8s.api.meta_v1 import key_of
+from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.node.kubelet.pods.static_pod_manifest import ManifestError, ManifestSource, mirrored_pod_uid, static_pod
@@ -47,7 +48,7 @@ class StaticPodSource:
     def __init__(self, directory: Path | None, node: str, *, on_change: Callable[[Pod], None], clock: Clock) -> None:
         self.pods: dict[str, Pod] = {}
         """The static pods by uid, until nothing of them is left."""
-        self.loaded = asyncio.Event()
+        self.loaded = LightweightAsyncEvent()
         self._directory = directory
         self._node = node
         self._on_change = on_change

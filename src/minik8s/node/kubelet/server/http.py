@@ -14,6 +14,7 @@ from typing import Any
 
 import msgspec
 from aiohttp import web
+from aiohttp.typedefs import Handler
 from msgspec.structs import replace
 
 from minik8s.api.core_v1 import Pod
@@ -24,6 +25,7 @@ from minik8s.node.kubelet.logs.pod_logs import LogOptions, stream_log, stream_si
 from minik8s.node.kubelet.runtime.cri import CriClient, CriError
 from minik8s.node.kubelet.runtime.runtime_view import ContainerView, PodView
 from minik8s.node.kubelet.server.authorization import KubeletAuthorizer
+from minik8s.node.kubelet.server.router import KubeletRouter
 from minik8s.node.kubelet.server.stats import KubeletStatsHandler
 from minik8s.node.kubelet.server.streams import KubeletStreamHandler
 from minik8s.node.kubelet.spec.pod_containers import find_container
@@ -64,26 +66,14 @@ class KubeletHttpServer:
         self._access = access
         self._stats = stats
         self._component_logs = component_logs
+        self._has_system_logs = SYSTEM_LOGS.is_dir()
         self._streams = KubeletStreamHandler(cri, find, component_logs)
 
-    async def start(self, host: str, port: int, context: ssl.SSLContext) -> web.AppRunner:
+    async def start(
+        self, host: str, port: int, context: ssl.SSLContext, router: KubeletRouter | None = None
+    ) -> web.AppRunner:
         """Starts listening. The caller cleans up the runner. Raises StartError."""
-        app = web.Application(middlewares=[self._access.authorization_middleware])
-        app.add_routes(
-            [
-                web.get("/healthz", _serve_healthz),
-                *(web.get(path, self._list_pods) for path in ("/pods", "/pods/")),
-                *(web.get(path, self._list_running_pods) for path in ("/runningpods", "/runningpods/")),
-                *([web.static("/logs", SYSTEM_LOGS, show_index=True)] if SYSTEM_LOGS.is_dir() else []),
-                web.get("/containerLogs/{namespace}/{pod}/{container}", self._serve_logs),
-                *self._streams.routes(),
-                *self._stats.routes(),
-                *(
-                    web.route("*", f"/{verb}/{{rest:.*}}", _serve_not_implemented)
-                    for verb in ("run", "debug", "checkpoint")
-                ),
-            ]
-        )
+        app = (router or KubeletRouter()).add_server(host, self)
         runner = web.AppRunner(app, access_log=None, shutdown_timeout=0.5, max_line_size=LINE_BYTES_MAX)
         await runner.setup()
         try:
@@ -93,6 +83,26 @@ class KubeletHttpServer:
             why = os.strerror(error.errno or 0)
             raise StartError(f"cannot listen on {host}:{port}: {why}; choose another --port") from error
         return runner
+
+    def routes(self) -> list[web.AbstractRouteDef]:
+        """Returns the routes, which are upstream's."""
+        return [
+            web.get("/healthz", _serve_healthz),
+            *(web.get(path, self._list_pods) for path in ("/pods", "/pods/")),
+            *(web.get(path, self._list_running_pods) for path in ("/runningpods", "/runningpods/")),
+            *([web.static("/logs", SYSTEM_LOGS, show_index=True)] if self._has_system_logs else []),
+            web.get("/containerLogs/{namespace}/{pod}/{container}", self._serve_logs),
+            *self._streams.routes(),
+            *self._stats.routes(),
+            *(
+                web.route("*", f"/{verb}/{{rest:.*}}", _serve_not_implemented)
+                for verb in ("run", "debug", "checkpoint")
+            ),
+        ]
+
+    async def authorize(self, request: web.Request, handler: Handler) -> web.StreamResponse:
+        """Passes an authorized request on, or responds with 401, 403 or 503."""
+        return await self._access.authorization_middleware(request, handler)
 
     async def _list_pods(self, request: web.Request) -> web.Response:
         return _pod_list_response(self._pods())

@@ -20,6 +20,7 @@ from minik8s.api.meta_v1 import document_of
 from minik8s.api.storage_v1 import CSINODES, CSINode
 from minik8s.client.client import Client
 from minik8s.kit.data.backoff import Backoff
+from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
 from minik8s.kit.process.log import get_logger
 from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 
@@ -92,7 +93,7 @@ class CsiNodeWriter:
     name: str
     rng: random.Random
     _uid: str = ""  # of the Node
-    _is_new: asyncio.Event = field(default_factory=asyncio.Event)
+    _is_new: LightweightAsyncEvent = field(default_factory=LightweightAsyncEvent)
     _drivers: dict[str, DriverInfo] = field(default_factory=dict)
     _lock: asyncio.Lock = field(default_factory=asyncio.Lock)
 

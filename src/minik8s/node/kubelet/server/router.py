@@ -1,0 +1,56 @@
+"""Routes HTTPS requests to the kubelets of a process. A table of routes for each would be a tenth of its memory."""
+
+from collections.abc import Sequence
+from functools import partial
+from typing import Protocol
+
+from aiohttp import web
+from aiohttp.typedefs import Handler
+
+
+class RoutedServer(Protocol):
+    """The interface of a server whose requests a KubeletRouter passes on."""
+
+    def routes(self) -> Sequence[web.AbstractRouteDef]:
+        """Returns the routes. All servers of a router have the same paths in the same order."""
+
+    async def authorize(self, request: web.Request, handler: Handler) -> web.StreamResponse:
+        """Passes a request on to `handler`, or refuses it."""
+
+
+class KubeletRouter:
+    """One web application for servers with equal routes. A request belongs to the server at whose address it came."""
+
+    def __init__(self) -> None:
+        self._servers: dict[str, RoutedServer] = {}
+        self._app: web.Application | None = None
+
+    def add_server(self, ip: str, server: RoutedServer) -> web.Application:
+        """Returns the application with which the server has to listen at `ip`."""
+        self._servers[ip] = server
+        if self._app is None:
+            self._app = web.Application(middlewares=[self._authorize])
+            self._app.add_routes(
+                web.route(route.method, route.path, partial(self._serve, number), **route.kwargs)
+                if isinstance(route, web.RouteDef)
+                else route
+                for number, route in enumerate(server.routes())
+            )
+        return self._app
+
+    @web.middleware
+    async def _authorize(self, request: web.Request, handler: Handler) -> web.StreamResponse:
+        return await self._server_of(request).authorize(request, handler)
+
+    async def _serve(self, number: int, request: web.Request) -> web.StreamResponse:
+        route = self._server_of(request).routes()[number]
+        assert isinstance(route, web.RouteDef)
+        return await route.handler(request)
+
+    def _server_of(self, request: web.Request) -> RoutedServer:
+        if len(self._servers) == 1:  # It may listen at all addresses.
+            return next(iter(self._servers.values()))
+        address = request.get_extra_info("sockname")
+        if not address:
+            raise web.HTTPServiceUnavailable(text="the connection is closed\n")
+        return self._servers[address[0]]
