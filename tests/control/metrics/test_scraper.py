@@ -5,7 +5,10 @@ import ssl
 
 import pytest
 
-from minik8s.control.metrics.scraper import Scraper
+from minik8s.api.core_v1 import Node, NodeAddress, NodeStatus
+from minik8s.api.meta_v1 import ObjectMeta
+from minik8s.client.client import ObjectList
+from minik8s.control.metrics.scraper import IDLE_PER_NODE_S, MANY_NODES, Scraper
 from minik8s.control.metrics.usage import ResourceUsageStore
 from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.harness import running
@@ -42,5 +45,50 @@ def test_request_after_idle_time_waits_for_a_scrape_only_in_very_large_clusters(
             assert clock.monotonic_s() - started_s == pytest.approx(wait_s)
             await asyncio.sleep(50)
             assert scraper._looks - before >= 9
+
+    run(main())
+
+
+class _Kubelets:
+    """The API and the kubelets of a cluster. Records the headers of each scrape."""
+
+    def __init__(self, nodes):
+        status = NodeStatus(addresses=[NodeAddress(type="InternalIP", address="127.0.0.1")])
+        self._nodes = [Node(metadata=ObjectMeta(name=f"n{number}"), status=status) for number in range(nodes)]
+        self.scrapes = []
+
+    async def list(self, kind, **options):
+        return ObjectList(self._nodes, 1)
+
+    def get(self, url, *, headers=None, **options):
+        self.scrapes.append(headers)
+        raise TimeoutError
+
+    def scraper(self):
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        return Scraper(self, ResourceUsageStore(), tls=tls, resolution_s=5, clock=LoopClock())
+
+
+def test_a_scrape_of_many_nodes_is_spread_until_a_reader_comes():
+    async def main():
+        kubelets = _Kubelets(MANY_NODES + 1)
+        scraper = kubelets.scraper()
+        scrape = asyncio.create_task(scraper._scrape_all_nodes(kubelets))
+        await asyncio.sleep(9.5 * IDLE_PER_NODE_S)
+        assert len(kubelets.scrapes) == 10
+        await scraper.wait_for_fresh_usage()
+        assert scrape.done() and kubelets.scrapes == [{"Connection": "close"}] * (MANY_NODES + 1)
+
+    run(main())
+
+
+@pytest.mark.parametrize(("nodes", "headers"), [(100, None), (500, {"Connection": "close"})])
+def test_an_idle_cluster_keeps_connections_only_if_the_next_scrape_can_use_them(nodes, headers):
+    async def main():
+        kubelets = _Kubelets(nodes)
+        scraper = kubelets.scraper()
+        scraper._looks = 2
+        await scraper._scrape_all_nodes(kubelets)
+        assert kubelets.scrapes == [headers] * nodes
 
     run(main())

@@ -14,9 +14,10 @@ from contextlib import suppress
 
 import aiohttp
 
-from minik8s.api.core_v1 import NODES, Node
+from minik8s.api.core_v1 import Node
 from minik8s.api.errors import StatusError
 from minik8s.client.client import Client
+from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.control.metrics.kubelet_metrics import KubeletScrapeResult, parse
 from minik8s.control.metrics.usage import ResourceUsageStore
 from minik8s.kit.net.http_client import open_session, read_whole_body
@@ -36,6 +37,11 @@ AGE_MAX_S = 60.0  # the default resolution of metrics-server
 IDLE_PER_NODE_S = 0.2
 """The interval for each node while there are no readers."""
 AT_ONCE = 50  # concurrent requests to kubelets
+MANY_NODES = 1000
+"""With more nodes, no connection is kept, and a scrape without readers is spread over its interval."""
+KEPT_S = 60.0
+"""How long a connection is kept for the next scrape. A TLS handshake costs more than the rest of a scrape."""
+_PAGE_NODES = 2000
 _ADDRESS_TYPES = ("InternalIP", "Hostname", "ExternalIP")
 
 
@@ -74,7 +80,9 @@ class Scraper:
 
     async def run(self) -> None:
         """Scrapes all kubelets at an interval until cancelled."""
-        connector = aiohttp.TCPConnector(ssl=self._tls, limit=AT_ONCE, keepalive_timeout=2 * self._resolution_s)
+        connector = aiohttp.TCPConnector(
+            ssl=self._tls, limit=AT_ONCE, keepalive_timeout=max(KEPT_S, 2 * self._resolution_s)
+        )
         timeout = aiohttp.ClientTimeout(total=TIMEOUT_S)
         async with open_session(connector, timeout=timeout) as session:
             while True:
@@ -88,8 +96,17 @@ class Scraper:
                     self._fresh.set()
                 pause_s = self._resolution_s if self._looks > 1 else min(SOON_S, self._resolution_s)
                 await sleep(max(0.0, started_s + pause_s - self._clock.monotonic_s()))
-                if self._looks > 1 and self._clock.monotonic_s() - self._read_at_s > READ_S:
+                if self._looks > 1 and not self._has_readers():
                     await self._wait_for_usage_request(started_s + self._nodes * IDLE_PER_NODE_S)
+
+    def _has_readers(self) -> bool:
+        return self._clock.monotonic_s() - self._read_at_s <= READ_S
+
+    def _is_connection_reused(self) -> bool:
+        """Whether the next scrape comes before a connection expires. Until then, it takes memory on both sides."""
+        if self._nodes > MANY_NODES:
+            return False
+        return not self._looks or self._has_readers() or self._nodes * IDLE_PER_NODE_S < KEPT_S
 
     async def _wait_for_usage_request(self, until_s: float) -> None:
         self._wanted.clear()
@@ -98,11 +115,16 @@ class Scraper:
                 await self._wanted.wait()
 
     async def _scrape_all_nodes(self, session: aiohttp.ClientSession) -> None:
-        nodes = (await self._client.list(NODES)).items
+        nodes = (await self._client.list(COMPACT_NODES, page_size=_PAGE_NODES)).items
         self._nodes = len(nodes)
         self._usages.retain_nodes({node.metadata.name or "" for node in nodes if node.metadata})
-        responded = await asyncio.gather(*(self._scrape_node(session, node) for node in nodes))
-        self._looks += any(responded)
+        scrapes = []
+        async with asyncio.TaskGroup() as group:
+            for node in nodes:
+                scrapes.append(group.create_task(self._scrape_node(session, node)))
+                if len(nodes) > MANY_NODES and not self._has_readers():
+                    await self._wait_for_usage_request(self._clock.monotonic_s() + IDLE_PER_NODE_S)
+        self._looks += any(scrape.result() for scrape in scrapes)
 
     async def _scrape_node(self, session: aiohttp.ClientSession, node: Node) -> bool:
         """Scrapes one kubelet, and returns whether it responded."""
@@ -120,7 +142,8 @@ class Scraper:
         return scrape.node is not None
 
     async def _fetch_metrics(self, session: aiohttp.ClientSession, url: str) -> KubeletScrapeResult:
-        async with session.get(url, raise_for_status=True, allow_redirects=False) as answer:
+        headers = None if self._is_connection_reused() else {"Connection": "close"}
+        async with session.get(url, headers=headers, raise_for_status=True, allow_redirects=False) as answer:
             body = await read_whole_body(answer, ANSWER_BYTES_MAX)
         return parse(body.decode(), now_s=self._clock.now_s())
 
