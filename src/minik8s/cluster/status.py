@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 
 from minik8s.cluster.clients import health
-from minik8s.cluster.clients.api import ApiClient, is_node_ready
+from minik8s.cluster.clients.api import ApiClient, read_node_readiness
 from minik8s.cluster.clients.membership import member_urls
 from minik8s.cluster.clients.store_members import StoreMemberStatus, fetch_member_status
 from minik8s.cluster.directory.certificates import ClusterCertificates
@@ -186,7 +186,7 @@ def _describe_last_exit(task: TaskState) -> str:
 def _fetch_node_statuses(cluster: Cluster, certificates: ClusterCertificates) -> list[NodeStatus] | None:
     """Return the status of the nodes; None if the API does not respond."""
     try:
-        listed = ApiClient(cluster.api_url, certificates.admin_identity()).get("/api/v1/nodes", timeout_s=2)
+        readiness, _ = read_node_readiness(ApiClient(cluster.api_url, certificates.admin_identity()), timeout_s=2)
     except (OSError, http.client.HTTPException):
         return None
-    return [NodeStatus(name=node["metadata"]["name"], ready=is_node_ready(node)) for node in listed["items"]]
+    return [NodeStatus(name=name, ready=is_ready) for name, is_ready in readiness.items()]

@@ -83,10 +83,11 @@ def test_startup_waits_for_the_kube_system_pods_of_the_components(tmp_path: Path
     class Later(Api):
         """Its pods come after a while."""
 
-        def get(self, path: str) -> dict[str, Any]:
-            if path == "/api/v1/nodes":
+        def get(self, path: str, timeout_s: float = 5.0) -> dict[str, Any]:
+            if path.startswith("/api/v1/nodes?"):
                 ready = {"conditions": [{"type": "Ready", "status": "True"}]}
-                return {"items": [{"metadata": {"name": "node-0"}, "spec": {}, "status": ready}]}
+                node = {"metadata": {"name": "node-0"}, "spec": {}, "status": ready}
+                return {"metadata": {"resourceVersion": "1"}, "items": [node]}
             if path == "/api/v1/namespaces/kube-system/pods":
                 return {"items": listed.pop(0)}
             return {"items": [{}]} if path == PATH else super().get(path)
@@ -128,7 +129,7 @@ def test_nodes_are_listed_only_once_while_a_cluster_waits_for_them(tmp_path: Pat
     class Slow(Api):
         """Sends one event in each watch, then nothing."""
 
-        def get(self, path: str) -> dict[str, Any]:
+        def get(self, path: str, timeout_s: float = 5.0) -> dict[str, Any]:
             requests.append(path)
             nodes = [node("node-0", 4, "False"), node("node-1", 5, "False")]
             return {"metadata": {"resourceVersion": "5"}, "items": nodes}
@@ -144,7 +145,7 @@ def test_nodes_are_listed_only_once_while_a_cluster_waits_for_them(tmp_path: Pat
     ready: set[str] = set()
     assert [startup._watch_until_nodes_ready(ready) for _ in range(4)] == [False, False, False, True]
     watches = [f"/api/v1/nodes?watch=1&resourceVersion={revision}" for revision in (5, 6, 7, 8)]
-    assert requests == ["/api/v1/nodes", *watches]
+    assert requests == ["/api/v1/nodes?limit=500", *watches]
 
 
 def test_only_the_apiservice_of_the_built_in_metrics_server_is_removed() -> None:
@@ -179,3 +180,27 @@ def test_pauses_between_looks_begin_short_and_grow(tmp_path: Path, monkeypatch: 
     monkeypatch.setattr(wait_until_ready, "sleep", pauses.append)
     wait_until_ready.wait_for(lambda: len(pauses) == 6, "six looks", tmp_path, lambda: True, 1, clock=HandClock())
     assert pauses == [0.005, 0.01, 0.02, 0.04, 0.05, 0.05]
+
+
+def test_the_wait_for_nodes_reads_all_pages_and_ends_in_time_while_nodes_keep_changing(tmp_path: Path) -> None:
+    clock, pages, events = HandClock(), [], []
+    node = {"metadata": {"name": "node-0", "resourceVersion": "6"}}
+
+    class Busy(Api):
+        """Has two pages of nodes, and a change in each second."""
+
+        def get(self, path: str, timeout_s: float = 5.0) -> dict[str, Any]:
+            pages.append(path.partition("&")[2])
+            return {"metadata": {"resourceVersion": "5", "continue": "" if pages[-1] else "a+"}, "items": [node]}
+
+        def watch(self, path: str, timeout_s: float) -> Iterator[dict[str, Any]]:
+            for _ in range(1000):
+                clock.at_s += 1
+                events.append(node)
+                yield {"type": "MODIFIED", "object": node}
+
+    cluster = msgspec.structs.replace(small_cluster(), nodes=1)
+    waiter = StartupWaiter(cluster, tmp_path, Busy(), StartupProgress(io.StringIO()), lambda: True, 60.0, b"", clock)
+    assert not waiter._watch_until_nodes_ready(set())
+    assert pages == ["", "continue=a%2B"]
+    assert len(events) < 10

@@ -5,12 +5,14 @@ import http.client
 import json
 from collections.abc import Iterator, Mapping
 from typing import Any
-from urllib.parse import urlsplit
+from urllib.parse import quote, urlsplit
 
 from minik8s.kit.crypto.tls import Identity, client_context
 from minik8s.kit.net.blocking_client import BlockingClient
 
 Document = dict[str, Any]
+
+_PAGE_NODES = 500
 
 
 class ApiClient:
@@ -129,6 +131,18 @@ class ApiClient:
             yield response
             if self._keeps_alive and response.length is not None:  # A watch has no length, and may not end.
                 response.read()
+
+
+def read_node_readiness(api: ApiClient, timeout_s: float = 5.0) -> tuple[dict[str, bool], str]:
+    """Return whether each node is Ready, and the resourceVersion of the list. `timeout_s` is for each of its pages."""
+    readiness: dict[str, bool] = {}
+    query = ""
+    while True:
+        page = api.get(f"/api/v1/nodes?limit={_PAGE_NODES}{query}", timeout_s)
+        readiness |= {node["metadata"]["name"]: is_node_ready(node) for node in page["items"]}
+        if not (token := page["metadata"].get("continue")):
+            return readiness, page["metadata"]["resourceVersion"]
+        query = f"&continue={quote(token, safe='')}"
 
 
 def is_node_ready(node: Document) -> bool:

@@ -20,7 +20,7 @@ from minik8s.cluster.addons.default_objects import (
     ensure_metrics_server_rbac,
     is_metrics_api_provided,
 )
-from minik8s.cluster.clients.api import ApiClient, is_node_ready
+from minik8s.cluster.clients.api import ApiClient, is_node_ready, read_node_readiness
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.processes.component_process import STEADY_S
 from minik8s.cluster.processes.failure_diagnosis import append_remedy, full_disk_message, last_error, last_log_lines
@@ -32,6 +32,7 @@ from minik8s.kit.time.clock import Clock, SystemClock
 from minik8s.node.disks import driver_socket, loop_devices
 
 _FIRST_PAUSE_S, _LOOK_EVERY_S = 0.005, 0.05  # Most conditions of a start are reached soon after the one before.
+_WATCH_S = 5.0  # after this time, the deadline and the components are checked, even if nodes still change
 _FAILURES_MAX = 4  # 0.1 + 0.2 + 0.4 s of back-off
 _LOG_LINES = 12
 _NAMES_MAX = 10  # above this number, nodes are counted and not listed
@@ -136,7 +137,7 @@ class StartupWaiter:
         return True
 
     def _watch_until_nodes_ready(self, ready: set[str]) -> bool:
-        """Watch the nodes. Returns True when all are Ready, and False if the watch ended or paused before that.
+        """Watch the nodes. Returns True when all are Ready, and False if the watch ends, pauses or takes long.
 
         The next call continues there, as a list of a thousand nodes takes long.
         """
@@ -145,12 +146,13 @@ class StartupWaiter:
             return True
         try:
             if not self._nodes_revision:
-                listed = self.api.get("/api/v1/nodes")
+                readiness, revision = read_node_readiness(self.api)
                 ready.clear()
-                ready.update(node["metadata"]["name"] for node in listed["items"] if is_node_ready(node))
+                ready.update(name for name, is_ready in readiness.items() if is_ready)
                 if expected <= ready:
                     return True
-                self._nodes_revision = listed["metadata"]["resourceVersion"]
+                self._nodes_revision = revision
+            until_s = self.clock.monotonic_s() + _WATCH_S
             query = f"watch=1&resourceVersion={self._nodes_revision}"
             for event in self.api.watch(f"/api/v1/nodes?{query}", timeout_s=1.0):
                 node = event["object"]
@@ -162,6 +164,8 @@ class StartupWaiter:
                 (ready.add if is_ready else ready.discard)(node["metadata"]["name"])
                 if expected <= ready:
                     return True
+                if self.clock.monotonic_s() > until_s:
+                    return False
         except http.client.HTTPException:
             self._nodes_revision = ""
         except OSError:
