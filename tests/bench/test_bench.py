@@ -15,6 +15,7 @@ from tests.bench import (
     growth_parts,
     large,
     large_deployment,
+    nodes,
     scale,
     schedule,
     scheduler,
@@ -104,6 +105,16 @@ def test_scale_benchmark_reports_pod_throughput_requests_and_memory(monkeypatch)
     assert each["pods_per_s"] > 0 and each["deleted_s"] > 0
     assert each["memory_mib"]["apiserver-0"] > 0
     assert any("POST pods/binding" in line for line in scale.table(figures))
+
+
+@pytest.mark.slow
+def test_nodes_benchmark_restarts_each_kind_of_component_and_loses_nothing():
+    results = nodes.run(3, 4, flags=("--stores=1", "--apiservers=1"))
+    steps = results["steps"]
+    assert {"up", "pods", "restart store-0", "restart nodes", "down", "up again"} <= set(steps)
+    assert (results["lost_nodes"], results["lost_pods"]) == (0, 0)
+    assert steps["up again"]["memory_mib"]["nodes"] > 0
+    assert any("apiserver" in line for line in nodes.step_lines("up", steps["up"]))
 
 
 @pytest.mark.slow
