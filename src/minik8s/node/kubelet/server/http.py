@@ -73,7 +73,7 @@ class KubeletHttpServer:
         self, host: str, port: int, context: ssl.SSLContext, router: KubeletRouter | None = None
     ) -> web.AppRunner:
         """Starts listening. The caller cleans up the runner. Raises StartError."""
-        app = (router or KubeletRouter()).add_server(host, self)
+        app = (router or KubeletRouter()).add_server(context, self)
         runner = web.AppRunner(app, access_log=None, shutdown_timeout=0.5, max_line_size=LINE_BYTES_MAX)
         await runner.setup()
         try:

@@ -1,5 +1,6 @@
 """Routes HTTPS requests to the kubelets of a process. A table of routes for each would be a tenth of its memory."""
 
+import ssl
 from collections.abc import Sequence
 from functools import partial
 from typing import Protocol
@@ -19,15 +20,18 @@ class RoutedServer(Protocol):
 
 
 class KubeletRouter:
-    """One web application for servers with equal routes. A request belongs to the server at whose address it came."""
+    """One web application for servers with equal routes.
+
+    A request belongs to the server with the TLS context of its connection. In a snapshot, addresses do not differ.
+    """
 
     def __init__(self) -> None:
-        self._servers: dict[str, RoutedServer] = {}
+        self._servers: dict[ssl.SSLContext, RoutedServer] = {}
         self._app: web.Application | None = None
 
-    def add_server(self, ip: str, server: RoutedServer) -> web.Application:
-        """Returns the application with which the server has to listen at `ip`."""
-        self._servers[ip] = server
+    def add_server(self, context: ssl.SSLContext, server: RoutedServer) -> web.Application:
+        """Returns the application with which the server has to listen. `context` must be its own."""
+        self._servers[context] = server
         if self._app is None:
             self._app = web.Application(middlewares=[self._authorize])
             self._app.add_routes(
@@ -48,9 +52,7 @@ class KubeletRouter:
         return await route.handler(request)
 
     def _server_of(self, request: web.Request) -> RoutedServer:
-        if len(self._servers) == 1:  # It may listen at all addresses.
-            return next(iter(self._servers.values()))
-        address = request.get_extra_info("sockname")
-        if not address:
+        context = request.get_extra_info("sslcontext")
+        if context is None:
             raise web.HTTPServiceUnavailable(text="the connection is closed\n")
-        return self._servers[address[0]]
+        return self._servers[context]
