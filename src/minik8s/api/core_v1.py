@@ -28,6 +28,8 @@ from lightkube.models.core_v1 import (  # noqa: F401  (type checkers do not see 
     Namespace,
     NFSVolumeSource,
     Node,
+    NodeSpec,
+    NodeStatus,
     PersistentVolume,
     PersistentVolumeClaim,
     Pod,
