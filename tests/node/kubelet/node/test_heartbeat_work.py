@@ -6,6 +6,7 @@ from collections import Counter
 from typing import Any
 
 import msgspec
+import pytest
 
 from minik8s.api.core_v1 import NODES, Node
 from minik8s.kit.time.clock import LoopClock
@@ -20,7 +21,7 @@ from tests.sim.store.virtual_loop import run
 class Surroundings(ReadyRuntime):
     """The API and the runtime of a node, which count its calls. The runtime needs a pod CIDR."""
 
-    def __init__(self, **options: Any) -> None:
+    def __init__(self, seed: int = 1, **options: Any) -> None:
         self.calls: Counter[str] = Counter()
         self.node: Any = None
         self._cidr = ""
@@ -32,7 +33,7 @@ class Surroundings(ReadyRuntime):
             on_ready=lambda: None,
             pressures=tuple,
             clock=LoopClock(),
-            rng=random.Random(1),
+            rng=random.Random(seed),
             is_simulated=True,
             **options,
         )
@@ -87,3 +88,18 @@ def test_an_idle_node_works_only_at_its_intervals():
 
 def test_long_leases_are_renewed_in_a_group_for_each_second():
     assert len({at_s + heartbeat.lease_renewal_delay_s(at_s, 100.0) for at_s in range(100)}) == 100
+
+
+@pytest.mark.parametrize(("lease_s", "at_once"), [(40, range(100, 101)), (400, range(10))])
+def test_nodes_that_wait_for_their_restart_spread_the_renewals_of_long_leases(lease_s, at_once):
+    async def main():
+        nodes = [Surroundings(seed, lease_duration_s=lease_s) for seed in range(100)]
+        tasks = [asyncio.create_task(each.sender.renew_lease_of_previous_run()) for each in nodes]
+        await asyncio.sleep(1)
+        assert sum(each.calls["leases"] for each in nodes) in at_once
+        await asyncio.sleep(lease_s / 4)
+        assert all(each.calls["leases"] for each in nodes)
+        for task in tasks:
+            task.cancel()
+
+    run(main())

@@ -114,6 +114,8 @@ class NodeHeartbeatSender:
 
     async def renew_lease_of_previous_run(self) -> None:
         """Renews the Lease of an earlier start until cancelled, for a kubelet that waits for its turn to run."""
+        if self._renew_s > RENEW_S:  # Long Leases are those of thousands of nodes, which must not all renew at once.
+            await sleep(self._rng.uniform(0, self._renew_s - RENEW_S))
         while True:
             patch = {"spec": {"renewTime": micro_timestamp(self._clock)}}
             try:
