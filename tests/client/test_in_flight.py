@@ -7,7 +7,7 @@ import pytest
 
 from minik8s.api.request import Request
 from minik8s.cli.options.client import build_grpc_transport
-from minik8s.client.in_flight import COUNTED_S, IN_FLIGHT_MAX, InFlightLimit
+from minik8s.client.in_flight import COUNTED_S, IN_FLIGHT_MAX, SLOW_FACTOR, InFlightLimit
 from minik8s.kit.rpc.channel import Channel
 from tests.sim.store.virtual_loop import run
 
@@ -38,6 +38,8 @@ def test_the_users_of_one_connection_share_a_limit_that_does_not_delay_other_res
         assert sent == {"Create": IN_FLIGHT_MAX, "Patch": 1}
         await asyncio.sleep(COUNTED_S)
         assert sent["Create"] == 2 * IN_FLIGHT_MAX  # Slow requests do not hold up the others for ever.
+        await asyncio.sleep(10 * COUNTED_S)
+        assert sent["Create"] == SLOW_FACTOR * IN_FLIGHT_MAX  # A slow server does not get ever more.
 
     run(main())
 

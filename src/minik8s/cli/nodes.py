@@ -24,6 +24,7 @@ from minik8s.cli.options.node import (
     restart_backoff_flag,
 )
 from minik8s.cli.options.option_types import FILE, POSITIVE_DURATION, parse_key_value_pairs, parse_named_addresses
+from minik8s.client.in_flight import IN_FLIGHT_MAX
 from minik8s.kit.crypto.tls import Identity
 from minik8s.kit.data import ids
 from minik8s.kit.process.run import Component
@@ -146,6 +147,14 @@ Example:
     help="Number of nodes that start at the same time. If hundreds do, their requests wait for each other until they "
     "time out.",
 )
+@click.option(
+    "--concurrent-requests",
+    type=click.IntRange(min=1),
+    default=IN_FLIGHT_MAX,
+    show_default=True,
+    help="Number of requests for each resource that nodes with a shared connection send at the same time; four times "
+    "as many if they take over a second. Further requests wait in this process.",
+)
 @node_labels_flag
 @restart_backoff_flag
 @cloud_provider_flag
@@ -191,6 +200,7 @@ def command(
     node_lease_duration: float,
     node_status_report_frequency: float,
     concurrent_starts: int,
+    concurrent_requests: int,
     node_labels: str,
     container_restart_backoff: float,
     cloud_provider: str,
@@ -230,6 +240,7 @@ def command(
         certificate_authority=authority,
         client_certificate=proxy_client_cert_file,
         client_key=proxy_client_key_file,
+        in_flight_max=concurrent_requests,
     )
     for name, ips in addresses_of_nodes.items():
         home = root_dir / name

@@ -262,7 +262,7 @@ class Informer(Generic[T]):
                 await self._watch_events()
             except StatusError as error:
                 self.store.fail(error)
-                self.store.must_list |= self._relists and error.reason != "TooManyRequests"
+                self.store.must_list |= self._relists
                 delay_s = self._backoff.next_delay_s()
                 if self._backoff.attempts > 3:
                     log.warning("watch interrupted", kind=self.kind.name, reason=error.reason, error=error.message)

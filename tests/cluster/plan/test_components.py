@@ -71,7 +71,7 @@ def test_more_than_a_thousand_nodes_have_several_processes_and_longer_leases(tmp
     assert value(first, "--cluster-dir") and not value(second, "--cluster-dir")
     assert value(second, "--node-lease-duration") == value(plan["controllers"], "--node-monitor-grace-period") == "80s"
     assert value(second, "--node-status-report-frequency") == "600s"
-    assert value(second, "--concurrent-starts") == "32"
+    assert value(second, "--concurrent-starts") == "30"
 
 
 def test_simulated_nodes_accept_kubelet_flags(tmp_path: Path) -> None:
@@ -278,5 +278,5 @@ def test_stores_use_the_fork_server_only_if_the_cluster_ends_with_its_parent(
 def test_periodic_work_and_starts_of_nodes_are_shared_among_their_processes(tmp_path: Path) -> None:
     cluster = resolve_settings(tmp_path / "a", wanted(engine="fake", nodes=10_000))
     last = plan_of(cluster, tmp_path / "a")["nodes-9"]
-    flags = ("--node-lease-duration", "--node-status-report-frequency", "--concurrent-starts")
-    assert [value(last, flag) for flag in flags] == ["400s", "3000s", "12"]
+    flags = ("--node-lease-duration", "--node-status-report-frequency", "--concurrent-starts", "--concurrent-requests")
+    assert [value(last, flag) for flag in flags] == ["400s", "3000s", "12", "4"]

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from minik8s.cli.options.option_types import option_group
+from minik8s.client.in_flight import IN_FLIGHT_MAX
 from minik8s.kit.crypto import tls
 
 if TYPE_CHECKING:
@@ -45,13 +46,17 @@ client_flags = option_group(
 
 
 def build_grpc_transport(
-    *, server: str, certificate_authority: Path | None, client_certificate: Path | None, client_key: Path | None
+    *,
+    server: str,
+    certificate_authority: Path | None,
+    client_certificate: Path | None,
+    client_key: Path | None,
+    in_flight_max: int = IN_FLIGHT_MAX,
 ) -> "GrpcTransport":
     """Returns a transport to the API servers, without opening a connection.
 
     Raises click.UsageError, which names the invalid flag.
     """
-    from minik8s.client.in_flight import IN_FLIGHT_MAX
     from minik8s.client.transport_grpc import GrpcTransport
 
     servers = [address.strip() for address in server.split(",") if address.strip()]
@@ -62,7 +67,7 @@ def build_grpc_transport(
     if not servers:
         raise click.UsageError("--server: no address given")
     identity = _tls_identity_from_flags(certificate_authority, client_certificate, client_key)
-    return GrpcTransport(servers, identity, in_flight_max=IN_FLIGHT_MAX)
+    return GrpcTransport(servers, identity, in_flight_max=in_flight_max)
 
 
 def _tls_identity_from_flags(authority: Path | None, certificate: Path | None, key: Path | None) -> tls.Identity | None:

@@ -42,7 +42,7 @@ _HISTORY_S = 150.0  # API servers keep versions for at least 300 s
 _NODE_LEASE_S = 40  # the default of kubelets, and the grace period of the controllers
 _NODE_STATUS_S = 300  # the default of kubelets
 _STARTING_NODES_MAX = 120  # simulated nodes that start at the same time, in all their processes together
-_STARTING_PER_PROCESS_MAX = 32
+_NODE_REQUESTS_MAX = 32  # that they have in flight for each resource, likewise
 _METRIC_RESOLUTION, _AUTOSCALER_PERIOD = "5s", "5s"
 
 
@@ -237,10 +237,11 @@ class _TaskBuilder:
             "health-port": self._site.listener_port(f"{name}/health"),
         }
         if self._node_lease_s != _NODE_LEASE_S:
+            processes = len(self._cluster.node_agents)
             flags["node-lease-duration"] = f"{self._node_lease_s}s"
-            flags["node-status-report-frequency"] = f"{_NODE_STATUS_S * len(self._cluster.node_agents)}s"
-            share = math.ceil(_STARTING_NODES_MAX / len(self._cluster.node_agents))
-            flags["concurrent-starts"] = min(share, _STARTING_PER_PROCESS_MAX)
+            flags["node-status-report-frequency"] = f"{_NODE_STATUS_S * processes}s"
+            flags["concurrent-starts"] = math.ceil(_STARTING_NODES_MAX / max(4, processes))  # at most 30
+            flags["concurrent-requests"] = math.ceil(_NODE_REQUESTS_MAX / processes)
         imports = ["minik8s.node.kubelet", "minik8s.node.runtime.server", "minik8s.wire.cri"]
         return build_task(name, "nodes", flags, stage=STAGE_KUBELET, imports=imports)
 
