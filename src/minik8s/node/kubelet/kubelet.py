@@ -154,10 +154,14 @@ class Kubelet:
         return SimulatedSubsystems(context) if self._config.has_fake_runtime else HostSubsystems(context)
 
     def checks(self) -> Mapping[str, Check]:
-        return {
+        checks: dict[str, Check] = {
             "informer": lambda: None if self._pods.synced.is_set() else "pods are not listed yet",
             "runtime": lambda: "; ".join(self._heartbeat.problems) or None,
         }
+        if self._config.has_fake_runtime:
+            # The next simulated node starts when this one is ready. After a restart, its runtime is so at once.
+            checks["node"] = lambda: None if self._heartbeat.is_registered else "the node is not registered yet"
+        return checks
 
     async def run(self) -> None:
         """Runs this node's pods until cancelled. Raises StartError."""

@@ -85,6 +85,8 @@ class NodeHeartbeatSender:
         """Set once the runtime has reported its version."""
         self.cgroup_driver: Driver | None = None
         """None: the runtime does not report it."""
+        self.is_registered = False
+        """Whether the API has accepted the Node since this kubelet started."""
         self._machine = machine
         self._client = client
         self._cri = cri
@@ -136,6 +138,7 @@ class NodeHeartbeatSender:
                     log.warning("node not registered yet", node=self._machine.name, error=error.message)
                 await sleep(backoff.next_delay_s())
             else:
+                self.is_registered = True
                 log.info("node registered", node=self._machine.name)
                 return
 
