@@ -33,6 +33,9 @@ class StatusRecorder:
     def set_status(self, status: dict[str, Any]) -> None:
         self.statuses.append(status)
 
+    def reconcile(self, pod: Pod) -> None:
+        pass
+
     def request_deletion(self) -> None:
         self.is_deleted = True
 

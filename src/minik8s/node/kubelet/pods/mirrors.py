@@ -155,6 +155,9 @@ class MirrorPodStatusReporter(msgspec.Struct, frozen=True):
         """As `Reports`."""
         self.mirrors.set_status(self.uid, status)
 
+    def reconcile(self, pod: Pod) -> None:
+        """Does nothing: the MirrorPodManager compares each mirror pod with its status."""
+
     def is_status_in_api(self, pod: Pod) -> bool:
         """As `Reports`. Static pods have the status of their mirror pod."""
         return True

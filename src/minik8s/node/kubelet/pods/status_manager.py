@@ -1,7 +1,8 @@
 """Sends the status of a pod to the API server, and deletes the pod there when it has ended.
 
 It runs beside the pod's worker and never delays it. Statuses are sent in their order, so that a watch shows each one,
-however quickly the pod changes. While the API server cannot be reached, only the newest is kept.
+however quickly the pod changes. While the API server cannot be reached, only the newest is kept. If another client
+overwrites the phase or a condition, as the node lifecycle controller does, the last status is sent again.
 """
 
 import asyncio
@@ -19,11 +20,14 @@ from minik8s.client.client import Client
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
 from minik8s.kit.process.log import get_logger
+from minik8s.node.kubelet.pods.status import has_reported_status
 
 log = get_logger(__name__)
 
 WAITING_MAX = 8
 """The number of statuses of a pod that can wait to be sent. If there are more, the oldest is dropped."""
+RESEND_S = 1.0
+"""The pause before an overwritten status is sent again. While a node counts as lost, it is overwritten each time."""
 
 
 class _ResourceVersionMetadata(msgspec.Struct):
@@ -46,6 +50,9 @@ class StatusReporter(Protocol):
 
     def set_status(self, status: dict[str, Any]) -> None:
         """Takes the pod's current status."""
+
+    def reconcile(self, pod: Pod) -> None:
+        """Takes the pod as the API has it, to send the last status again if another client has overwritten it."""
 
     def request_deletion(self) -> None:
         """Notes that nothing of the pod is left."""
@@ -71,6 +78,7 @@ class StatusManager:
         # A pod of an earlier kubelet usually has the right status already.
         self._former = pod.status if pod.status and pod.status.startTime else None
         self._revision = 0  # of the pod with the status that was sent last
+        self._differing_revision = 0  # of the pod in the API, if it lacks the phase or a condition of `_desired`
         self._must_delete = False
         self._changed = LightweightAsyncEvent()
 
@@ -79,6 +87,14 @@ class StatusManager:
         if status != self._desired:
             self._desired = status
             self._waiting = [*self._waiting, status][-WAITING_MAX:]
+            self._changed.set()
+
+    def reconcile(self, pod: Pod) -> None:
+        """As `StatusReporter`. The pod may arrive before the response to the status that was overwritten."""
+        assert pod.metadata is not None
+        differs = self._desired is not None and not has_reported_status(pod, self._desired)
+        self._differing_revision = int(pod.metadata.resourceVersion or 0) if differs else 0
+        if self._is_overwritten():
             self._changed.set()
 
     def is_status_in_api(self, pod: Pod) -> bool:
@@ -94,6 +110,8 @@ class StatusManager:
     async def run(self) -> None:
         """Sends until cancelled, or until the pod is deleted from the API."""
         while True:
+            if self._is_overwritten():
+                await self._resend_after_pause()
             await self._changed.wait()
             self._changed.clear()
             try:
@@ -116,6 +134,19 @@ class StatusManager:
                 del self._waiting[:-1]
             else:
                 self._backoff.reset()
+
+    def _is_overwritten(self) -> bool:
+        return not self._waiting and self._differing_revision > self._revision
+
+    async def _resend_after_pause(self) -> None:
+        """Requests to send the last status again, unless there is other work before the pause ends."""
+        try:
+            async with asyncio.timeout(RESEND_S):
+                await self._changed.wait()
+        except TimeoutError:
+            if self._desired and self._is_overwritten():
+                self._waiting = [self._desired]
+            self._changed.set()
 
     async def _send_pending_statuses(self) -> None:
         while self._waiting:

@@ -82,6 +82,7 @@ class StatusUpdater:
         self._basis = view, facts
         status = self._compute_status(pod, view, facts, is_final=is_final)
         self._reporter.set_status(status)
+        self._reporter.reconcile(pod)
         self._back_offs.emit_for_status(status, failures, pod_text)
 
     def report_health_change(self, pod: Pod) -> None:

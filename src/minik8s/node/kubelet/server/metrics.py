@@ -121,6 +121,7 @@ class _InstrumentedReporter:
         self._clock = clock
         self._since_s = clock.monotonic_s()
         self.request_deletion = reports.request_deletion
+        self.reconcile = reports.reconcile
         self.is_status_in_api = reports.is_status_in_api
         self.run = reports.run
 
