@@ -73,10 +73,11 @@ def test_extender_filters_nodes_and_receives_pod_and_nodes():
         await made.pod("p", labels={"a": "b"})
         assert await made.node_of("p") == "n2"
 
-    scheduled(colleague, scene, "filterVerb: filter")
+    scheduled(colleague, scene, "filterVerb: filter", n1={"disk": "hdd"}, n2={"disk": "ssd"})
     [question] = colleague.asked["filter"]
     assert (question["Pod"]["metadata"]["name"], question["Pod"]["metadata"]["labels"]) == ("p", {"a": "b"})
     assert question["Nodes"]["items"][0]["status"]["allocatable"]["cpu"] == "4" and question["NodeNames"] is None
+    assert question["Nodes"]["items"][0]["metadata"]["managedFields"]
 
 
 def test_reasons_of_an_extender_are_reported_for_an_unschedulable_pod():

@@ -106,10 +106,10 @@ class Scheduler:
         self._snapshot = Snapshot()
         self._nominations = PodNominator(self._snapshot)
         self._evicted: set[str] = set()  # UIDs of preempted pods, until they are gone
-        # Extenders and users' plugins receive pods, and may need all of their fields.
+        # Extenders and users' plugins receive pods and nodes, and may need all of their fields.
         has_user_code = bool(self._extenders) or any(profile.user_plugins for profile in self._profiles.values())
         self._pods: Informer[Any] = Informer(client, PODS if has_user_code else COMPACT_PODS, clock=clock, rng=rng)
-        self._nodes = Informer(client, COMPACT_NODES, clock=clock, rng=rng)
+        self._nodes: Informer[Any] = Informer(client, NODES if has_user_code else COMPACT_NODES, clock=clock, rng=rng)
         self._volumes = PodVolumeBinder(
             client, clock=clock, rng=rng, on_change=lambda: self._queue.on_cluster_change(queueing_hints.VOLUMES)
         )
