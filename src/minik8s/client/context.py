@@ -81,6 +81,8 @@ class Context(Generic[C]):
         self.rng = rng
         self.events = EventRecorder(client, component, clock=clock)
         self._informers: dict[str, Informer[Any]] = {}
+        self.substitutes: dict[type, Kind[Any]] = {}
+        """Model → the kind that `informer` reads in its place, so that readers of both models share one cache."""
         self.asked: dict[Informer[Any], None] = {}
         """The informers requested since this was last cleared. `manager` uses it to find out what a controller
         reads."""
@@ -101,6 +103,7 @@ class Context(Generic[C]):
 
         Its objects have the model of `kind`. Each further model of a resource costs a watch and a cache.
         """
+        kind = self.substitutes.get(kind.model, kind)
         first = self._informers.get(kind.plural)
         is_first = first is None or first.kind.model is kind.model
         name = kind.plural if is_first else f"{kind.plural} as {kind.model.__name__}"

@@ -1,12 +1,17 @@
 """Clouds of others: the example of docs/plugins.md at work, and names that lead to none."""
 
+import random
 import re
 from pathlib import Path
 
 import pytest
 
 from minik8s.api.core_v1 import NODES
-from minik8s.control.cloud.manager import find_provider
+from minik8s.client.client import Client
+from minik8s.client.compact_nodes import COMPACT_NODES
+from minik8s.control.cloud.context import Config
+from minik8s.control.cloud.manager import find_provider, make_manager
+from minik8s.kit.time.clock import SystemClock
 from tests.control.cloud.test_node import TAINT
 from tests.control.cloud.test_route import has_routes
 from tests.control.cloud.world import world
@@ -43,6 +48,24 @@ def test_installed_provider_sets_node_zones_and_pod_routes(tmp_path, monkeypatch
             assert await until(zone) == "r1"
 
     scenario()
+
+
+def informers_of(provider: str):
+    client, config = Client(None, field_manager="test"), Config(provider=provider, cloud_config="{}")
+    return make_manager(config, client, clock=SystemClock(), rng=random.Random(1), identity="test").informers
+
+
+def test_installed_provider_reads_the_same_cache_of_nodes_as_the_controllers(tmp_path, monkeypatch):
+    install(tmp_path, monkeypatch, racks="my_reader:provider")
+    (tmp_path / "my_reader.py").write_text(
+        "import my_racks\n"
+        "from minik8s.api.core_v1 import NODES\n"
+        "def provider(context):\n"
+        "    context.informer(NODES)\n"
+        "    return my_racks.provider(context)\n"
+    )
+    assert [each.kind for each in informers_of("racks").values() if each.kind.plural == "nodes"] == [NODES]
+    assert informers_of("local")["nodes"].kind is COMPACT_NODES
 
 
 def test_unknown_provider_error_lists_the_available_ones(tmp_path, monkeypatch):

@@ -5,7 +5,9 @@ from collections.abc import Callable
 from functools import partial
 from importlib import metadata
 
+from minik8s.api.core_v1 import NODES
 from minik8s.client.client import Client
+from minik8s.client.compact_nodes import CompactNode
 from minik8s.client.manager import Manager
 from minik8s.control.cloud import ALL
 from minik8s.control.cloud.context import Config, Context
@@ -20,6 +22,9 @@ def make_manager(config: Config, client: Client, *, clock: Clock, rng: random.Ra
     Raises ValueError if the provider is unknown, and any exception that the provider raises.
     """
     context = Context(client, config=config, clock=clock, rng=rng, component="cloud-controller-manager")
+    if config.provider not in PROVIDERS:
+        # A provider may read NODES. In a cache of its own, it could miss the node that a controller asks it about.
+        context.substitutes[CompactNode] = NODES
     provider = find_provider(config.provider)(context)
     controllers = [partial(make, provider=provider) for make in ALL if getattr(provider, make.part) is not None]
     return Manager("cloud", context, controllers, lease="cloud-controller-manager", identity=identity)
