@@ -1,4 +1,4 @@
-"""A component has a limited number of requests in flight for each resource; in virtual time."""
+"""A component has a limited number of requests in flight for each verb and resource; in virtual time."""
 
 import asyncio
 from collections import Counter
@@ -34,8 +34,9 @@ def test_the_users_of_one_connection_share_a_limit_that_does_not_delay_other_res
         pod, lease = Request("create", "", "v1", "pods"), Request("patch", "coordination.k8s.io", "v1", "leases")
         calls = [asyncio.create_task(shared.acting_as(f"n{number}", ()).call(pod)) for number in range(100)]
         calls.append(asyncio.create_task(shared.call(lease)))
+        calls.append(asyncio.create_task(shared.call(Request("delete", "", "v1", "pods"))))
         await asyncio.sleep(COUNTED_S / 2)
-        assert sent == {"Create": IN_FLIGHT_MAX, "Patch": 1}
+        assert sent == {"Create": IN_FLIGHT_MAX, "Patch": 1, "Delete": 1}
         await asyncio.sleep(COUNTED_S)
         assert sent["Create"] == 2 * IN_FLIGHT_MAX  # Slow requests do not hold up the others for ever.
         await asyncio.sleep(10 * COUNTED_S)

@@ -152,7 +152,7 @@ Example:
     type=click.IntRange(min=1),
     default=IN_FLIGHT_MAX,
     show_default=True,
-    help="Number of requests for each resource that nodes with a shared connection send at the same time; four times "
+    help="Number of requests for each verb and resource that nodes with a shared connection send at once; four times "
     "as many if they take over a second. Further requests wait in this process.",
 )
 @node_labels_flag

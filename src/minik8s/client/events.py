@@ -1,8 +1,9 @@
 """Records Kubernetes Events about objects ("FailedScheduling: 0/2 nodes are available").
 
 `event` only adds an event to a queue; `run` writes it to the API, as `event_correlator` decides. The queue has room for
-1,000 events. When it is full, new ones are dropped and counted, so that recording never blocks a component.
-Events are written in their order. If many wait, those of different objects are written at the same time.
+1,000 events, beside those that are being written. When it is full, new ones are dropped and counted, so that recording
+never blocks a component. Events are written in their order. If many wait, those of different objects are written at
+the same time.
 """
 
 import asyncio

@@ -1,14 +1,14 @@
 """Limits the requests that a component has in flight, so that they wait in the component and not in the API server.
 
-Each resource has its own limit: thousands of pods do not delay a Lease. A request that is slow for a reason of its own,
-such as a webhook, stops to count after a second, so that it does not hold up the others. There is room for only
-a few of those: if the server is the reason, more requests would make it slower still.
+Each verb and resource has its own limit: thousands of new pods delay neither a Lease nor a deletion. A request that is
+slow for a reason of its own, such as a webhook, stops to count after a second, so that it does not hold up the others.
+There is room for only a few of those: if the server is the reason, more requests would make it slower still.
 """
 
 import asyncio
 from collections import deque
 
-IN_FLIGHT_MAX = 16  # for each resource
+IN_FLIGHT_MAX = 16  # for each verb and resource
 COUNTED_S = 1.0
 SLOW_FACTOR = 4
 """With slow requests, the number in flight grows to this multiple of the limit."""
@@ -17,7 +17,7 @@ Turn = asyncio.Future[None]
 
 
 class InFlightLimit:
-    """Lets the requests for one resource begin in the order of their arrival, at most `limit` at a time."""
+    """Lets the requests with one verb and resource begin in the order of their arrival, at most `limit` at a time."""
 
     def __init__(self, limit: int) -> None:
         self._limit = limit

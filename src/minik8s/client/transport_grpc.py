@@ -64,8 +64,8 @@ class GrpcTransport:
         in_flight_max: int = 0,
     ) -> None:
         """Without an identity, the connection is plain text, for tests. `server_name` is the name that the servers'
-        certificates must contain; by default the address. With `in_flight_max`, further requests for the same resource
-        wait for their turn, and their timeout begins then.
+        certificates must contain; by default the address. With `in_flight_max`, further requests with the same verb and
+        resource wait for their turn, and their timeout begins then.
         """
         assert servers
         self._channels = [Channel(each, _LIMITS, identity=identity, server_name=server_name) for each in servers]
@@ -73,7 +73,7 @@ class GrpcTransport:
         self._timeout_s = timeout_s
         self._metadata: Sequence[tuple[str, str]] = ()
         self._in_flight_max = in_flight_max
-        self._in_flight: dict[str, InFlightLimit] = defaultdict(lambda: InFlightLimit(in_flight_max))
+        self._in_flight: dict[tuple[str, ...], InFlightLimit] = defaultdict(lambda: InFlightLimit(in_flight_max))
 
     def acting_as(self, user: str, groups: Sequence[str]) -> "GrpcTransport":
         """Return a transport for another user that uses the same connections, and counts for the same limits.
@@ -88,7 +88,7 @@ class GrpcTransport:
         """Send a single request. Raises StatusError; with the reason Timeout, the outcome of a write is unknown."""
         if not self._in_flight_max:
             return await self._call_with_retries(request)
-        limit = self._in_flight[request.resource]
+        limit = self._in_flight[request.verb, request.group, request.resource, request.subresource]
         turn = await limit.acquire()
         try:
             return await self._call_with_retries(request)

@@ -42,7 +42,7 @@ _HISTORY_S = 150.0  # API servers keep versions for at least 300 s
 _NODE_LEASE_S = 40  # the default of kubelets, and the grace period of the controllers
 _NODE_STATUS_S = 300  # the default of kubelets
 _STARTING_NODES_MAX = 120  # simulated nodes that start at the same time, in all their processes together
-_NODE_REQUESTS_MAX = 32  # that they have in flight for each resource, likewise
+_NODE_REQUESTS_MAX = 32  # that they have in flight for each verb and resource, likewise
 _METRIC_RESOLUTION, _AUTOSCALER_PERIOD = "5s", "5s"
 
 
