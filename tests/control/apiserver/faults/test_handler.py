@@ -202,3 +202,10 @@ async def test_faults_match_both_the_impersonating_and_the_impersonated_user(tmp
     faults = FaultInjectingHandler(None, ActiveFaultsDirectory(tmp_path), User("robot", impersonator=ADMIN))
     with activate_fault(Fault("slow", RequestFilter(user=user), delay_s=0), tmp_path, "slow"):
         assert bool(await faults.inject_request_faults(Request("list", "", "v1", "configmaps"))) is is_hit
+
+
+@scenario
+async def test_a_slow_request_is_delayed_before_another_fault_refuses_it(tmp_path: Path) -> None:
+    async with hurt(tmp_path) as maps:
+        with maps.fault("error"), maps.fault("slow", delay_s=3600), pytest.raises(TimeoutError):
+            await asyncio.wait_for(maps.call("create"), 0.05)

@@ -82,6 +82,7 @@ class FaultInjectingHandler:
         for fault in faults:
             if fault.kind == "slow":
                 await sleep(fault.delay_s)
+        for fault in faults:
             if fault.kind == "cut":
                 raise DropConnection
             if refuse := _REFUSALS.get(fault.kind):
