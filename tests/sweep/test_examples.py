@@ -72,6 +72,16 @@ CLASSES = {
 }
 """Example → the disturbance that breaks it, and how a sweep explains this."""
 OTHER_CLASSES = {
+    "dropped_error": (
+        "timed-out:patch:websites/status:default/home:1",
+        "If `patch websites/status home` fails 3 times with the status 500, each after 4 s, `status.phase` of Website "
+        'home is never set to "Ready".',
+    ),
+    "inherited": (
+        "idle-recreated:start/watch:configmaps:/:1",
+        "If the resource is deleted and created again when the program is idle, and the events of `watch configmaps` "
+        "come 1.5 s late, no ConfigMap home-page is ever created.",
+    ),
     "forbidden": (
         "lost:create:configmaps:default/home:1",
         "If the response to `create configmaps home` is lost, the program requests `patch configmaps`, which the roles "
@@ -154,7 +164,9 @@ def test_sweep_finds_the_bug_in_the_broken_example_and_none_in_the_fixed_one(
     assert not swept(new_cluster, name, "fixed", disturbance).findings
 
 
-@pytest.mark.parametrize("name", OTHER_CLASSES if IS_THOROUGH else ["forbidden", "restless", "second_fault"])
+@pytest.mark.parametrize(
+    "name", OTHER_CLASSES if IS_THOROUGH else ["dropped_error", "forbidden", "inherited", "restless", "second_fault"]
+)
 def test_sweep_finds_example_bugs_that_need_disturbances_beyond_failed_requests(
     new_cluster: NewCluster, name: str
 ) -> None:
@@ -180,6 +192,7 @@ def test_each_disturbance_class_is_applied_without_findings_for_a_correct_operat
     only += ["pod-slow", "pod-crashed", *(f"{kind}:Pod:default/home" for kind in ("deleted", "edited", "pod-evicted"))]
     only += [f"{kind}:{write}" for kind in ("denied", "early-deletion", "recreated")]
     only += [f'early-change:{write}:spec.text="Hello"', "unreadable:start/watch:pods:/:1"]
+    only += [f"timed-out:{write}", "idle-recreated:start/watch:pods:/:1"]
     result = swept(new_cluster, "injected", "fixed", *only, unused := "updated:Website:default/home:spec.public=true")
     assert (result.disturbances, result.findings, result.is_complete) == (len(only) + 1, [], True)
     assert (parse_disturbance(unused), "ineffective:Website:home:spec.public") in [
@@ -195,6 +208,24 @@ def test_endless_writes_are_found_without_a_disturbance(new_cluster: NewCluster)
         "the changes of Website home never end: changes of `status.published` by the program."
     )
     assert {each.resource for each in found.requests} == {"websites/status"}
+
+
+def test_a_program_that_hangs_after_its_restart_is_reported_with_its_error(
+    new_cluster: NewCluster, tmp_path: Path
+) -> None:
+    program = tmp_path / "program.py"
+    program.write_text(
+        f"import sys, time; sys.path.append({str(EXAMPLES)!r})\n"
+        "from late_finalizer import fixed; from websites import call_api, follow\n"
+        "if call_api('GET', '/apis/example.com/v1/websites')['items']:\n"
+        "    print('ValueError: no namespace', flush=True); time.sleep(1000)\n"
+        "follow('websites', fixed)\n"
+    )
+    own = replace(scenario("late_finalizer", "fixed"), programs=[[sys.executable, str(program)]])
+    sweep = Sweep(own, 3, TIMEOUTS, recover_s=2.0, only=[parse_disturbance("idle-restart")])
+    with kill_at_exit() as mark:
+        (found,) = sweep.run_in_clusters(new_cluster, mark).findings
+    assert found.cause_and_effect_sentence.endswith("does not start its watches again: ValueError: no namespace.")
 
 
 def test_sweep_still_finds_the_bug_when_clusters_die_during_runs(new_cluster: NewCluster) -> None:

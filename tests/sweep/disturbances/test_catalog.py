@@ -8,6 +8,7 @@ from unittest.mock import Mock
 import pytest
 
 from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.sweep.disturbances.admission_mutations import AdmissionMutationInjection
 from minik8s.sweep.disturbances.catalog import (
     GROUPS,
     describe_cause,
@@ -15,11 +16,16 @@ from minik8s.sweep.disturbances.catalog import (
     plan_all_disturbances,
     sort_likeliest_first,
 )
-from minik8s.sweep.disturbances.early_user_changes import SpecChangeDuringReconcile, missed_spec_change_effects
+from minik8s.sweep.disturbances.early_user_changes import (
+    RecreationDuringReconcile,
+    SpecChangeDuringReconcile,
+    missed_spec_change_effects,
+)
 from minik8s.sweep.disturbances.external_changes import PodEvictionInjection, field_to_edit
 from minik8s.sweep.disturbances.failing_pods import is_failing
 from minik8s.sweep.disturbances.faults_during_recovery import RecoveryFaultPlanner
 from minik8s.sweep.disturbances.field_values import alternative_string
+from minik8s.sweep.disturbances.foreground_deletion import ForegroundDeletion
 from minik8s.sweep.disturbances.harm_classification import is_made_by_builtin_controller, new_failure_status_or_warning
 from minik8s.sweep.disturbances.namespaces_and_long_names import (
     SameNameInOtherNamespace,
@@ -361,3 +367,45 @@ def test_only_a_deliberate_denial_of_a_namesake_is_no_failure(error: str, is_kep
     run = Mock(undisturbed=undisturbed(), outcome=RunOutcome(failure=error), requests=[])
     SameNameInOtherNamespace(parse_disturbance("namesake"), run).poll(0.0)
     assert bool(run.outcome.failure) == is_kept
+
+
+def test_a_write_times_out_only_if_it_has_many_occurrences() -> None:
+    for count in (2, 3):
+        ids = planned(undisturbed(*[write("update", "websites/status")] * count))
+        assert ("timed-out:update:websites/status:default/web:1" in ids) == (count == 3)
+
+
+def test_the_idle_resource_is_created_again_for_each_watched_kind_that_it_owns() -> None:
+    ids = planned(undisturbed(LoggedRequest("watch", "statefulsets"), LoggedRequest("watch", "pods")))
+    (own,) = [each for each in ids if each.startswith("idle-recreated")]
+    assert own == "idle-recreated:start/watch:statefulsets:/:1" and parse_disturbance(own).distorts_watches
+
+
+def test_admission_changes_only_the_templates_of_kinds_that_the_program_creates() -> None:
+    run = Mock(undisturbed=undisturbed(write("create", "replicasets"), write("update", "deployments")))
+    *_, policy, _ = AdmissionMutationInjection(parse_disturbance("defaulted"), run).policies()
+    assert policy["spec"]["matchConstraints"]["resourceRules"][0]["resources"] == ["statefulsets", "replicasets"]
+
+
+@pytest.mark.parametrize(
+    ("creations", "is_blocking", "is_found"), [(3, True, True), (2, True, False), (3, False, False)]
+)
+def test_an_object_that_prolongs_a_foreground_deletion_again_and_again_is_found(
+    creations: int, is_blocking: bool, is_found: bool
+) -> None:
+    created = LoggedRequest("create", "statefulsets", "default", "web", code=201, has_changed=True, at="2")
+    run = Mock(undisturbed=undisturbed(), outcome=RunOutcome(disturbed_at="1"), requests=[created] * creations)
+    run.undisturbed.runs[0].phases[0][1]["metadata"]["ownerReferences"][0]["blockOwnerDeletion"] = is_blocking
+    found = ForegroundDeletion(parse_disturbance("foreground-deletion"), run).judge_step(StateAfterStep(1, 0, []), [])
+    assert [each.id for each in found] == ["revived:StatefulSet:web"] * is_found
+
+
+@pytest.mark.parametrize(("name", "count"), [("web-77cc89f59f", 0), ("web-config", 2), ("api-77cc89f59f", 2)])
+def test_an_object_with_another_hash_takes_the_place_of_the_usual_one(name: str, count: int) -> None:
+    run = Mock(undisturbed=undisturbed(), outcome=RunOutcome(disturbed_at="1"))
+    recreation = RecreationDuringReconcile(parse_disturbance("recreated:create:configmaps:default/web:1"), run)
+    differences = [
+        Difference("missing", 0, ObjectId(("ConfigMap", "default", name)), expected="1", actual="0"),
+        Difference("extra", 0, ObjectId(("ConfigMap", "default", "web-*")), expected="0", actual="1"),
+    ]
+    assert len(recreation.relevant_differences(StateAfterStep(0, 1, []), differences)) == count

@@ -45,3 +45,15 @@ def test_an_error_after_a_command_in_a_simulated_pod_counts_as_waiting(has_exec:
     run = RunOutcome(phases=[[_WEBSITE], []], steps=["apply"], errors={0: ["IndexError: list index out of range"]})
     run.has_simulated_exec = has_exec
     assert kinds(run, Exemptions()) == [kind]
+
+
+@pytest.mark.parametrize(
+    ("phase", "count", "expected"),
+    [("Pending", 2, ["unhandled", "unready"]), ("Pending", 1, ["unready"]), ("Ready", 2, [])],
+)
+def test_a_repeated_exception_is_a_problem_if_the_resource_is_not_ready(
+    phase: str, count: int, expected: list[str]
+) -> None:
+    website = {"apiVersion": "example.com/v1", "kind": "Website", "metadata": {"name": "a"}, "status": {"phase": phase}}
+    run = RunOutcome(phases=[[website], []], steps=["apply"], exceptions=["KeyError: 'conditions'"] * count)
+    assert kinds(run, Exemptions()) == expected

@@ -133,3 +133,13 @@ def test_an_unchanged_object_of_the_base_state_is_compared_as_it_was() -> None:
     assert said(Baseline([run()] * 2), run(changed(key="new"))) == [("changed", "ConfigMap *", "data.key", '"new"')]
     assert said(Baseline([run()] * 2), run(changed(key="old"))) == []
     assert said(Baseline([run(changed(key="old"))] * 2), run()) == []
+
+
+def test_the_status_of_a_resource_that_only_then_becomes_ready_does_no_harm() -> None:
+    def website(available: str, replicas: int) -> RunOutcome:
+        status = {"conditions": [{"type": "Available", "status": available}], "availableReplicas": replicas}
+        return run(thing("a", "Website") | {"status": status})
+
+    baseline = Baseline([website("False", 0)] * 2)
+    assert not Exemptions().is_failure(baseline.differences(website("True", 2)))
+    assert Exemptions().is_failure(baseline.differences(website("False", 2)))

@@ -115,3 +115,13 @@ def test_a_forbidden_request_needs_no_repetition() -> None:
     outcome.forbidden = [Difference("forbidden", 0, ObjectId(("services", "", "")), "patch")]
     tried.add_first_run(SLOW, outcome)
     assert (repeat(tried), [cause.disturbance for cause, _, _ in tried.confirmed_causes]) == ([], [SLOW])
+
+
+def test_a_failure_does_not_hide_a_change_of_the_spec_with_the_same_effect() -> None:
+    updated, runs = parse_disturbance("updated:Website:default/web:spec.text=null"), [run()] * 5
+    tried = ReproductionTracker(Baseline(runs), runs, [SLOW, updated])
+    for each in (SLOW, updated):
+        tried.add_first_run(each, run("Pending"))
+    while repeat(tried):
+        pass
+    assert [cause.disturbance for cause, _, _ in tried.confirmed_causes] == [SLOW, updated]

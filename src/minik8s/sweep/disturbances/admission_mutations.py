@@ -13,11 +13,12 @@ from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.outcomes import StateAfterStep
+from minik8s.sweep.setup.scenario import has_created_object
 
 _VERSION = "admissionregistration.k8s.io/v1"
 _PROBE = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": MARK, "namespace": "default"}}
 _PROBE_EVERY_S = 0.05
-_WORKLOADS = ("deployments", "statefulsets", "daemonsets", "jobs")
+_WORKLOADS = ("deployments", "statefulsets", "daemonsets", "replicasets", "jobs")
 
 
 def label_or_annotation_patch_cel(field: str, key: str, value: str) -> str:
@@ -96,16 +97,23 @@ class AdmissionMutationInjection(ExternalChangeInjection):
                 "sidecar", ["pods"], [f'[JSONPatch{{op: "add", path: "/spec/containers/-", value: {container}}}]']
             )
         if self.disturbance.kind == "defaulted":
-            templates = mutating_policy(
-                "templates", _WORKLOADS, [_toleration_patch_cel("spec.template.spec")], has_updates=True
-            )
-            templates[0]["spec"]["matchConstraints"]["resourceRules"][0]["apiGroups"] = ["apps", "batch"]
-            return [*mutating_policy("pods", ["pods"], [_toleration_patch_cel("spec")]), *templates]
+            return [*mutating_policy("pods", ["pods"], [_toleration_patch_cel("spec")]), *self._template_policies()]
         undisturbed = self.run.undisturbed
         resources = sorted({undisturbed.resource_of(each.kind) for each in undisturbed.created_objects})
         return mutating_policy(
             "label", resources, [label_or_annotation_patch_cel("labels", MARK, "added")], has_updates=True
         )
+
+    def _template_policies(self) -> list[Document]:
+        """Only the kinds that the programs create are changed. They would copy the default from any other object."""
+        created = {each.resource for each in self.run.undisturbed.requests if has_created_object(each)}
+        if not (resources := [each for each in _WORKLOADS if each in created]):
+            return []
+        policies = mutating_policy(
+            "templates", resources, [_toleration_patch_cel("spec.template.spec")], has_updates=True
+        )
+        policies[0]["spec"]["matchConstraints"]["resourceRules"][0]["apiGroups"] = ["apps", "batch"]
+        return policies
 
     def before_steps(self) -> None:
         try:

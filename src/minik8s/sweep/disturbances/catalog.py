@@ -24,6 +24,7 @@ from minik8s.sweep.disturbances.external_changes import (
 from minik8s.sweep.disturbances.failing_pods import FailingPods, LostNode
 from minik8s.sweep.disturbances.faults_during_recovery import SECOND_FAULT, SECOND_KINDS
 from minik8s.sweep.disturbances.foreground_deletion import ForegroundDeletion
+from minik8s.sweep.disturbances.idle_recreation import IdleRecreation
 from minik8s.sweep.disturbances.injection import DisturbanceInjection
 from minik8s.sweep.disturbances.kills import KillAfterWrite, RestartWithDelayedWatch
 from minik8s.sweep.disturbances.namespaces_and_long_names import (
@@ -33,6 +34,7 @@ from minik8s.sweep.disturbances.namespaces_and_long_names import (
 )
 from minik8s.sweep.disturbances.restarts import ControllerReleaseUpgrade, IdleControllerRestart
 from minik8s.sweep.disturbances.schema_changes import parse_change
+from minik8s.sweep.disturbances.timed_out_writes import TimedOutWrite
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.disturbances.updated_specs import UpdatedSpec
 
@@ -50,6 +52,7 @@ CLASSES: tuple[type[DisturbanceInjection], ...] = (
     ForegroundDeletion,
     DeletionDuringReconcile,
     RecreationDuringReconcile,
+    IdleRecreation,
     SpecChangeDuringReconcile,
     SameNameInOtherNamespace,
     LongResourceNameInjection,
@@ -57,6 +60,7 @@ CLASSES: tuple[type[DisturbanceInjection], ...] = (
     FailingPods,
     LostNode,
     RefusedRead,
+    TimedOutWrite,
     FieldChangeAndRevertInjection,
     UpdatedSpec,
 )
@@ -66,7 +70,7 @@ ALL_KINDS = tuple(dict.fromkeys([*KINDS, *INJECTIONS]))
 GROUPS = {each.group: [kind for kind in ALL_KINDS if INJECTIONS[kind].group == each.group] for each in CLASSES}
 _LIKELIEST = (
     *("upgraded", "idle-restart", "namespace-deleted", "long-name", "namesake", "sidecar", "deleted", "edited"),
-    "foreground-deletion",
+    *("foreground-deletion", "defaulted", "timed-out", "idle-recreated"),
     *("error", "lost", "killed", "conflict", "pod-evicted", "early-deletion", "recreated", "updated", "changed"),
     *("slow", "node-lost", "pod-crashed", "failing", "late", "restarted"),
 )

@@ -113,6 +113,8 @@ KILLS = ("killed", "stale")
 
 RESTARTED = "restarted"
 """The kind of disturbance that restarts the programs when they are idle after the first step."""
+IDLE_RECREATED = "idle-recreated"
+"""The kind of disturbance that creates the resources again while a watch is late."""
 CHANGED = "changed"
 """The kind of disturbance that changes a field of a custom resource, and then changes it back."""
 
@@ -174,7 +176,8 @@ class Disturbance(msgspec.Struct, frozen=True):
     @property
     def distorts_watches(self) -> bool:
         """Whether the open watches of the programs stay distorted when the fault has ended."""
-        return self.kind == "stale" or (self.moment.verb == "watch" and self.kind in KINDS.keys() - {RESTARTED})
+        is_watch_fault = self.moment.verb == "watch" and self.kind in KINDS.keys() - {RESTARTED}
+        return is_watch_fault or self.kind in ("stale", IDLE_RECREATED)
 
     @property
     def fault(self) -> Fault:

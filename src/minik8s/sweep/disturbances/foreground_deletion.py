@@ -1,5 +1,6 @@
 """The resource is deleted in the foreground, as Argo CD does: it stays until its dependents are gone."""
 
+from collections import Counter
 from collections.abc import Callable, Iterator
 from typing import ClassVar
 
@@ -7,6 +8,12 @@ from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
+from minik8s.sweep.observation.differences import Difference
+from minik8s.sweep.observation.outcomes import StateAfterStep
+from minik8s.sweep.setup.scenario import has_created_object
+
+_CREATIONS_MAX = 2
+"""A program whose cache is late may create an object again before it sees that the owner is being deleted."""
 
 
 class ForegroundDeletion(ExternalChangeInjection):
@@ -31,3 +38,19 @@ class ForegroundDeletion(ExternalChangeInjection):
                 self.run.client.delete(each, propagation="Foreground")
         except RequestDeniedByCluster as error:
             self.end_run_as_not_injectable(f"the cluster does not allow it: {error}")
+
+    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
+        return [*(self._revived_objects(end.phase) if self.hit_count else ()), *super().judge_step(end, differences)]
+
+    def _revived_objects(self, phase: int) -> Iterator[Difference]:
+        """Yield the objects that prolong the deletion: it only ends if the garbage collector happens to be faster."""
+        undisturbed = self.run.undisturbed
+        creations = Counter(
+            (each.resource, each.namespace, each.name)
+            for each in self.run.requests
+            if has_created_object(each) and each.at > self.run.outcome.disturbed_at
+        )
+        for each, document in undisturbed.created_objects.items():
+            is_blocking = any(one.get("blockOwnerDeletion") for one in document["metadata"].get("ownerReferences", ()))
+            if is_blocking and creations[undisturbed.resource_of(each.kind), each[1], each.name] > _CREATIONS_MAX:
+                yield Difference("revived", phase, each)

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
-from minik8s.sweep.observation.comparable_objects import Document, object_id
+from minik8s.sweep.observation.comparable_objects import Document, ObjectId, object_id
 from minik8s.sweep.observation.differences import Difference, is_health_field
 from minik8s.sweep.observation.outcomes import StateAfterStep
 
@@ -14,6 +14,8 @@ _FAILURE = re.compile(
     re.IGNORECASE,
 )
 _STATE_FIELDS = ("phase", "state", "status", "reason", "message")
+_HASHED_NAME = re.compile(r"(.+)-[bcdfghjklmnpqrstvwxz2456789]{6,10}")
+"""As Kubernetes encodes the hash of a template."""
 _ROUTINE = "the object has been modified"
 
 
@@ -30,6 +32,20 @@ def is_made_by_builtin_controller(kind: str, undisturbed: UndisturbedRuns) -> bo
     Their names depend on the history of their owner, whose status tells whether they work.
     """
     return kind in ("Pod", "ReplicaSet") and all(each.kind != kind for each in undisturbed.created_objects)
+
+
+def without_rehashed_objects(differences: Sequence[Difference]) -> list[Difference]:
+    """Leave out each missing object whose place another one has taken, with another hash in its name.
+
+    Controllers choose a new hash if an earlier object still has the name.
+    """
+    extra = {each.object: each for each in differences if (each.kind, each.actual) == ("extra", "1")}
+    paired: list[Difference] = []
+    for each in (each for each in differences if each.kind == "missing"):
+        name = _HASHED_NAME.fullmatch(each.object.name)
+        if name and (other := extra.pop(ObjectId((each.object.kind, each.object[1], f"{name[1]}-*")), None)):
+            paired += [each, other]
+    return [each for each in differences if each not in paired]
 
 
 def is_unnoticed_deletion(difference: Difference, undisturbed: UndisturbedRuns) -> bool:

@@ -16,6 +16,7 @@ from minik8s.sweep.disturbances.harm_classification import (
     affects_existence_or_health,
     is_made_by_builtin_controller,
     new_failure_status_or_warning,
+    without_rehashed_objects,
 )
 from minik8s.sweep.disturbances.object_client import ObjectClient
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
@@ -152,11 +153,10 @@ class ExternalChangeInjection(DisturbanceInjection):
     def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         if self.run.outcome.obstacle:
             return []
-        return (
-            [*filter(affects_existence_or_health, self.without_derived_objects(differences))]
-            if self.hit_count
-            else differences
-        )
+        if not self.hit_count:
+            return differences
+        own = without_rehashed_objects(self.without_derived_objects(differences))
+        return [*filter(affects_existence_or_health, own)]
 
     def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         return (

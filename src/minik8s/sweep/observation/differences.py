@@ -11,11 +11,12 @@ import msgspec
 from minik8s.sweep.observation.comparable_objects import ObjectId
 from minik8s.sweep.observation.finding_ids import error_signature, id_matches
 
-REMARKS = ("reported", "abandoned", "ineffective", "rolled")
+REMARKS = ("reported", "abandoned", "ineffective", "rolled", "exchanged")
 """The kinds of differences that a program may intend. They are shown, and do not fail a sweep."""
 _ORDER = (
-    *("forbidden", "panicked", "invalid", "unrepaired", "replaced", "rewritten", "outdated"),
-    *("failed", "crashed", "crashing", "stuck", "refused", "errors", "waiting", "unready", "read-only"),
+    *("forbidden", "panicked", "unhandled", "invalid", "unrepaired", "replaced", "rewritten", "outdated"),
+    *("revived", "reassigned"),
+    *("failed", "crashed", "crashing", "inactive", "stuck", "refused", "errors", "waiting", "unready", "read-only"),
     *("recreated", "missing", "extra", "changed", "created", "number", "left", "endless"),
     *REMARKS,
 )
@@ -119,6 +120,12 @@ def is_harmful(difference: Difference) -> bool:
         return True
     is_count = is_number_change(difference) and bool(actual)
     return bool(expected) and not is_count and not _HISTORY.search(path)
+
+
+def without_status_of_readier_object(differences: Sequence[Difference]) -> list[Difference]:
+    """Return the differences of one object, without the rest of its status if only this run has made it ready."""
+    readier = [each for each in differences if each.path in _READINESS and not is_harmful(each)]
+    return [each for each in differences if not readier or each in readier or not each.path.startswith("status.")]
 
 
 def is_health_field(difference: Difference) -> bool:

@@ -4,10 +4,13 @@ Steps before the last one are not judged: a program may wait for what a later st
 """
 
 import re
+from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, ObjectId, object_id
 from minik8s.sweep.observation.differences import Difference, Exemptions
+from minik8s.sweep.observation.failures import message_of_json_log_line
+from minik8s.sweep.observation.finding_ids import error_signature
 from minik8s.sweep.observation.outcomes import RunOutcome, StateAfterStep
 
 UNFINISHED = ("waiting", "unready", "read-only")
@@ -29,6 +32,8 @@ def find_problems_in_run(run: RunOutcome, names: NamePatterns, exemptions: Exemp
     """Return the problems of a whole run."""
     ends = map(run.step_end, range(len(run.phases)))
     found = [each for end in ends for each in find_problems_after_step(end, names, exemptions)]
+    if any(each.kind in UNFINISHED for each in found):
+        found = [*_unhandled_exceptions(run, names), *found]
     if any(_waits_for_pods(each) and not exemptions.is_exempt(each) for each in found):
         # Many programs handle the deletion only when the work before it has ended.
         found = [each for each in found if each.kind != "stuck"]
@@ -73,6 +78,24 @@ def _unfinished_work_problems(end: StateAfterStep, names: NamePatterns, exemptio
     ]
     unready = [each for each in (*pods, *resources) if is_ready(each) is False]
     return [Difference("unready", end.phase, object_id(each, names), actual=status_text(each)) for each in unready[:1]]
+
+
+def _unhandled_exceptions(run: RunOutcome, names: NamePatterns) -> list[Difference]:
+    """Return an exception that has occurred repeatedly, if a resource is not ready although all pods are.
+
+    A handler of events fails only while there are events, so that the error does not go on.
+    """
+    phase = min(len(run.steps), len(run.phases)) - 1
+    documents, messages = run.phases[phase], [*map(message_of_json_log_line, run.exceptions)]
+    counts = Counter(map(error_signature, messages))
+    if not all(is_ready(each) for each in documents if each["kind"] == "Pod"):
+        return []
+    return [
+        Difference("unhandled", phase, object_id(resource, names), actual=message)
+        for resource in custom_resources(documents)
+        for message in messages
+        if is_ready(resource) is False and counts[error_signature(message)] > 1
+    ][:1]
 
 
 def _waits_for_pods(problem: Difference) -> bool:

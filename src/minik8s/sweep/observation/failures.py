@@ -17,6 +17,7 @@ _ERROR_LEVEL = re.compile(
 _DEBUG_LEVEL = re.compile(r"""\bDEBUG\b|(level|severity)"?[=:] ?"?debug""")
 _ERROR_WORD = re.compile(r"(?<!\b0 )(error|fail)|exception|cannot|unable|panic", re.IGNORECASE)
 _EXCEPTION = re.compile(r"[\w.]+(Error|Exception)\b")
+_CODE_ERROR = re.compile(r"Observed a panic|NullPointerException|\b(Key|Type|Attribute|Value|Name)Error: ")
 _STACK_FRAME = re.compile(r"\s|Traceback |[\w./-]+\.[\w(*).\[\]]+(\(.*\))?$")
 _VARIABLE = re.compile(r"[0-9a-f-]{36}|\b[0-9a-f]*\d[0-9a-f]*\b|\d+")
 _RETRY = re.compile(r"will try again in (\d+)|Will retry\.")
@@ -58,6 +59,11 @@ def message_of_json_log_line(line: str) -> str:
     exceptions = [each for each in traceback if not _STACK_FRAME.match(each) and _EXCEPTION.match(each)]
     cause = record.get("error") or record.get("err") or "".join((exceptions or traceback)[-1:])
     return f"{str(message).removesuffix('.')}: {cause}" if cause else line
+
+
+def is_error_of_own_code(line: str) -> bool:
+    """Whether a line has an exception that comes from a mistake in the program, and not from a failed request."""
+    return _is_error_line(line) and bool(_CODE_ERROR.search(message_of_json_log_line(line)))
 
 
 def last_error(log: Sequence[str]) -> str:

@@ -13,6 +13,7 @@ from typing import NamedTuple
 import msgspec
 
 from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.sweep.observation.addresses import lost_addresses, with_exchanged_addresses_as_remarks
 from minik8s.sweep.observation.changes import StoreChange
 from minik8s.sweep.observation.comparable_objects import (
     Document,
@@ -25,7 +26,8 @@ from minik8s.sweep.observation.comparable_objects import (
     object_id,
     values_in_most_runs,
 )
-from minik8s.sweep.observation.differences import Difference, Exemptions, is_harmful
+from minik8s.sweep.observation.differences import Difference, Exemptions, is_harmful, without_status_of_readier_object
+from minik8s.sweep.observation.failures import last_error
 from minik8s.sweep.observation.write_loops import find_write_loops
 
 _KEPT_KINDS = frozenset(("Secret", "PersistentVolumeClaim", "PersistentVolume", "Namespace", "Service", "StatefulSet"))
@@ -107,6 +109,10 @@ class RunOutcome:
     """The message of a failed assertion of the user's test."""
     has_simulated_exec: bool = False
     """Whether the programs have run a command in a simulated pod, where it prints nothing."""
+    exceptions: list[str] = field(default_factory=list)
+    """The lines with errors of their own code that the programs have printed before such a command."""
+    is_inactive: bool = False
+    """Whether the programs were restarted, and have not started any watch since."""
     lasted_s: float = 0.0
     timeline: bytes = b""
     """The document for a page about the run, if pages are wanted."""
@@ -217,7 +223,12 @@ class Baseline:
             found += run.judged[phase] if phase in run.judged else self.differences_after_step(phase, documents)
         extra = () if run.judged else count_recreations(run.changes, self.names) - self._recreated
         found += [Difference("recreated", object=each) for each in extra]
+        found += [*lost_addresses(found, run.changes, self.names)]
         found = [each for each in found if not self.exemptions.is_ignored(each)]
+        if run.is_inactive and any(map(is_harmful, found)):  # This explains them, and must not hide among other causes.
+            error = last_error(run.error_log)
+            phase = min(each.phase for each in found if is_harmful(each))
+            found.append(Difference("inactive", phase, actual=error and f": {error}", error=error))
         # A forbidden request would count as the cause of all harm, so an accepted one must not hide that.
         is_hidden = self.exemptions.is_exempt if any(map(is_harmful, found)) else self.exemptions.is_ignored
         found += [each for each in run.forbidden if not is_hidden(each)]
@@ -266,11 +277,13 @@ class Baseline:
                     for path in dict.fromkeys([*before, *after])
                     if before.get(path) != after.get(path)
                 ]
-                changed = [one for one in changed if not self.exemptions.is_ignored(one)]
+                changed = [
+                    one for one in without_status_of_readier_object(changed) if not self.exemptions.is_ignored(one)
+                ]
                 if each not in actual and any(map(is_harmful, changed)):
                     found.append(Difference("missing", phase, each, expected="changed", actual="unchanged"))
                 found += changed
-        return [each for each in found if not self.exemptions.is_ignored(each)]
+        return with_exchanged_addresses_as_remarks([each for each in found if not self.exemptions.is_ignored(each)])
 
     def _compared_fields(self, phase: int, each: ObjectId, one: Fields) -> Fields:
         if (phase, each) in self._only_counted:

@@ -22,7 +22,7 @@ from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.changes import ChangedObjects, RequestLogReader, StoreChange, resource_of
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns
 from minik8s.sweep.observation.differences import Difference, is_harmful
-from minik8s.sweep.observation.failures import RepeatedFailures, error_lines
+from minik8s.sweep.observation.failures import RepeatedFailures, error_lines, is_error_of_own_code
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome, StateAfterStep, write_loop_differences
 from minik8s.sweep.observation.secret_redaction import SharedSecretRedactor
 from minik8s.sweep.runs.settling import (
@@ -134,6 +134,8 @@ class ScenarioRun:
         """Kill the program of a user, or else all, and start them again."""
         self._read_requests()
         self._expect_program_start()
+        has_watches = any("/" not in each for each in self._missing or ())  # The others are Leases.
+        self.outcome.is_inactive = has_watches and len(self._programs.programs) == 1
         users = {program.user for program in self._programs.programs}
         for each in {user} & users or users:
             self._programs.kill_and_restart(each)
@@ -258,8 +260,6 @@ class ScenarioRun:
         phase, documents = len(self.outcome.phases), self.changed_objects()
         left = len(self.outcome.steps) - phase
         failures, outcome = self._failures, self.outcome
-        if self.cluster.record.engine == "fake":
-            outcome.has_simulated_exec |= any(one.resource == "pods/exec" and one.code < 400 for one in self.requests)
         return StateAfterStep(
             phase, left, documents, failures.requests, failures.logged_errors, outcome.has_simulated_exec
         )
@@ -314,6 +314,10 @@ class ScenarioRun:
     def _read_requests(self) -> list[LoggedRequest]:
         new = self._environment.requests.new_requests()
         self.requests += new
+        if self.cluster.record.engine == "fake":
+            self.outcome.has_simulated_exec |= any(one.resource == "pods/exec" and one.code < 400 for one in new)
+        if any(each.verb == "watch" for each in new):
+            self.outcome.is_inactive = False
         if self._missing is not None and self.requests:
             self._missing = self._missing - watches_and_leases_of(new) or None
         return new
@@ -327,6 +331,8 @@ class ScenarioRun:
         if lines := self._programs.new_log_lines():
             self._log += lines
             self.outcome.error_log = error_lines([*self.outcome.error_log, *lines])[:_ERRORS_MAX]
+            if not self.outcome.has_simulated_exec and len(self.outcome.exceptions) < _ERRORS_MAX:
+                self.outcome.exceptions += filter(is_error_of_own_code, lines)
         return lines
 
     def _writers_by_revision(self) -> dict[int, str]:

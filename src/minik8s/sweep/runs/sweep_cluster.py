@@ -147,6 +147,7 @@ class SweepCluster:
             differences[:] = [replace(each, actual=hide(each.actual), error=hide(each.error)) for each in differences]
         outcome.program_events = [each._replace(error=hide(each.error)) for each in outcome.program_events]
         outcome.log, outcome.error_log = [*map(hide, outcome.log)], [*map(hide, outcome.error_log)]
+        outcome.exceptions = [*map(hide, outcome.exceptions)]
         outcome.start_requests, outcome.requests = hidden(outcome.start_requests), hidden(outcome.requests)
         outcome.errors = {phase: [*map(hide, lines)] for phase, lines in outcome.errors.items()}
         outcome.refused = {phase: hidden(requests) for phase, requests in outcome.refused.items()}

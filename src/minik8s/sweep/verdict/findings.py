@@ -7,7 +7,7 @@ import msgspec
 
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.sweep.disturbances.catalog import describe_cause
-from minik8s.sweep.disturbances.disturbance import UNANSWERED, Disturbance
+from minik8s.sweep.disturbances.disturbance import IDLE_RECREATED, UNANSWERED, Disturbance
 from minik8s.sweep.observation.differences import Difference, main_difference
 from minik8s.sweep.observation.failures import is_refused, message_of_json_log_line
 from minik8s.sweep.observation.outcomes import RunOutcome
@@ -19,6 +19,11 @@ _CONDITION = re.compile(r"status\.conditions\[([^\]]+)\]\.status")
 _CLAUSES = {
     "forbidden": "the program requests `{path} {object}`, which the roles of {actual} do not allow",
     "panicked": "the program crashes: {actual}",
+    "inactive": "the program does not start its watches again{actual}",
+    "unhandled": "{object} does not become ready, and the program logs an exception: {actual}",
+    "revived": "{object} is created again and again while its owner waits for its deletion",
+    "reassigned": "{object} loses its address {expected} to another one",
+    "exchanged": "{object} gets the address of another one",
     "invalid": "an object cannot be created, and the program does not report it: {actual}",
     "unrepaired": "{object} is not repaired {actual}",
     "abandoned": "{object} is not repaired {actual}",
@@ -76,7 +81,7 @@ def build_finding(
     disturbance: Disturbance, differences: list[Difference], outcome: RunOutcome, seen: int, runs: int
 ) -> Finding:
     """Return the finding that `seen` of `runs` runs with this disturbance have shown, the last one with `outcome`."""
-    if (last := disturbance.then or disturbance).moment.verb:
+    if (last := disturbance.then or disturbance).moment.verb and last.kind != IDLE_RECREATED:
         requests = requests_around_disturbance(requests_of(outcome, last), last)
     else:
         requests = requests_since(outcome.requests, outcome.disturbed_at)
@@ -136,7 +141,7 @@ def describe_difference(one: Difference) -> str:
         case "unready":
             return f"{one.object} does not become ready: {shorten_line(one.actual)}"
     if clause := _CLAUSES.get(one.kind):
-        return clause.format(object=one.object, path=one.path, actual=shorten_line(one.actual))
+        return clause.format(object=one.object, path=one.path, expected=one.expected, actual=shorten_line(one.actual))
     return _describe_change(one)
 
 

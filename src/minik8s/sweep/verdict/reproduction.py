@@ -8,6 +8,7 @@ from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, field
 from math import comb
 
+from minik8s.sweep.disturbances.catalog import INJECTIONS
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.observation.differences import Difference, main_difference, root_cause_sort_key
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
@@ -25,10 +26,19 @@ def effect_key(difference: Difference) -> Effect:
     target = difference.object.kind, difference.object.name  # Programs treat their copies in all namespaces alike.
     if difference.kind in ("extra", "created"):  # It depends on the time whether an additional object is still there.
         return "additional", target
+    if difference.kind == "revived":  # It depends on the time whether the garbage collector wins at last.
+        return "endless", target
+    if difference.kind == "inactive":  # Its consequences can show at any step.
+        return difference.kind
     if difference.kind in ("endless", "outdated"):  # One cause affects many fields.
         return difference.kind, target
     actual = difference.actual if difference.kind == "changed" else ""
     return difference.kind, difference.phase, target, difference.path, actual
+
+
+def _group_key(disturbance: Disturbance, effect: Effect) -> tuple[Effect, bool]:
+    """A change of the spec involves no failure, so it has another cause than a failure with the same effect."""
+    return effect, INJECTIONS[disturbance.kind].group == "spec"
 
 
 def probability_at_least(seen: int, runs: int, chance: float) -> float:
@@ -75,7 +85,7 @@ class ReproductionTracker:
         self._baseline, self._undisturbed = baseline, len(undisturbed)
         self._order = {each: number for number, each in enumerate(order)}
         self._missing = {*order}  # disturbances without a first run
-        self._groups: dict[Effect, _EffectGroup] = {}
+        self._groups: dict[tuple[Effect, bool], _EffectGroup] = {}
         self._tolerated: dict[str, list[Finding]] = {}  # by their IDs
         self._known: set[tuple[Disturbance, Effect]] = set()
         self._by_chance = Counter(
@@ -132,7 +142,7 @@ class ReproductionTracker:
         effect = effect_key(main_difference(differences))
         if (disturbance, effect) not in self._known:
             self._known.add((disturbance, effect))
-            group = self._groups.setdefault(effect, _EffectGroup(self._by_chance[effect]))
+            group = self._groups.setdefault(_group_key(disturbance, effect), _EffectGroup(self._by_chance[effect]))
             trial = ReproductionTrial(disturbance, effect, differences, outcome)
             if main_difference(differences).kind == "forbidden" and not group.cause:
                 group.cause = trial  # One such request proves that the permission is missing.
@@ -141,7 +151,7 @@ class ReproductionTracker:
 
     def _judge_trial(self, trial: ReproductionTrial) -> bool:
         """Decide about a disturbance when all its repetitions have ended. Returns whether it is a cause."""
-        group = self._groups[trial.effect]
+        group = self._groups[_group_key(trial.disturbance, trial.effect)]
         if trial in group.trials and not (trial.seen or trial.error):
             group.trials.remove(trial)
             group.unconfirmed.append(trial)

@@ -1,0 +1,45 @@
+"""A write that the programs repeat many times hangs, and then fails, as when the store has no leader.
+
+Each further event hides a dropped error, so only that of the last write matters. Its number differs from run to run.
+But while the first write hangs, the other objects reach their end. The next write is then the last one.
+"""
+
+from collections.abc import Iterator
+from typing import ClassVar
+
+from msgspec.structs import replace
+
+from minik8s.api.fault_injection.faults import Fault
+from minik8s.sweep.disturbances.api_faults import FaultyRequest
+from minik8s.sweep.disturbances.disturbance import OCCURRENCES_MAX, SLOW_S, Disturbance
+from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
+
+_TIMES = 3
+_HANGS_S = 4.0
+
+
+class TimedOutWrite(FaultyRequest):
+    """A write that has more occurrences than the other kinds disturb."""
+
+    kinds: ClassVar = {"timed-out": f"{{request}} fails {_TIMES} times with the status 500, each after {_HANGS_S:g} s"}
+    group, is_refusal = "cluster", True
+
+    @classmethod
+    def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
+        for each in undisturbed.first_step_writes if undisturbed.primary_objects else ():
+            if each.number == OCCURRENCES_MAX and each.verb in ("update", "patch"):
+                yield Disturbance("timed-out", replace(each, number=1))
+
+    def planned_fault(self) -> Fault:
+        moment = self.disturbance.moment
+        return Fault("error", moment.request_filter, times=_TIMES, skip=moment.number - 1)
+
+    def inject(self) -> None:
+        super().inject()
+        self.run.inject_fault(replace(self.planned_fault(), kind="slow", delay_s=_HANGS_S), self._injected)
+
+    def poll(self, now_s: float) -> bool:
+        if (hits := self.hit_count) > self._hits:
+            self._hits, self._last_hit_s = hits, now_s
+        is_hanging = hits > 0 and now_s < self._last_hit_s + _HANGS_S + SLOW_S
+        return is_hanging or super().poll(now_s)
