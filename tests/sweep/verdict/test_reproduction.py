@@ -125,3 +125,11 @@ def test_a_failure_does_not_hide_a_change_of_the_spec_with_the_same_effect() -> 
     while repeat(tried):
         pass
     assert [cause.disturbance for cause, _, _ in tried.confirmed_causes] == [SLOW, updated]
+
+
+def test_a_finding_shows_the_run_that_has_waited_for_the_recovery() -> None:
+    tried, patient = trials(*["Running"] * 5), run("Pending")
+    tried.add_first_run(SLOW, run("Pending"))
+    ((trial, _),) = tried.next_repetitions()
+    tried.add_repetition(trial, patient)
+    assert repeat(tried) and trial.outcome is patient

@@ -56,7 +56,7 @@ class Finding(msgspec.Struct):
     prevented: int = 0
     """For a problem without a disturbance: the number of disturbances that have prevented it."""
     outcome: RunOutcome = msgspec.field(default_factory=RunOutcome)
-    """The last run that has shown the problem."""
+    """The run that shows the problem best."""
     errors: list[str] = msgspec.field(default_factory=list)
     """The errors that the programs have printed in that run, and do not print in a run without the problem."""
     hide: Callable[[str], str] = str
@@ -80,7 +80,7 @@ class Finding(msgspec.Struct):
 def build_finding(
     disturbance: Disturbance, differences: list[Difference], outcome: RunOutcome, seen: int, runs: int
 ) -> Finding:
-    """Return the finding that `seen` of `runs` runs with this disturbance have shown, the last one with `outcome`."""
+    """Return the finding that `seen` of `runs` runs with this disturbance have shown, one of them with `outcome`."""
     if (last := disturbance.then or disturbance).moment.verb and last.kind != IDLE_RECREATED:
         requests = requests_around_disturbance(requests_of(outcome, last), last)
     else:

@@ -127,9 +127,9 @@ class ReproductionTracker:
         if trial.effect in map(effect_key, differences):
             trial.seen += 1
             best = main_difference(differences)
-            if effect_key(best) == trial.effect and root_cause_sort_key(best) <= root_cause_sort_key(
-                main_difference(trial.differences)
-            ):
+            rank, known_rank = root_cause_sort_key(best), root_cause_sort_key(main_difference(trial.differences))
+            # Only the first of these runs has waited for the retries of the programs, so it explains more.
+            if effect_key(best) == trial.effect and (rank < known_rank or (rank == known_rank and trial.seen == 1)):
                 trial.differences, trial.outcome = differences, outcome
         elif self._baseline.exemptions.is_failure(differences):
             # The first run has ended at a difference from which the programs recover. This one has come further.
