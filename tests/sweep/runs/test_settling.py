@@ -30,10 +30,12 @@ def settle(
     *,
     running_share: float = 1.0,
     delay_s: float = 0.0,
+    usual_creations: int = 1000,
 ) -> tuple[WaitDecision, int]:
     """Poll ten times a second, and return the decision with its time in whole seconds."""
     now_s = 0.0
-    settling = SettleDetector(TIMEOUTS, ActivityTracker(TIMEOUTS), now_s, goal and (lambda: goal(now_s)), delay_s)
+    compare = goal and (lambda: goal(now_s))
+    settling = SettleDetector(TIMEOUTS, ActivityTracker(TIMEOUTS), now_s, compare, delay_s, usual_creations)
     for poll in count(1):
         now_s = poll / 10
         decision = settling.decide(ActivitySample(now_s, running_share / 10, **observe(now_s)))
@@ -118,3 +120,11 @@ def test_rollout_is_not_mistaken_for_a_write_loop() -> None:
 
 def test_endless_object_creation_is_reported_as_never_settling() -> None:
     assert settle(lambda now_s: change(now_s, str(now_s))) == (WaitDecision.ENDLESS, 33)
+
+
+@pytest.mark.parametrize(("usual", "end"), [(3, (WaitDecision.ENDLESS, 20)), (20, (WaitDecision.REACHED, 28))])
+def test_far_more_creations_than_usual_are_a_loop(usual: int, end: tuple[WaitDecision, int]) -> None:
+    def create(now_s: float) -> dict[str, Any]:
+        return {"changes": [StoreChange(str(now_s), b"{}", True, 1, now_s)]} if now_s < 25 else {}
+
+    assert settle(create, usual_creations=usual) == end

@@ -160,6 +160,8 @@ class Baseline:
         self._recreated = Counter({each: _median([run[each] for run in recreated]) for each in objects})
         created = [count_creations(run.changes, self.names) for run in runs]
         self._created = {each: most_common([run[each] for run in created]) for each in {*chain(*created)}}
+        self.creations = max(run.total() for run in created)
+        """The greatest number of objects that one of the runs has created."""
         self.phases: list[dict[ObjectId, Sequence[Fields]]] = []
         self._masked: set[tuple[int, ObjectId, str]] = set()
         self._uncounted: set[tuple[int, ObjectId]] = set()

@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import partial
+from math import inf
 from time import monotonic, sleep
 
 from msgspec.structs import replace
@@ -267,7 +268,8 @@ class ScenarioRun:
     def _poll_until_settled(self, compare: Callable[[], GoalMatch] | None, *, has_events: bool = True) -> WaitDecision:
         """Poll until the run has settled, or never will. Before the first step, there are no events to come late."""
         delay_s = self._injection.delay_s if self._injection and has_events else 0.0
-        settling = SettleDetector(self._timeouts, self._patience, monotonic(), compare, delay_s)
+        creations = self._baseline.creations if self._baseline else inf
+        settling = SettleDetector(self._timeouts, self._patience, monotonic(), compare, delay_s, creations)
         self._environment.passed_s()
         decision = WaitDecision.WAIT
         while decision in (WaitDecision.WAIT, WaitDecision.SYNC):

@@ -7,6 +7,7 @@ time. Real time counts for long waits, which are for the pauses between the retr
 from collections import Counter
 from collections.abc import Callable, Hashable, Sequence
 from enum import Enum, auto
+from math import inf
 
 import msgspec
 
@@ -24,6 +25,8 @@ _BUSY_S = 120.0
 _COMPARE_EVERY_S = 2.0
 """Programs can also reach a goal by no longer failing, which changes no object."""
 _LOOP_CHANGES = 25
+_LOOP_CREATIONS, _LOOP_CREATIONS_FACTOR = 100, 20
+"""New objects count as progress, until there are this many of them, and this many times the usual number."""
 _USUAL_CHANGES = 8
 """The first changes of an object always count as progress, so that most changes need not be decoded."""
 
@@ -120,8 +123,13 @@ class SettleDetector:
         now_s: float,
         goal: Callable[[], GoalMatch] | None = None,
         delay_s: float = 0.0,
+        usual_creations: float = inf,
     ) -> None:
-        """`delay_s`: for this time after a change, nothing may happen only because of the disturbance."""
+        """`delay_s`: for this time after a change, nothing may happen only because of the disturbance.
+
+        `usual_creations`: how many objects an undisturbed run creates.
+        """
+        self._creations_left = max(_LOOP_CREATIONS, _LOOP_CREATIONS_FACTOR * usual_creations)
         self._timeouts, self._patience, self._goal, self._delay_s = timeouts, patience, goal, delay_s
         self._long_s = delay_s + (timeouts.recover_s if goal else timeouts.settle_s)
         self._begun_s = self._active_s = self._progress_s = now_s  # real times
@@ -175,7 +183,8 @@ class SettleDetector:
             self._repeated += 1
             self._counts[change.key] += 1
             state = state_fingerprint(change) if self._counts[change.key] > _USUAL_CHANGES else change
-            if state not in self._states:
+            self._creations_left -= change.is_new
+            if state not in self._states and self._creations_left >= 0:
                 self._states.add(state)
                 self._repeated, self._progress_s = 0, sample.now_s
         is_long = sample.now_s - self._progress_s >= self._timeouts.loop_s
