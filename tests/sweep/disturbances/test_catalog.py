@@ -370,8 +370,9 @@ def test_only_a_deliberate_denial_of_a_namesake_is_no_failure(error: str, is_kep
 
 
 def test_a_write_times_out_only_if_it_has_many_occurrences() -> None:
+    conflict = LoggedRequest("update", "websites/status", "default", "web", code=409)
     for count in (2, 3):
-        ids = planned(undisturbed(*[write("update", "websites/status")] * count))
+        ids = planned(undisturbed(*[conflict, conflict, conflict, write("update", "websites/status")] * count))
         assert ("timed-out:update:websites/status:default/web:1" in ids) == (count == 3)
 
 

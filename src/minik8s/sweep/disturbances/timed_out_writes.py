@@ -4,6 +4,7 @@ Each further event hides a dropped error, so only that of the last write matters
 But while the first write hangs, the other objects reach their end. The next write is then the last one.
 """
 
+from collections import Counter
 from collections.abc import Iterator
 from typing import ClassVar
 
@@ -11,24 +12,33 @@ from msgspec.structs import replace
 
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.sweep.disturbances.api_faults import FaultyRequest
-from minik8s.sweep.disturbances.disturbance import OCCURRENCES_MAX, SLOW_S, Disturbance
+from minik8s.sweep.disturbances.disturbance import SLOW_S, Disturbance, DisturbanceTarget, is_ignored_resource
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
+from minik8s.sweep.observation.comparable_objects import values_in_most_runs
 
 _TIMES = 3
 _HANGS_S = 4.0
 
 
 class TimedOutWrite(FaultyRequest):
-    """A write that has more occurrences than the other kinds disturb."""
+    """An update or a patch that the programs make several times in the first step."""
 
     kinds: ClassVar = {"timed-out": f"{{request}} fails {_TIMES} times with the status 500, each after {_HANGS_S:g} s"}
     group, is_refusal = "cluster", True
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
-        for each in undisturbed.first_step_writes if undisturbed.primary_objects else ():
-            if each.number == OCCURRENCES_MAX and each.verb in ("update", "patch"):
-                yield Disturbance("timed-out", replace(each, number=1))
+        repeated = []
+        for run in undisturbed.runs if undisturbed.primary_objects else ():
+            counts = Counter(
+                DisturbanceTarget(
+                    each.verb, each.resource, each.namespace, undisturbed.names.name_pattern(each.name), 1
+                )
+                for each in run.requests[: run.first_step_requests]
+                if each.verb in ("update", "patch") and each.has_changed and not is_ignored_resource(each.resource)
+            )
+            repeated.append([each for each, count in counts.items() if count >= _TIMES])
+        yield from (Disturbance("timed-out", each) for each in values_in_most_runs(repeated))
 
     def planned_fault(self) -> Fault:
         moment = self.disturbance.moment
