@@ -418,3 +418,14 @@ def test_injected_spec_changes_do_not_count_as_writes_of_the_program(monkeypatch
 def test_shard_without_disturbances_is_incomplete() -> None:
     results = [swept(lambda *_: outcome(), only=[SLOW], shard=Shard(number, 2)) for number in (1, 2)]
     assert sorted((each.disturbances, each.is_complete) for each in results) == [(0, False), (1, True)]
+
+
+def test_a_finding_that_survives_a_patient_run_ends_the_sweep_at_once() -> None:
+    def program(_: Disturbance | None, timeouts: RunTimeouts) -> RunOutcome:
+        errors = ["ERROR no metrics"] if timeouts.recover_s > RunTimeouts().recover_s else []
+        return replace(
+            outcome("Pending"), exceptions=["KeyError: 'a'"] * 2, errors={0: errors}, has_simulated_exec=True
+        )
+
+    pool = InstantPool(program)
+    assert ([each.id for each in swept(pool).findings], len(pool.runs)) == (["unhandled:Website:web"], 6)

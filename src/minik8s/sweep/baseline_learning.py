@@ -109,7 +109,9 @@ class BaselineLearner:
         self.report(f"one more run waits up to {wait_s:.0f} s for this to pass")
         self._goal, self.timeouts = NoProblemsGoal(learned.baseline), replace(self.timeouts, recover_s=wait_s)
         left = {each.id for each in problems_in_most_runs(learned.baseline, self._run_undisturbed(1))}
-        if all(each.id in left for each in problems):
+        # Findings end the sweep. It does not matter then how a program that waits for its pods shows this.
+        findings = [each for each in problems if each.differences[0].kind not in UNFINISHED]
+        if all(each.id in left for each in findings or problems):
             self._goal = None
         return self._goal is not None
 
