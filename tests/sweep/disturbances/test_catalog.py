@@ -16,6 +16,7 @@ from minik8s.sweep.disturbances.catalog import (
     plan_all_disturbances,
     sort_likeliest_first,
 )
+from minik8s.sweep.disturbances.denied_requests import RefusedRead
 from minik8s.sweep.disturbances.early_user_changes import (
     RecreationDuringReconcile,
     SpecChangeDuringReconcile,
@@ -410,3 +411,19 @@ def test_an_object_with_another_hash_takes_the_place_of_the_usual_one(name: str,
         Difference("extra", 0, ObjectId(("ConfigMap", "default", "web-*")), expected="0", actual="1"),
     ]
     assert len(recreation.relevant_differences(StateAfterStep(0, 1, []), differences)) == count
+
+
+@pytest.mark.parametrize("has_recovered", [True, False])
+def test_a_step_is_repeated_while_a_webhook_refuses_it_because_of_a_failed_read(has_recovered: bool) -> None:
+    run = Mock(undisturbed=undisturbed(), outcome=RunOutcome())
+    hits = run.inject_fault.return_value.hits = []
+
+    def apply() -> None:
+        if len(hits) < 3 or not has_recovered:
+            run.outcome.failure = "the webhook has denied the request"
+        hits.extend(["list"] * (len(hits) < 3))
+
+    refusal = RefusedRead(parse_disturbance("unreadable:list:pods:default/:1"), run)
+    refusal.before_steps()
+    refusal.run_step(0, apply)
+    assert bool(run.outcome.failure) != has_recovered

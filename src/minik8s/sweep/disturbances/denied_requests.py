@@ -1,6 +1,6 @@
 """The cluster refuses a request for a while: the creation of an object, as a quota or a policy does, or a read."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import ClassVar
 
 from msgspec.structs import replace
@@ -68,6 +68,14 @@ class RefusedRead(FaultyRequest):
             found += [*made, *(replace(each, number=2) for each in made if made.count(each) > 1)]
             reads.append([each for each in found if not is_ignored_resource(each.resource)])
         yield from (Disturbance("unreadable", each) for each in values_in_most_runs(reads))
+
+    def run_step(self, phase: int, step: Callable[[], None]) -> None:
+        """A webhook that cannot read refuses the user's request. The user then repeats it."""
+        hits = self.hit_count
+        step()
+        while self.run.outcome.failure and hits < self.hit_count:
+            self.run.outcome.failure, hits = "", self.hit_count
+            step()
 
     def planned_fault(self) -> Fault:
         moment = self.disturbance.moment
