@@ -142,4 +142,5 @@ def test_the_status_of_a_resource_that_only_then_becomes_ready_does_no_harm() ->
 
     baseline = Baseline([website("False", 0)] * 2)
     assert not Exemptions().is_failure(baseline.differences(website("True", 2)))
+    assert not Exemptions().is_failure(baseline.differences(website("Degraded", 1)))
     assert Exemptions().is_failure(baseline.differences(website("False", 2)))

@@ -114,7 +114,7 @@ def is_harmful(difference: Difference) -> bool:
     if path.startswith(("metadata.annotations.", "metadata.labels.")):
         return bool(expected) and _NUMBER.sub("0", expected) != _NUMBER.sub("0", actual)
     # The undisturbed runs have not come as far. After a later step, the condition may be outdated instead.
-    if path in _READINESS and actual == '"True"' and not difference.phase:
+    if path in _READINESS and (actual == '"True"' or not expected) and not difference.phase:
         return False
     if not path.startswith("status.") or _STATE.search(path):
         return True
@@ -123,7 +123,7 @@ def is_harmful(difference: Difference) -> bool:
 
 
 def without_status_of_readier_object(differences: Sequence[Difference]) -> list[Difference]:
-    """Return the differences of one object, without the rest of its status if only this run has made it ready."""
+    """Return the differences of one object, without the rest of its status if it only gets further in this run."""
     readier = [each for each in differences if each.path in _READINESS and not is_harmful(each)]
     return [each for each in differences if not readier or each in readier or not each.path.startswith("status.")]
 
