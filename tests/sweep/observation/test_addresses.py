@@ -9,9 +9,10 @@ from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
 from minik8s.sweep.verdict.findings import describe_effect
 
 
-def service(name: str, number: int) -> Document:
+def service(name: str, number: int, uid: str = "") -> Document:
     ingress = [{"ip": f"192.0.2.{number}", "ipMode": "VIP"}]
-    return {"kind": "Service", "metadata": {"name": name}, "status": {"loadBalancer": {"ingress": ingress}}}
+    metadata = {"name": name, "uid": uid or name}
+    return {"kind": "Service", "metadata": metadata, "status": {"loadBalancer": {"ingress": ingress}}}
 
 
 def harm(web: int, api: int, *earlier: Document) -> str:
@@ -27,6 +28,11 @@ def test_another_order_of_the_allocation_does_no_harm() -> None:
 
 def test_an_address_that_goes_to_another_object_is_lost() -> None:
     assert harm(2, 1, service("web", 1)) == "Service web loses its address 192.0.2.1 to another one"
+
+
+def test_neither_a_deleted_namesake_nor_a_later_step_shows_a_loss() -> None:
+    assert not harm(2, 1, service("web", 1, "deleted"))
+    assert not harm(2, 1, service("web", 2), service("web", 1))
 
 
 def test_a_leaked_or_shared_address_does_harm() -> None:

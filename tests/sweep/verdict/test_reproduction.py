@@ -1,5 +1,7 @@
 """Which disturbed runs are repeated, and what counts as a cause."""
 
+import pytest
+
 from minik8s.sweep.disturbances.catalog import parse_disturbance
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.observation.comparable_objects import ObjectId
@@ -110,9 +112,10 @@ def test_probability_of_a_chance_result_is_calculated() -> None:
     assert round(probability_at_least(2, 3, 0.5), 9) == 0.5
 
 
-def test_a_forbidden_request_needs_no_repetition() -> None:
+@pytest.mark.parametrize("kind", ["forbidden", "reassigned"])
+def test_a_forbidden_request_or_a_lost_address_needs_no_repetition(kind: str) -> None:
     tried, outcome = trials(*["Running"] * 5), run()
-    outcome.forbidden = [Difference("forbidden", 0, ObjectId(("services", "", "")), "patch")]
+    outcome.forbidden = [Difference(kind, 0, ObjectId(("services", "", "")), "patch")]
     tried.add_first_run(SLOW, outcome)
     assert (repeat(tried), [cause.disturbance for cause, _, _ in tried.confirmed_causes]) == ([], [SLOW])
 

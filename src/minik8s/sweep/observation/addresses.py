@@ -3,12 +3,13 @@
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from itertools import takewhile
 
 import msgspec
 from msgspec.structs import replace
 
 from minik8s.sweep.observation.changes import StoreChange
-from minik8s.sweep.observation.comparable_objects import NamePatterns, object_id
+from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, object_id
 from minik8s.sweep.observation.differences import Difference
 
 _ADDRESS = re.compile(r"(?<![\w.:])(?:\d{1,3}(?:\.\d{1,3}){3}|[0-9a-f]{1,4}(?::[0-9a-f]{0,4}){2,7})(?![\w.])")
@@ -24,14 +25,24 @@ def with_exchanged_addresses_as_remarks(differences: Sequence[Difference]) -> li
 
 
 def lost_addresses(
-    differences: Sequence[Difference], changes: Sequence[StoreChange], names: NamePatterns
+    differences: Sequence[Difference],
+    phases: Sequence[Sequence[Document]],
+    changes: Sequence[StoreChange],
+    names: NamePatterns,
 ) -> Iterator[Difference]:
     """Yield the objects that have had their usual address before they got that of another object."""
     for each in (each for each in differences if each.kind == "exchanged" and _ADDRESS.search(each.expected)):
-        versions = (msgspec.json.decode(change.value) for change in changes if change.value)
-        own = (names.masked_fields(one) for one in versions if object_id(one, names) == each.object)
-        if any(fields.get(each.path) == each.expected for fields in own):
+        ends = (one for one in phases[each.phase] if object_id(one, names) == each.object)
+        earlier = (version for end in ends for version in _earlier_versions(end, changes))
+        if any(names.masked_fields(version).get(each.path) == each.expected for version in earlier):
             yield Difference("reassigned", each.phase, each.object, expected=each.expected.strip('"'))
+
+
+def _earlier_versions(end: Document, changes: Sequence[StoreChange]) -> list[Document]:
+    """Return the versions of an object before it got its status, without those of a deleted namesake."""
+    versions = [msgspec.json.decode(change.value) for change in changes if change.value]
+    own = [each for each in versions if each["metadata"].get("uid") == end["metadata"].get("uid")]
+    return [*takewhile(lambda each: each.get("status") != end.get("status"), own)]
 
 
 def _has_address(difference: Difference) -> bool:

@@ -225,7 +225,7 @@ class Baseline:
             found += run.judged[phase] if phase in run.judged else self.differences_after_step(phase, documents)
         extra = () if run.judged else count_recreations(run.changes, self.names) - self._recreated
         found += [Difference("recreated", object=each) for each in extra]
-        found += [*lost_addresses(found, run.changes, self.names)]
+        found += [*lost_addresses(found, run.phases, run.changes, self.names)]
         found = [each for each in found if not self.exemptions.is_ignored(each)]
         if run.is_inactive and any(map(is_harmful, found)):  # This explains them, and must not hide among other causes.
             error = last_error(run.error_log)

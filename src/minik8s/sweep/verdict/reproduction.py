@@ -17,6 +17,8 @@ from minik8s.sweep.verdict.findings import Finding, build_finding
 _CHANCE_MAX = 0.01
 """A cause is accepted if its repetitions would show the result by chance with less than this probability."""
 _REPETITIONS_MAX = 10
+_PROVEN_AT_ONCE = ("forbidden", "reassigned")
+"""Kinds of differences that have happened, so that neither a slow run nor a later recovery excuses them."""
 
 Effect = Hashable
 
@@ -144,8 +146,8 @@ class ReproductionTracker:
             self._known.add((disturbance, effect))
             group = self._groups.setdefault(_group_key(disturbance, effect), _EffectGroup(self._by_chance[effect]))
             trial = ReproductionTrial(disturbance, effect, differences, outcome)
-            if main_difference(differences).kind == "forbidden" and not group.cause:
-                group.cause = trial  # One such request proves that the permission is missing.
+            if main_difference(differences).kind in _PROVEN_AT_ONCE and not (group.cause or group.by_chance):
+                group.cause = trial
             else:
                 group.trials.append(trial)
 
