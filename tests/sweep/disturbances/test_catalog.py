@@ -427,3 +427,14 @@ def test_a_step_is_repeated_while_a_webhook_refuses_it_because_of_a_failed_read(
     refusal.before_steps()
     refusal.run_step(0, apply)
     assert bool(run.outcome.failure) != has_recovered
+
+
+def test_a_foreground_deletion_is_held_for_a_while_if_objects_can_prolong_it() -> None:
+    run = Mock(undisturbed=undisturbed(), outcome=RunOutcome())
+    run.undisturbed.runs[0].phases[0][1]["metadata"]["ownerReferences"][0]["blockOwnerDeletion"] = True
+    run.events.return_value, run.client.get.return_value, run.client.create.side_effect = [], WEBSITE, lambda one: one
+    deletion = ForegroundDeletion(parse_disturbance("foreground-deletion"), run)
+    deletion.run_step(1, lambda: None)
+    assert [deletion.poll(now_s) for now_s in (0.0, float("inf"))] == [True, False]
+    holder, patch = run.client.patch.call_args.args
+    assert (holder["metadata"]["ownerReferences"][0]["uid"], patch) == ("Website", {"metadata": {"finalizers": None}})

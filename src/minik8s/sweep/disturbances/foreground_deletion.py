@@ -2,16 +2,20 @@
 
 from collections import Counter
 from collections.abc import Callable, Iterator
+from time import monotonic
 from typing import ClassVar
 
 from minik8s.sweep.disturbances.disturbance import Disturbance
+from minik8s.sweep.disturbances.field_values import MARK
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
+from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.setup.scenario import has_created_object
 
+_HELD_S = 5.0
 _CREATIONS_MAX = 2
 """A program whose cache is late may create an object again before it sees that the owner is being deleted."""
 
@@ -21,6 +25,8 @@ class ForegroundDeletion(ExternalChangeInjection):
 
     kinds: ClassVar = {"foreground-deletion": "the resource is deleted in the foreground"}
     group = "user"
+    _holder: Document | None = None
+    _held_s = 0.0
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
@@ -34,10 +40,32 @@ class ForegroundDeletion(ExternalChangeInjection):
             return
         self.mark_disturbed()
         try:
+            self._hold_deletion()
             for each in self.run.undisturbed.manifest_objects:
                 self.run.client.delete(each, propagation="Foreground")
         except RequestDeniedByCluster as error:
             self.end_run_as_not_injectable(f"the cluster does not allow it: {error}")
+
+    def poll(self, now_s: float) -> bool:
+        if self._holder and now_s > self._held_s + _HELD_S:
+            self.run.client.patch(self._holder, {"metadata": {"finalizers": None}})
+            self._holder = None
+        return bool(self._holder)
+
+    def _hold_deletion(self) -> None:
+        """Give the resource a dependent that takes time to vanish, as a real pod does."""
+        undisturbed = self.run.undisturbed
+        is_needed = any(map(_blocks_owner_deletion, undisturbed.created_objects.values()))
+        if is_needed and (resource := self.run.client.get(undisturbed.primary_objects[0])):
+            owner = {key: resource[key] for key in ("apiVersion", "kind")} | {"blockOwnerDeletion": True}
+            metadata = {
+                "name": MARK,
+                "namespace": resource["metadata"].get("namespace", "default"),
+                "finalizers": [f"minik8s.io/{MARK}"],
+                "ownerReferences": [owner | {key: resource["metadata"][key] for key in ("name", "uid")}],
+            }
+            self._holder = self.run.client.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata})
+            self._held_s = monotonic()
 
     def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         return [*(self._revived_objects(end.phase) if self.hit_count else ()), *super().judge_step(end, differences)]
@@ -51,6 +79,10 @@ class ForegroundDeletion(ExternalChangeInjection):
             if has_created_object(each) and each.at > self.run.outcome.disturbed_at
         )
         for each, document in undisturbed.created_objects.items():
-            is_blocking = any(one.get("blockOwnerDeletion") for one in document["metadata"].get("ownerReferences", ()))
-            if is_blocking and creations[undisturbed.resource_of(each.kind), each[1], each.name] > _CREATIONS_MAX:
+            count = creations[undisturbed.resource_of(each.kind), each[1], each.name]
+            if _blocks_owner_deletion(document) and count > _CREATIONS_MAX:
                 yield Difference("revived", phase, each)
+
+
+def _blocks_owner_deletion(document: Document) -> bool:
+    return any(each.get("blockOwnerDeletion") for each in document["metadata"].get("ownerReferences", ()))
