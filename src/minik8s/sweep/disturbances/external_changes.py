@@ -4,6 +4,7 @@ Many programs leave some objects alone on purpose. So an object that is not repa
 reconciliation repairs it: the program wants the object as it was, and has missed its change.
 """
 
+from base64 import b64encode
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any, ClassVar
@@ -30,7 +31,8 @@ _IMAGES = (
     ("spec", "containers", "0", "image"),
 )
 _MAPS = (("data",), ("spec", "selector"), ("spec", "selector", "matchLabels"))
-_ENCODED_MARK = "bWluaWs4cy1zd2VlcA=="
+_SECRET_VALUE = b64encode(f"edited by {MARK}".encode()).decode()
+"""It differs from the mark, as reports hide the values of Secrets wherever they occur."""
 
 
 def field_to_edit(document: Document) -> Path | None:
@@ -145,7 +147,7 @@ class ObjectEditInjection(ObjectDeletionInjection):
     def damage_object(self, document: Document) -> None:
         if not (path := field_to_edit(document)):
             raise RequestDeniedByCluster("the object has no field that can be edited")
-        value = _ENCODED_MARK if document["kind"] == "Secret" else MARK
+        value = _SECRET_VALUE if document["kind"] == "Secret" else MARK
         self.run.client.patch(document, merge_patch(document, path, value))
         self._edit = document, path, value
 
