@@ -15,7 +15,8 @@ from minik8s.sweep.baseline_learning import SweepError, describe_usual_writes
 from minik8s.sweep.disturbances.catalog import parse_disturbance
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.observation.changes import StoreChange
-from minik8s.sweep.observation.differences import Exemptions
+from minik8s.sweep.observation.comparable_objects import ObjectId
+from minik8s.sweep.observation.differences import Difference, Exemptions
 from minik8s.sweep.observation.outcomes import ProgramEvent, RunOutcome
 from minik8s.sweep.observation.secret_redaction import SharedSecretRedactor
 from minik8s.sweep.reports.text import format_report
@@ -429,3 +430,11 @@ def test_a_finding_that_survives_a_patient_run_ends_the_sweep_at_once() -> None:
 
     pool = InstantPool(program)
     assert ([each.id for each in swept(pool).findings], len(pool.runs)) == (["unhandled:Website:web"], 6)
+
+
+def test_an_object_that_prolongs_a_deletion_explains_a_loop_better_than_its_consequences() -> None:
+    def program(disturbance: Disturbance | None, _: RunTimeouts) -> RunOutcome:
+        revived = Difference("revived", 0, ObjectId(("Secret", "default", "web")))
+        return replace(looping(), judged={0: [revived]}) if disturbance == SLOW else outcome()
+
+    assert [each.id for each in swept(program).findings] == ["revived:Secret:web"]

@@ -1,6 +1,7 @@
 """What the classes of disturbances plan, and how they tell harm from what a program intends."""
 
 import json
+from base64 import b64decode
 from dataclasses import replace
 from typing import Any
 from unittest.mock import Mock
@@ -22,7 +23,7 @@ from minik8s.sweep.disturbances.early_user_changes import (
     SpecChangeDuringReconcile,
     missed_spec_change_effects,
 )
-from minik8s.sweep.disturbances.external_changes import PodEvictionInjection, field_to_edit
+from minik8s.sweep.disturbances.external_changes import ObjectEditInjection, PodEvictionInjection, field_to_edit
 from minik8s.sweep.disturbances.failing_pods import is_failing
 from minik8s.sweep.disturbances.faults_during_recovery import RecoveryFaultPlanner
 from minik8s.sweep.disturbances.field_values import alternative_string
@@ -430,11 +431,19 @@ def test_a_step_is_repeated_while_a_webhook_refuses_it_because_of_a_failed_read(
 
 
 def test_a_foreground_deletion_is_held_for_a_while_if_objects_can_prolong_it() -> None:
-    run = Mock(undisturbed=undisturbed(), outcome=RunOutcome())
+    run = Mock(undisturbed=undisturbed(), outcome=RunOutcome(), requests=[])
     run.undisturbed.runs[0].phases[0][1]["metadata"]["ownerReferences"][0]["blockOwnerDeletion"] = True
     run.events.return_value, run.client.get.return_value, run.client.create.side_effect = [], WEBSITE, lambda one: one
     deletion = ForegroundDeletion(parse_disturbance("foreground-deletion"), run)
     deletion.run_step(1, lambda: None)
     assert [deletion.poll(now_s) for now_s in (0.0, float("inf"))] == [True, False]
+    assert 0 in run.outcome.judged
     holder, patch = run.client.patch.call_args.args
     assert (holder["metadata"]["ownerReferences"][0]["uid"], patch) == ("Website", {"metadata": {"finalizers": None}})
+
+
+def test_an_edited_secret_does_not_make_reports_hide_the_mark_of_the_sweep() -> None:
+    run = Mock()
+    edit = ObjectEditInjection(parse_disturbance("edited:Secret:default/web"), run)
+    edit.damage_object(document("Secret", data={"key": "YQ=="}))
+    assert b64decode(run.client.patch.call_args.args[1]["data"]["key"]).decode() != "minik8s-sweep"

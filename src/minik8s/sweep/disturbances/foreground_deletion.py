@@ -49,7 +49,8 @@ class ForegroundDeletion(ExternalChangeInjection):
     def poll(self, now_s: float) -> bool:
         if self._holder and now_s > self._held_s + _HELD_S:
             self.run.client.patch(self._holder, {"metadata": {"finalizers": None}})
-            self._holder = None
+            self._holder, phase = None, len(self.run.outcome.phases)
+            self.run.outcome.judged[phase] = [*self._revived_objects(phase)]  # A run in a loop is not judged later.
         return bool(self._holder)
 
     def _hold_deletion(self) -> None:

@@ -237,7 +237,8 @@ class Baseline:
         if endless := [
             each for each in write_loop_differences(run, self.names) if each.object not in self.endless_changes
         ]:
-            return endless  # The other differences depend on the moment at which the run was ended.
+            # The other differences depend on the moment at which the run was ended.
+            return [*(each for each in found if each.kind == "revived"), *endless]
         # A script can only react to a refused request by an exit code, once for each.
         if len(run.exit_codes) > self._exits + _EXITS + run.hits:
             found.append(run.crash_difference("crashed"))
