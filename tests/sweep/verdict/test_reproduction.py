@@ -112,8 +112,8 @@ def test_probability_of_a_chance_result_is_calculated() -> None:
     assert round(probability_at_least(2, 3, 0.5), 9) == 0.5
 
 
-@pytest.mark.parametrize("kind", ["forbidden", "reassigned"])
-def test_a_forbidden_request_or_a_lost_address_needs_no_repetition(kind: str) -> None:
+@pytest.mark.parametrize("kind", ["forbidden", "reassigned", "revived"])
+def test_harm_that_the_record_of_one_run_proves_needs_no_repetition(kind: str) -> None:
     tried, outcome = trials(*["Running"] * 5), run()
     outcome.forbidden = [Difference(kind, 0, ObjectId(("services", "", "")), "patch")]
     tried.add_first_run(SLOW, outcome)

@@ -17,7 +17,7 @@ from minik8s.sweep.verdict.findings import Finding, build_finding
 _CHANCE_MAX = 0.01
 """A cause is accepted if its repetitions would show the result by chance with less than this probability."""
 _REPETITIONS_MAX = 10
-_PROVEN_AT_ONCE = ("forbidden", "reassigned")
+_PROVEN_AT_ONCE = ("forbidden", "reassigned", "revived")
 """Kinds of differences that have happened, so that neither a slow run nor a later recovery excuses them."""
 
 Effect = Hashable
