@@ -434,7 +434,8 @@ def test_a_finding_that_survives_a_patient_run_ends_the_sweep_at_once() -> None:
 
 def test_an_object_that_prolongs_a_deletion_explains_a_loop_better_than_its_consequences() -> None:
     def program(disturbance: Disturbance | None, _: RunTimeouts) -> RunOutcome:
-        revived = Difference("revived", 0, ObjectId(("Secret", "default", "web")))
-        return replace(looping(), judged={0: [revived]}) if disturbance == SLOW else outcome()
+        revived = Difference("revived", 1, ObjectId(("Secret", "default", "web")))
+        return replace(looping(), phases=outcome().phases, judged={1: [revived]}) if disturbance == SLOW else outcome()
 
-    assert [each.id for each in swept(program).findings] == ["revived:Secret:web"]
+    effect = "Secret web is created again and again while its owner waits for its deletion"
+    assert sentences(swept(program)) == [f"If `create services web` takes 1.5 s longer, {effect}."]

@@ -91,7 +91,7 @@ def build_finding(
 def describe_effect(differences: Sequence[Difference], steps: Sequence[str] = ()) -> str:
     """Return a clause that describes the main difference, with its step unless that is the first one."""
     main = main_difference(differences)
-    has_step = steps and main.phase and main.kind not in ("left", "stuck")
+    has_step = steps and main.phase and main.kind not in ("left", "stuck", "revived")
     return f"{step_text(main.phase, steps)}, {describe_difference(main)}" if has_step else describe_difference(main)
 
 
