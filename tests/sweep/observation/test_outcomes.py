@@ -144,3 +144,13 @@ def test_the_status_of_a_resource_that_only_then_becomes_ready_does_no_harm() ->
     assert not Exemptions().is_failure(baseline.differences(website("True", 2)))
     assert not Exemptions().is_failure(baseline.differences(website("Degraded", 1)))
     assert Exemptions().is_failure(baseline.differences(website("False", 2)))
+
+
+def test_neither_an_unknown_readiness_nor_another_condition_hides_a_loss() -> None:
+    def website(phase: str, **conditions: str) -> RunOutcome:
+        status = {"phase": phase, "conditions": [{"type": key, "status": value} for key, value in conditions.items()]}
+        return run(thing("a", "Website") | {"status": status})
+
+    baseline = Baseline([website("Running", Available="True")] * 2)
+    ends = website("Failed", Available="True", Ready="Unknown"), website("Running", Available="False", Ready="True")
+    assert [Exemptions().is_failure(baseline.differences(each)) for each in ends] == [True, True]

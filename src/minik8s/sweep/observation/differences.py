@@ -124,8 +124,10 @@ def is_harmful(difference: Difference) -> bool:
 
 def without_status_of_readier_object(differences: Sequence[Difference]) -> list[Difference]:
     """Return the differences of one object, without the rest of its status if it only gets further in this run."""
-    readier = [each for each in differences if each.path in _READINESS and not is_harmful(each)]
-    return [each for each in differences if not readier or each in readier or not each.path.startswith("status.")]
+    readiness = [each for each in differences if each.path in _READINESS]
+    if any(map(is_harmful, readiness)) or all(each.actual == '"Unknown"' for each in readiness):
+        return [*differences]
+    return [each for each in differences if each in readiness or not each.path.startswith("status.")]
 
 
 def is_health_field(difference: Difference) -> bool:
