@@ -447,3 +447,10 @@ def test_an_edited_secret_does_not_make_reports_hide_the_mark_of_the_sweep() -> 
     edit = ObjectEditInjection(parse_disturbance("edited:Secret:default/web"), run)
     edit.damage_object(document("Secret", data={"key": "YQ=="}))
     assert b64decode(run.client.patch.call_args.args[1]["data"]["key"]).decode() != "minik8s-sweep"
+
+
+def test_addresses_may_be_handed_out_anew_after_the_resource_was_created_again() -> None:
+    run = Mock(undisturbed=undisturbed(), outcome=RunOutcome(disturbed_at="1"))
+    recreation = RecreationDuringReconcile(parse_disturbance("recreated:create:configmaps:default/web:1"), run)
+    exchanged = Difference("exchanged", 0, ObjectId(("Service", "default", "web")), "status.ip", "192.0.2.1")
+    assert not recreation.relevant_differences(StateAfterStep(0, 1, []), [exchanged])

@@ -115,7 +115,8 @@ class RecreationDuringReconcile(UserActionDuringWrite):
 
     def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         if not self._deleted or self.is_over:
-            return super().relevant_differences(end, differences)
+            # The resource may be a pool of addresses. Its deletion releases them.
+            return [each for each in super().relevant_differences(end, differences) if each.kind != "exchanged"]
         names = self.run.undisturbed.names
         stuck = (each for each in end.documents if each["metadata"].get("uid") in self._deleted)
         return [
