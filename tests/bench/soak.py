@@ -134,7 +134,7 @@ async def _run_job(client: Client, number: int) -> None:
     async def has_succeeded() -> bool:
         return bool((await client.get(JOBS, name, **_IN)).status.succeeded)
 
-    await _wait_for(has_succeeded)
+    await until(has_succeeded, "the Job")
     await client.patch(JOBS, name, {"spec": {"ttlSecondsAfterFinished": 0}}, **_IN)
 
 
@@ -152,12 +152,7 @@ async def _roll_out(client: Client, number: int) -> None:
         counts = (status.replicas, status.updatedReplicas, status.readyReplicas)
         return status.observedGeneration == generation and counts == (1, 1, 1)
 
-    await _wait_for(is_complete)
-
-
-async def _wait_for(condition: Callable[[], Any]) -> None:
-    while not await condition():
-        await asyncio.sleep(0.5)
+    await until(is_complete, "the rollout")
 
 
 async def _watch_a_write(client: Client, connect: Callable[[], RestTransport], number: int) -> None:
