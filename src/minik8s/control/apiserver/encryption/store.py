@@ -30,6 +30,7 @@ class EncryptedStore:
         self.close = store.close
         self.compact = store.compact
         self.lease_grant = store.lease_grant
+        self.lease_revoke = store.lease_revoke
         self.status = store.status
 
     async def range(self, request: rpc.RangeRequest) -> rpc.RangeResponse:

@@ -2,9 +2,13 @@
 
 As kube-apiserver, all Events that are written within a minute share one lease, so that many events do not need a lease
 each. They live up to a minute longer than their TTL.
+
+Each new leader of the store starts the time of all leases anew, as etcd does. With a new leader in every hour, no Event
+would ever expire. So before it takes a new lease, an API server revokes its own ones whose time is over.
 """
 
 import math
+from collections import deque
 
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.storage.registry import to_status_error
@@ -26,19 +30,32 @@ class EventLeases:
         self._lease = 0
         self._renew_at_s = 0.0
         self._objects = 0
+        self._granted: deque[tuple[float, int]] = deque()  # the time at which each lease ends, and its ID
 
     async def lease_for(self, resource: Resource) -> int:
         """Returns the lease for a new object of this kind, or 0 if it does not expire. Raises StatusError."""
         if resource.storage_prefix != "events" or not self._event_ttl_s:
             return 0
         if self._clock.monotonic_s() >= self._renew_at_s or self._objects >= _OBJECTS_MAX:
+            await self._revoke_expired()
             ttl_s = math.ceil(self._event_ttl_s) + _SHARED_S
             try:
                 response = await self._store.lease_grant(rpc.LeaseGrantRequest(TTL=ttl_s))
             except StoreError as error:
                 raise to_status_error(error) from error
             self._lease = response.ID
+            self._granted.append((self._clock.monotonic_s() + ttl_s, response.ID))
             self._renew_at_s = self._clock.monotonic_s() + _SHARED_S
             self._objects = 0
         self._objects += 1
         return self._lease
+
+    async def _revoke_expired(self) -> None:
+        while self._granted and self._granted[0][0] <= self._clock.monotonic_s():
+            expired = self._granted.popleft()
+            try:
+                await self._store.lease_revoke(rpc.LeaseRevokeRequest(ID=expired[1]))
+            except StoreError as error:
+                if error.code != "NOT_FOUND":  # Usually the store has ended it already.
+                    self._granted.appendleft(expired)
+                    return

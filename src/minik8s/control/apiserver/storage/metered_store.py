@@ -19,6 +19,7 @@ class MeteredStore:
         self._clock = clock
         self.close = store.close
         self.lease_grant = store.lease_grant
+        self.lease_revoke = store.lease_revoke
         self.status = store.status
 
     async def range(self, request: rpc.RangeRequest) -> rpc.RangeResponse:

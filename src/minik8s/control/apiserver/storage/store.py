@@ -94,6 +94,8 @@ class Store(Protocol):
 
     async def lease_grant(self, request: rpc.LeaseGrantRequest) -> rpc.LeaseGrantResponse: ...
 
+    async def lease_revoke(self, request: rpc.LeaseRevokeRequest) -> rpc.LeaseRevokeResponse: ...
+
     async def status(self) -> rpc.StatusResponse: ...
 
     def watch(self, request: rpc.WatchCreateRequest) -> StoreWatch: ...
@@ -123,6 +125,10 @@ class InProcessStore:
     async def lease_grant(self, request: rpc.LeaseGrantRequest) -> rpc.LeaseGrantResponse:
         with self._map_errors():
             return await self._store.lease_grant(request)
+
+    async def lease_revoke(self, request: rpc.LeaseRevokeRequest) -> rpc.LeaseRevokeResponse:
+        with self._map_errors():
+            return await self._store.lease_revoke(request)
 
     async def status(self) -> rpc.StatusResponse:
         with self._map_errors():
@@ -185,6 +191,9 @@ class EtcdStore:
     async def lease_grant(self, request: rpc.LeaseGrantRequest) -> rpc.LeaseGrantResponse:
         # A lease granted twice by a retry is one unused lease that expires.
         return rpc.LeaseGrantResponse.FromString(await self._call_read("Lease/LeaseGrant", request))
+
+    async def lease_revoke(self, request: rpc.LeaseRevokeRequest) -> rpc.LeaseRevokeResponse:
+        return rpc.LeaseRevokeResponse.FromString(await self._call_write("Lease/LeaseRevoke", request))
 
     async def status(self) -> rpc.StatusResponse:
         return rpc.StatusResponse.FromString(await self._call_read("Maintenance/Status", rpc.StatusRequest()))
