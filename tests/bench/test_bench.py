@@ -150,7 +150,7 @@ def test_growth_benchmark_has_a_row_for_each_figure():
     results = {part.__name__: {scale.OURS: [part(12)] * 2} for part in (growth_parts.policies, growth_parts.nftables)}
     lines = list(growth.table(results))
     assert [line.partition(":")[0] for line in lines[1:] if not line.startswith(" ")] == ["policies", "nftables"]
-    assert len(lines) == 6
+    assert len(lines) == 7
 
 
 @pytest.mark.parametrize("component", ["controllers", "scheduler"])
