@@ -2,6 +2,8 @@
 
 import asyncio
 import base64
+import os
+import socket
 import ssl
 from collections.abc import Awaitable, Callable
 from pathlib import Path
@@ -34,6 +36,27 @@ pytestmark = pytest.mark.slow
 
 def has_a_route(status: dict[str, Any]) -> bool:
     return [each["attachedRoutes"] for each in status.get("listeners", ())] == [1]
+
+
+@scenario
+async def test_handing_a_port_over_never_makes_its_socket_blocking(monkeypatch: pytest.MonkeyPatch):
+    """A server that still accepts from a blocking socket would stop the event loop."""
+    dup, are_blocking = socket.socket.dup, []
+
+    def observed_dup(original: socket.socket) -> socket.socket:
+        duplicate = dup(original)
+        are_blocking.append(os.get_blocking(original.fileno()))
+        return duplicate
+
+    monkeypatch.setattr(socket.socket, "dup", observed_dup)
+    async with gateway_cluster() as cluster:
+        listeners = [{"name": "front", "port": 8080, "protocol": "HTTP"}]
+        await cluster.create(GATEWAYS, "front", {"gatewayClassName": "minik8s", "listeners": listeners})
+        count = await until(lambda: len(are_blocking))
+        changed = {"spec": {"listeners": [listeners[0] | {"protocol": "TCP"}]}}
+        await cluster.admin.patch(GATEWAYS, "front", changed, namespace="default")
+        await until(lambda: len(are_blocking) > count)
+    assert not any(are_blocking)
 
 
 @scenario

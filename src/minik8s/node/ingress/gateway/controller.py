@@ -184,6 +184,8 @@ class GatewayController:
                 else:
                     connection, port = self._bind_socket(address)
                 stack.callback(connection.close)
+                # All duplicates share one mode, and `dup` sets it to that of the object, also for a running server.
+                connection.setblocking(False)
                 await self._serve_port(stack, connection.dup(), address, served_as, certificates, observe)
             except OSError as error:
                 await stack.aclose()
