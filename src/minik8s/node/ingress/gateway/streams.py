@@ -25,6 +25,7 @@ log = get_logger(__name__)
 _HELLO_S, _LOOK_EVERY_S = 10.0, 0.01
 _CONNECT_S = 5.0
 _ACCEPT_AGAIN_S = 0.1  # after a failure, such as too many open files
+_SHUTDOWN_S = 3.0  # for accepted connections that are not yet relayed or passed to the HTTP server
 _TRIES_MAX = 3
 _GOLDEN_RATIO = 0.6180339887498949
 
@@ -57,33 +58,45 @@ class TcpTlsProxy:
 
     @contextlib.asynccontextmanager
     async def accept_connections(self, listener: socket.socket) -> AsyncIterator[None]:
-        """Accepts connections until the end of the context."""
+        """Accepts connections until the end of the context, and then resets those that are relayed."""
         listener.setblocking(False)
         running: set[asyncio.Task[None]] = set()
         loop = asyncio.get_running_loop()
+        retry: asyncio.TimerHandle | None = None
 
-        async def accept() -> None:
-            while True:
-                try:
-                    connection, _ = await loop.sock_accept(listener)
-                except OSError as error:
-                    log.warning("cannot accept a connection; retrying", error=str(error))
-                    await asyncio.sleep(_ACCEPT_AGAIN_S)
-                    continue
-                task = loop.create_task(self._handle_connection(connection))
-                running.add(task)
-                task.add_done_callback(running.discard)
+        # Not a task with `sock_accept`, whose cancellation loses a connection that it has just accepted.
+        def accept() -> None:
+            nonlocal retry
+            try:
+                connection, _ = listener.accept()
+            except BlockingIOError:
+                return  # Another server of the same socket has taken the connection.
+            except OSError as error:
+                log.warning("cannot accept a connection; retrying", error=str(error))
+                loop.remove_reader(listener)
+                retry = loop.call_later(_ACCEPT_AGAIN_S, loop.add_reader, listener, accept)
+                return
+            connection.setblocking(False)
+            task = loop.create_task(self._handle_connection(connection))
+            running.add(task)
+            task.add_done_callback(running.discard)
 
-        accepting = loop.create_task(accept())
+        loop.add_reader(listener, accept)
         try:
             yield
         finally:
-            accepting.cancel()
+            if retry:
+                retry.cancel()
+            loop.remove_reader(listener)
             listener.close()
-            for task in tuple(running):
-                task.cancel()
-            for relayed in tuple(self._relayed):
-                relayed.reset()
+            try:
+                if running:
+                    await asyncio.wait(running, timeout=_SHUTDOWN_S)
+            finally:
+                for task in tuple(running):
+                    task.cancel()
+                for relayed in tuple(self._relayed):
+                    relayed.reset()
 
     async def _handle_connection(self, connection: socket.socket) -> None:
         """Handles a connection. Those without a route are closed."""
@@ -156,7 +169,6 @@ class TcpTlsProxy:
 
 async def _peek_server_name(connection: socket.socket) -> str:
     """Returns the server name, and leaves the data in the socket. Raises OSError or ValueError."""
-    connection.setblocking(False)
     while True:
         try:
             data = connection.recv(HELLO_BYTES_MAX, socket.MSG_PEEK)

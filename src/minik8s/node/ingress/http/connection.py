@@ -77,7 +77,10 @@ class IdleClosingConnection(asyncio.Protocol):
             raise ConnectionResetError("the connection is closed")
 
     def shut_down(self) -> None:
-        """Closes the connection after the requests in progress."""
+        """Closes the connection after the requests in progress.
+
+        A server also waits for the first request: clients repeat a request only if a reused connection is closed.
+        """
         self._disconnect()
 
     def abort(self) -> None:

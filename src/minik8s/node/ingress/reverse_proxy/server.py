@@ -60,8 +60,15 @@ async def serve_on_sockets(serve: Serve, sockets: Mapping[socket.socket, ssl.SSL
         try:
             yield
         finally:
-            for server in servers:
-                server.close()
+            try:
+                # asyncio creates the transport of an accepted connection in the next pass of the event loop. If the
+                # server is closed by then, the connection stays open and nothing reads it. uvloop has no such gap.
+                for listener in sockets:
+                    loop.remove_reader(listener)
+                await asyncio.sleep(0)
+            finally:
+                for server in servers:
+                    server.close()
 
 
 @contextlib.asynccontextmanager
@@ -80,9 +87,14 @@ class _ClientConnections:
     def __init__(self) -> None:
         self._open: set[IdleClosingConnection] = set()
         self._are_closed = asyncio.Event()
+        self._is_closing = False
 
     def add(self, connection: IdleClosingConnection) -> None:
+        """Adds a connection that is made. That can be after `close`, for example at the end of a TLS handshake."""
         self._open.add(connection)
+        if self._is_closing:
+            connection.shut_down()
+            asyncio.get_running_loop().call_later(_SHUTDOWN_S, connection.abort)
 
     def remove(self, connection: IdleClosingConnection) -> None:
         """Removes a connection that is closed."""
@@ -91,13 +103,14 @@ class _ClientConnections:
             self._are_closed.set()
 
     async def close(self) -> None:
-        """Closes all connections. Requests in progress have a few seconds."""
-        self._are_closed.clear()
+        """Closes all connections. Requests in progress, and the first one of a new connection, have a few seconds."""
+        self._is_closing = True
         for connection in tuple(self._open):
             connection.shut_down()
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(_SHUTDOWN_S):
-                if self._open:
+                while self._open:
+                    self._are_closed.clear()
                     await self._are_closed.wait()
         for connection in tuple(self._open):
             connection.abort()
@@ -127,6 +140,9 @@ class _HttpVersionDetector(IdleClosingConnection):
         elif not _PREFACE.startswith(self._data):
             self._switch_to_http_version(is_http2=False)
 
+    def shut_down(self) -> None:
+        """Leaves the connection open for its first request."""
+
     def _switch_to_http_version(self, *, is_http2: bool) -> None:
         # Most clusters never get a request, and need not import h11 and h2.
         from minik8s.node.ingress.http.http1.server import Http1ServerConnection
@@ -142,9 +158,9 @@ class _HttpVersionDetector(IdleClosingConnection):
         client = ClientConnection(peer[0], own[1], encrypted is not None, getattr(encrypted, SERVER_NAME, ""))
         version = Http2ServerConnection if is_http2 else Http1ServerConnection
         connection = version(self._serve, client, self._connections.remove)
-        self._connections.add(connection)
-        self.connection_lost(None)
         transport.set_protocol(connection)
         connection.connection_made(transport)
+        self._connections.add(connection)
+        self.connection_lost(None)
         if self._data:
             connection.data_received(self._data)

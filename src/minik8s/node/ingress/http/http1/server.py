@@ -38,6 +38,7 @@ class Http1ServerConnection(Http1Connection):
         self._serve = serve
         self._client = client
         self._task: asyncio.Task[None]
+        self._is_between_requests = False
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
@@ -50,7 +51,7 @@ class Http1ServerConnection(Http1Connection):
 
     def shut_down(self) -> None:
         self._is_leaving = True
-        if self._http.our_state is h11.IDLE:
+        if self._is_between_requests and not self._input:
             self._disconnect()
 
     def send_interim_response(self, status: int, headers: CIMultiDict[str]) -> None:
@@ -80,6 +81,7 @@ class Http1ServerConnection(Http1Connection):
                 while self._http.our_state is self._http.their_state is h11.DONE and not self._is_leaving:
                     self._rebuffer_unparsed_input()
                     self._http = h11.Connection(h11.SERVER)
+                    self._is_between_requests = True
                     self._set_idle_timer(self._disconnect)
                     await self.drain()
                     if self._input:
@@ -115,6 +117,7 @@ class Http1ServerConnection(Http1Connection):
         while not (end := _END_OF_HEAD.search(data)) and len(data) <= _HEAD_BYTES_MAX:
             if not (more := await self.read()):
                 raise EOFError
+            self._is_between_requests = False
             data = (data + more).lstrip(b"\r\n")
             if data and data[0] <= ord(" "):
                 raise ValueError("not HTTP")  # Such as TLS, whose client would wait for a response.

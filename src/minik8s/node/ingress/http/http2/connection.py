@@ -46,7 +46,7 @@ class Http2Connection(IdleClosingConnection):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
-        self._set_idle_timer(self.shut_down)
+        self._set_idle_timer(self._go_away)
         self.h2.initiate_connection()
         self.send_frames()
 
@@ -78,12 +78,7 @@ class Http2Connection(IdleClosingConnection):
         self.send(self.h2.data_to_send())
 
     def shut_down(self) -> None:
-        if not self._is_leaving:
-            self._is_leaving = True
-            self.h2.close_connection()
-            self.send_frames()
-        if not self._streams:
-            self._disconnect()
+        self._go_away()
 
     def add_stream(self, stream_id: int, stream: StreamListener) -> None:
         """Adds a new stream."""
@@ -94,9 +89,18 @@ class Http2Connection(IdleClosingConnection):
         """Removes a stream that its owner has released."""
         del self._streams[stream_id]
         if not self._streams:
-            self._set_idle_timer(self.shut_down)
+            self._set_idle_timer(self._go_away)
             if self._is_leaving:
                 self._disconnect()
+
+    def _go_away(self) -> None:
+        """Tells the peer to open no more streams, and closes the connection after the last one."""
+        if not self._is_leaving:
+            self._is_leaving = True
+            self.h2.close_connection()
+            self.send_frames()
+        if not self._streams:
+            self._disconnect()
 
     def _on_event(self, event: events.Event) -> None:
         if isinstance(event, events.WindowUpdated):
@@ -106,8 +110,8 @@ class Http2Connection(IdleClosingConnection):
             if self.h2.encoder.header_table_size > _TABLE_BYTES_MAX:
                 self.h2.encoder.header_table_size = _TABLE_BYTES_MAX
         elif isinstance(event, events.ConnectionTerminated):
-            self._is_leaving = True  # So `shut_down` sends no GOAWAY in return.
-            self.shut_down()
+            self._is_leaving = True  # So `_go_away` sends no GOAWAY in return.
+            self._go_away()
         elif stream := self._streams.get(getattr(event, "stream_id", 0)):
             stream.on_event(event)
 

@@ -22,6 +22,17 @@ class Http2ServerConnection(Http2Connection):
         super().__init__(IDLE_S, on_close, is_client=False)
         self._serve = serve
         self._client = client
+        self._is_shutting_down = False
+
+    def data_received(self, data: bytes) -> None:
+        super().data_received(data)
+        if self._is_shutting_down:
+            self.shut_down()
+
+    def shut_down(self) -> None:
+        self._is_shutting_down = True
+        if self.h2.highest_inbound_stream_id:
+            self._go_away()
 
     def _on_event(self, event: events.Event) -> None:
         if not isinstance(event, events.RequestReceived):
