@@ -164,11 +164,12 @@ class GatewayController:
 
         If a port is to be served in another way, the new server takes over its socket, so that no client is refused.
         """
-        for address in self._open.keys() - self._table.keys():
+        table, secrets = self._table, self._certificates  # `sync` can replace them while a server starts.
+        for address in self._open.keys() - table.keys():
             group.create_task(self._open.pop(address).stack.aclose())
         errors = {}
         remarks = {}
-        for address, routes in self._table.items():
+        for address, routes in table.items():
             served_as = routes.server_kind, routes.client_authorities
             if self._nginx and not self._is_nginx_paused and routes.server_kind != "datagrams":
                 missing = unsupported_feature(address, routes)
@@ -195,7 +196,7 @@ class GatewayController:
                 if previous:
                     group.create_task(previous.stack.aclose())
         if self._nginx and not self._is_nginx_paused:
-            await self._serve_by_nginx(self._nginx)
+            await self._serve_by_nginx(self._nginx, table, secrets)
         if errors:
             asyncio.get_running_loop().call_later(_RETRY_S, self._ports_changed.set)
         self._ports = {address: self._ports[address] for address in self._open}
@@ -236,14 +237,12 @@ class GatewayController:
         else:
             await stack.enter_async_context(serve_on_sockets(serve, {connection: context}))
 
-    async def _serve_by_nginx(self, nginx: NginxProcess) -> None:
+    async def _serve_by_nginx(self, nginx: NginxProcess, table: GatewayTable, secrets: Mapping[str, bytes]) -> None:
         """Updates nginx. If it fails, the built-in proxy takes over for a while."""
         served = {address: port for address, port in self._open.items() if port.served_as == _BY_NGINX}
-        ports: GatewayTable = {(address[0], self._ports[address]): self._table[address] for address in served}
+        ports: GatewayTable = {(address[0], self._ports[address]): table[address] for address in served}
         try:
-            await nginx.serve(
-                render_configuration(ports, self._certificates), [port.connection for port in served.values()]
-            )
+            await nginx.serve(render_configuration(ports, secrets), [port.connection for port in served.values()])
         except OSError as error:
             message = "nginx cannot be used; the built-in proxy serves all Gateways until the next attempt"
             log.error(message, error=str(error), next_attempt_s=self._nginx_retry_s)

@@ -17,6 +17,7 @@ import pytest
 from minik8s.api.core_v1 import Service
 from minik8s.api.discovery_v1 import EndpointSlice
 from minik8s.kit.crypto.tls import CertificateAuthority
+from minik8s.node.ingress.gateway.controller import GatewayController
 from minik8s.node.ingress.gateway.kinds import GATEWAYS, HTTPROUTES
 from minik8s.node.ingress.gateway.nginx.configuration import (
     NginxConfiguration,
@@ -287,6 +288,27 @@ async def test_nginx_is_started_again_after_a_failure(tmp_path: Path) -> None:
         await cluster.reaches(GATEWAYS, "front", lambda status: "by nginx" in json.dumps(status.get("listeners")))
         assert (tmp_path / "failed").exists()
         assert await is_answered(address)
+
+
+@scenario
+@with_nginx
+async def test_a_gateway_can_be_deleted_while_its_ports_are_opened(monkeypatch: pytest.MonkeyPatch) -> None:
+    serve_port, is_deleted = GatewayController._serve_port, asyncio.Event()
+
+    async def serve_port_and_delete(controller: GatewayController, *arguments: Any) -> None:
+        await serve_port(controller, *arguments)
+        if not is_deleted.is_set():
+            await cluster.admin.delete(GATEWAYS, "first", namespace="default")
+            await until(lambda: not controller._table)
+            is_deleted.set()
+
+    monkeypatch.setattr(GatewayController, "_serve_port", serve_port_and_delete)
+    async with gateway_cluster(nginx=NGINX or "") as cluster:
+        spec = {"gatewayClassName": "minik8s", "listeners": [{"name": "http", "port": 8080, "protocol": "HTTP"}]}
+        await cluster.create(GATEWAYS, "first", spec)
+        await is_deleted.wait()
+        await cluster.create(GATEWAYS, "second", spec)
+        await cluster.reaches(GATEWAYS, "second", lambda status: "by nginx" in json.dumps(status.get("listeners")))
 
 
 async def is_answered(address: str) -> bool:
