@@ -5,6 +5,7 @@ import contextlib
 import functools
 import socket
 import ssl
+import struct
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from pathlib import Path
 
@@ -171,11 +172,12 @@ def test_the_first_request_of_http2_is_answered_by_a_server_that_stops(
     run(scenario)
 
 
-def test_a_server_that_stops_closes_a_connection_between_requests(run: Run, listener: socket.socket):
+@pytest.mark.parametrize("empty_line", [b"", b"\r\n"])
+def test_a_server_that_stops_closes_a_connection_between_requests(run: Run, listener: socket.socket, empty_line: bytes):
     async def scenario() -> None:
         previous = await started(serve_on_sockets(serve, {listener.dup(): None}))
         async with connection(listener.getsockname()[1]) as (reader, writer):
-            writer.write(REQUEST)
+            writer.write(REQUEST + empty_line)
             await head(reader)
             async with stopping(previous):
                 assert ANSWERED not in await reader.read()
@@ -183,16 +185,33 @@ def test_a_server_that_stops_closes_a_connection_between_requests(run: Run, list
     run(scenario)
 
 
+@pytest.mark.parametrize("has_relays", [False, True])
 def test_a_silent_client_does_not_keep_a_server_from_stopping(
-    run: Run, listener: socket.socket, monkeypatch: pytest.MonkeyPatch
+    run: Run, listener: socket.socket, monkeypatch: pytest.MonkeyPatch, has_relays: bool
 ):
     monkeypatch.setattr(server, "_SHUTDOWN_S", 0.01)
+    monkeypatch.setattr("minik8s.node.ingress.gateway.streams._SHUTDOWN_S", 0.01)
 
     async def scenario() -> None:
-        previous = await started(serve_on_sockets(serve, {listener.dup(): None}))
+        own, context = listener.dup(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        serving = serve_beside_relays(own, context) if has_relays else serve_on_sockets(serve, {own: None})
+        previous = await started(serving)
         async with connection(listener.getsockname()[1]) as (reader, _):
             await let_pass()
             await previous.aclose()
             assert await reader.read() == b""
+
+    run(scenario)
+
+
+def test_a_server_keeps_the_backlog_of_its_socket(run: Run, listener: socket.socket):
+    def backlog() -> int:
+        """Linux reports it as `tcpi_sacked` of a listening socket."""
+        return int(struct.unpack("28xI", listener.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 32))[0])
+
+    async def scenario() -> None:
+        before = backlog()
+        async with serve_on_sockets(serve, {listener.dup(): None}):
+            assert backlog() == before
 
     run(scenario)

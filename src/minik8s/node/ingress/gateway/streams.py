@@ -116,6 +116,9 @@ class TcpTlsProxy:
         except (OSError, ValueError) as error:
             log.debug("a connection was refused", error=str(error))
             connection.close()
+        except asyncio.CancelledError:
+            connection.close()
+            raise
 
     async def _relay_connection(
         self, connection: socket.socket, port: PortRoutes, listener: ListenerRoutes, name: str

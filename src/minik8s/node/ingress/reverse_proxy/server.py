@@ -56,7 +56,9 @@ async def serve_on_sockets(serve: Serve, sockets: Mapping[socket.socket, ssl.SSL
     """Serves requests on listening sockets with `serve`, over TLS if the socket has a context."""
     loop = asyncio.get_running_loop()
     async with protocol_factory(serve) as new:
-        servers = [await loop.create_server(new, sock=listener, ssl=tls) for listener, tls in sockets.items()]
+        servers = [
+            await loop.create_server(new, sock=listener, ssl=tls, backlog=_BACKLOG) for listener, tls in sockets.items()
+        ]
         try:
             yield
         finally:

@@ -117,8 +117,9 @@ class Http1ServerConnection(Http1Connection):
         while not (end := _END_OF_HEAD.search(data)) and len(data) <= _HEAD_BYTES_MAX:
             if not (more := await self.read()):
                 raise EOFError
-            self._is_between_requests = False
             data = (data + more).lstrip(b"\r\n")
+            if data:
+                self._is_between_requests = False
             if data and data[0] <= ord(" "):
                 raise ValueError("not HTTP")  # Such as TLS, whose client would wait for a response.
         _check_head_lines(data[: end.start()] if end else data)
