@@ -2,13 +2,16 @@
 
 import asyncio
 import contextlib
+import gc
 
 import pytest
 
 from minik8s.kit.crypto import tls
 from minik8s.kit.rpc import frames
 from minik8s.kit.rpc.channel import Channel
+from minik8s.kit.rpc.client_call import ClientCall
 from minik8s.kit.rpc.limits import RpcLimits
+from minik8s.kit.rpc.server_call import ServerCall
 from minik8s.kit.rpc.status import CallNotProcessed, RpcError, StatusCode
 from tests.kit.rpc.caller import SERVICE, begin, channel_to, run
 from tests.kit.rpc.peer import serving
@@ -22,6 +25,25 @@ def test_unary_call_echoes_messages_from_empty_to_three_megabytes(size):
         assert await channel.call(SERVICE + "Echo", message, timeout_s=100) == message
 
     run(scenario)
+
+
+def test_ended_calls_are_freed_without_the_garbage_collector():
+    """Otherwise its collections would take a tenth of a busy server's time."""
+
+    def calls() -> int:
+        return sum(type(each) in (ClientCall, ServerCall) for each in gc.get_objects())
+
+    async def scenario(channel, _):
+        before = calls()
+        for _ in range(50):
+            await channel.call(SERVICE + "Echo", b"hello", timeout_s=100)
+        assert calls() - before < 5
+
+    gc.disable()
+    try:
+        run(scenario)
+    finally:
+        gc.enable()
 
 
 def test_many_callers_share_a_connection():

@@ -191,6 +191,7 @@ class ServerCall:
         self._pending, self._sent = b"", 0
         if self.timer:
             self.timer.cancel()
+            self.timer = None  # It refers to this call.
         self._connection.remove_call(self)
 
     def cancel_handler(self) -> None:

@@ -192,13 +192,14 @@ class ServerConnection(BufferedConnection):
     def _on_request_end(self, call: ServerCall) -> None:
         """Handles the end of a request. Starts the method of a unary call."""
         call.half_close()
-        if call.unary:
+        unary, call.unary = call.unary, None  # It refers to the call, which only the garbage collector would free.
+        if unary:
             try:
                 message = call.unary_request()
             except RpcError as error:
                 call.end(error)
                 return
-            self._start_call_task(call, call.unary(message))
+            self._start_call_task(call, unary(message))
 
     def _on_control_frame(self, kind: int, stream_id: int, flags: int, payload: bytes) -> None:
         match kind:
