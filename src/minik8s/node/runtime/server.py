@@ -112,7 +112,6 @@ class RuntimeServer:
                 engine = ENGINES[self._config.engine](state, self._config.options, self._clock)
                 service = RuntimeService(engine, state, streams, clock=self._clock, rng=self._rng)
                 await service.restore_state(group.create_task)
-                stream_runner = await streams.start()
                 services = {"RuntimeService": service, "ImageService": engine.image_service}
                 methods = LazyMapping(_METHODS_BY_PATH, partial(self._grpc_method, services))
                 server = RpcServer(
@@ -133,7 +132,7 @@ class RuntimeServer:
                     # ended.
                     if self._config.stop_grace_s is not None:
                         await service.stop_all(self._config.stop_grace_s)
-                    await stream_runner.cleanup()
+                    await streams.stop()
         finally:
             self._is_listening = False
             os.close(lock)

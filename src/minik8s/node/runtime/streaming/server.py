@@ -45,15 +45,24 @@ class StreamServer:
         self._offers: dict[str, tuple[float, StreamingSession]] = {}
         """The expiry time and the session of each path, the oldest first."""
         self._address = ""
+        self._runner: web.ServerRunner | None = None
+        self._starting = asyncio.Lock()
 
     async def start(self) -> web.ServerRunner:
-        """Listens on a loopback port. The caller stops the returned runner. Raises OSError."""
-        runner = web.ServerRunner(web.Server(self._serve_session, access_log=None), shutdown_timeout=0.5)
-        await runner.setup()
-        await web.TCPSite(runner, "127.0.0.1", 0).start()
-        host, port = runner.addresses[0]
-        self._address = f"{host}:{port}"
-        return runner
+        """Listens on a loopback port, unless it does already. Raises OSError."""
+        async with self._starting:
+            if self._runner is None:
+                runner = web.ServerRunner(web.Server(self._serve_session, access_log=None), shutdown_timeout=0.5)
+                await runner.setup()
+                await web.TCPSite(runner, "127.0.0.1", 0).start()
+                host, port = runner.addresses[0]
+                self._runner, self._address = runner, f"{host}:{port}"
+            return self._runner
+
+    async def stop(self) -> None:
+        """Stops listening, and ends all sessions."""
+        if self._runner:
+            await self._runner.cleanup()
 
     def register_session(self, call: str, session: StreamingSession) -> str:
         """Returns a URL for the session. Raises CriCallError if there are too many unused URLs."""
