@@ -7,6 +7,7 @@ from minik8s.api.core_v1 import Node, NodeDaemonEndpoints
 from minik8s.node.proxy.traffic_policy import (
     KubeletEndpoint,
     LocalNodesAndZones,
+    LoopbackNodes,
     ProxyNodeSets,
     node_sets_for_loopback_nodes,
     node_sets_for_single_node,
@@ -48,6 +49,19 @@ def place(nodes: str, zones: str = "") -> LocalNodesAndZones:
 )
 def test_node_port_addresses_are_mapped_to_their_nodes(nodes, ip, expected):
     assert node_sets_for_loopback_nodes(nodes, node_ports_ip=ip) == expected
+
+
+def test_removed_node_leaves_no_address_or_zone_behind():
+    nodes = [node("a", "127.2.0.1", "x"), node("b", "127.2.0.1", "y"), node("c", "127.2.0.3", "z")]
+    loopback = LoopbackNodes()
+    for each in nodes:
+        loopback.add(each)
+    before = loopback.node_sets("127.0.0.1")
+    for each in nodes[1:]:
+        loopback.remove(each)
+    only = place("a", "x")
+    assert loopback.node_sets("127.0.0.1") == ProxyNodeSets(only, {"127.0.0.1": only, "127.2.0.1": only})
+    assert before.node_ports["127.2.0.1"] == place("ab", "xy")
 
 
 def test_node_without_a_status_is_not_a_local_node():

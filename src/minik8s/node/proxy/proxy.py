@@ -39,8 +39,8 @@ from minik8s.node.proxy.rules import (
 )
 from minik8s.node.proxy.sockets import OWN_NETWORK
 from minik8s.node.proxy.traffic_policy import (
+    LoopbackNodes,
     ProxyNodeSets,
-    node_sets_for_loopback_nodes,
     node_sets_for_single_node,
     node_sets_with_all_nodes_local,
     other_node_kubelets,
@@ -105,6 +105,7 @@ class ServiceProxy:
         )
         self._silent: frozenset[str] = frozenset()  # addresses, as the next
         self._returning: frozenset[str] = frozenset()
+        self._loopback_nodes = LoopbackNodes()
         self._host = ProxyNodeSets()
         self._renderer = RuleRenderer()
         self._rules: Rules = {}  # of the Services
@@ -167,6 +168,10 @@ class ServiceProxy:
     def _on_node_changed(self, type_: str, old: Any, new: Any) -> None:
         """Most changes of Nodes do not matter here, and they are frequent."""
         if type_ != "MODIFIED" or _rule_relevant_fields(old) != _rule_relevant_fields(new):
+            if old:
+                self._loopback_nodes.remove(old)
+            if type_ != "DELETED":
+                self._loopback_nodes.add(new)
             self._have_nodes_changed = True
             self._dirty.set()
 
@@ -176,10 +181,10 @@ class ServiceProxy:
         nodes, config = self._nodes.items.values(), self._config
         if config.node:
             host = node_sets_for_single_node(nodes, config.node)
+        elif config.gate:
+            host = node_sets_with_all_nodes_local(nodes, node_ports_ip=config.node_ports_ip)
         else:
-            host = (node_sets_with_all_nodes_local if config.gate else node_sets_for_loopback_nodes)(
-                nodes, node_ports_ip=config.node_ports_ip
-            )
+            host = self._loopback_nodes.node_sets(config.node_ports_ip)
         if self._node_liveness:
             other_nodes = other_node_kubelets(nodes, config.node)
             self._node_liveness.set_nodes({ip: node.kubelet_port for ip, node in other_nodes.items()})

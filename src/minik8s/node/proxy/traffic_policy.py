@@ -5,7 +5,6 @@ with its own network. Otherwise one proxy serves all nodes of the host, which ha
 node's address that node is local, and at any other address all of them are.
 """
 
-from collections import defaultdict
 from collections.abc import Iterable, Mapping
 
 import msgspec
@@ -35,22 +34,51 @@ class ProxyNodeSets(msgspec.Struct, frozen=True):
     """Nodes that respond again, and may not have reported yet which of their pods have ended."""
 
 
-def node_sets_for_loopback_nodes(nodes: Iterable[Node], *, node_ports_ip: str = "") -> ProxyNodeSets:
-    """Returns the host of all nodes that have a loopback address.
+class LoopbackNodes:
+    """The nodes that have a loopback address. A change of one node costs no work for the others."""
 
-    Node ports are served at `node_ports_ip` and at each node's own address; nowhere if it is empty.
-    """
-    places = defaultdict(list)
+    def __init__(self) -> None:
+        self._zones: dict[str, str | None] = {}  # by node
+        self._places: dict[str, LocalNodesAndZones] = {}  # by address
+
+    def add(self, node: Node) -> None:
+        """Adds a node, if it has such an address."""
+        name = node.metadata.name
+        for ip in _loopback_addresses(node):
+            self._zones[name] = (node.metadata.labels or {}).get(_ZONE)
+            self._set_place(ip, self._nodes_at(ip) | {name})
+
+    def remove(self, node: Node) -> None:
+        """Removes a node, given in the state in which it was added."""
+        name = node.metadata.name
+        for ip in _loopback_addresses(node):
+            self._set_place(ip, self._nodes_at(ip) - {name})
+        self._zones.pop(name, None)
+
+    def node_sets(self, node_ports_ip: str) -> ProxyNodeSets:
+        """Returns the host of all these nodes.
+
+        Node ports are served at `node_ports_ip` and at each node's own address; nowhere if it is empty.
+        """
+        everybody = LocalNodesAndZones(frozenset(self._zones), frozenset(filter(None, self._zones.values())))
+        return ProxyNodeSets(everybody, self._places | {node_ports_ip: everybody} if node_ports_ip else {})
+
+    def _nodes_at(self, ip: str) -> frozenset[str]:
+        return self._places[ip].nodes if ip in self._places else frozenset()
+
+    def _set_place(self, ip: str, names: frozenset[str]) -> None:
+        if names:
+            self._places[ip] = LocalNodesAndZones(names, frozenset(filter(None, map(self._zones.get, names))))
+        else:
+            self._places.pop(ip, None)
+
+
+def node_sets_for_loopback_nodes(nodes: Iterable[Node], *, node_ports_ip: str = "") -> ProxyNodeSets:
+    """Returns the host of all nodes that have a loopback address, as `LoopbackNodes.node_sets`."""
+    loopback = LoopbackNodes()
     for node in nodes:
-        for address in (node.status and node.status.addresses) or ():
-            if address.type == "InternalIP" and address.address.startswith("127."):
-                places[address.address].append(node)
-    everybody = _node_names_and_zones(node for there in places.values() for node in there)
-    if not node_ports_ip:
-        return ProxyNodeSets(everybody)
-    return ProxyNodeSets(
-        everybody, {ip: _node_names_and_zones(there) for ip, there in places.items()} | {node_ports_ip: everybody}
-    )
+        loopback.add(node)
+    return loopback.node_sets(node_ports_ip)
 
 
 def node_sets_with_all_nodes_local(nodes: Iterable[Node], *, node_ports_ip: str) -> ProxyNodeSets:
@@ -86,6 +114,11 @@ def other_node_kubelets(nodes: Iterable[Node], name: str) -> dict[str, KubeletEn
                 address.address: neighbour for address in status.addresses or () if address.type == "InternalIP"
             }
     return by_address
+
+
+def _loopback_addresses(node: Node) -> list[str]:
+    addresses = (node.status and node.status.addresses) or ()
+    return [each.address for each in addresses if each.type == "InternalIP" and each.address.startswith("127.")]
 
 
 def _node_names_and_zones(nodes: Iterable[Node]) -> LocalNodesAndZones:
