@@ -73,6 +73,8 @@ def test_a_scrape_of_many_nodes_is_spread_until_a_reader_comes():
     async def main():
         kubelets = _Kubelets(MANY_NODES + 1)
         scraper = kubelets.scraper()
+        await scraper._scrape_all_nodes(kubelets)
+        assert not kubelets.scrapes, "more nodes may be starting"
         scrape = asyncio.create_task(scraper._scrape_all_nodes(kubelets))
         await asyncio.sleep(9.5 * IDLE_PER_NODE_S)
         assert len(kubelets.scrapes) == 10

@@ -39,6 +39,8 @@ IDLE_PER_NODE_S = 0.2
 AT_ONCE = 50  # concurrent requests to kubelets
 MANY_NODES = 1000
 """With more nodes, no connection is kept, and a scrape without readers is spread over its interval."""
+GROWING_S = 120.0
+"""How long a scrape without readers is postponed if there are that many nodes, and more than at the last one."""
 KEPT_S = 60.0
 """How long a connection is kept for the next scrape. A TLS handshake costs more than the rest of a scrape."""
 _PAGE_NODES = 2000
@@ -116,7 +118,10 @@ class Scraper:
 
     async def _scrape_all_nodes(self, session: aiohttp.ClientSession) -> None:
         nodes = (await self._client.list(COMPACT_NODES, page_size=_PAGE_NODES)).items
-        self._nodes = len(nodes)
+        is_growing, self._nodes = len(nodes) > max(self._nodes, MANY_NODES), len(nodes)
+        if is_growing and not self._has_readers():
+            await self._wait_for_usage_request(self._clock.monotonic_s() + GROWING_S)
+            return
         self._usages.retain_nodes({node.metadata.name or "" for node in nodes if node.metadata})
         scrapes = []
         async with asyncio.TaskGroup() as group:
