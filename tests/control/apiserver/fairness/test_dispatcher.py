@@ -156,3 +156,16 @@ def test_cancelled_request_leaves_the_queue(runs):
     level = ticket.flow.level
     assert (level.in_use, level.waiting, world.dispatcher.dispatch_next(2)) == (0, 0, None)
     assert ticket.flow.tally.rejected["time-out"] == (not runs)
+
+
+def test_users_with_equal_groups_match_the_flow_schemas_that_name_them():
+    world = World()
+    users = ["ann", "system:kube-scheduler", "bob", "system:serviceaccount:kube-system:generic-garbage-collector"]
+    flows = [world.arrive(name).flow for name in users]
+    assert [flow.schema.name for flow in flows] == [
+        "global-default",
+        "kube-scheduler",
+        "global-default",
+        "kube-system-service-accounts",
+    ]
+    assert (flows[0].key, flows[2].key) == ("ann", "bob")

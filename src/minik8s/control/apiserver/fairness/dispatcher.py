@@ -12,14 +12,20 @@ from typing import Any
 
 from minik8s.control.apiserver.fairness import seat_shares
 from minik8s.control.apiserver.fairness.counters import FlowCounters
-from minik8s.control.apiserver.fairness.flow_schema import CATCH_ALL, EXEMPT, FlowSchemaMatcher, sort_by_precedence
+from minik8s.control.apiserver.fairness.flow_schema import (
+    CATCH_ALL,
+    EXEMPT,
+    SERVICE_ACCOUNT_PREFIX,
+    FlowSchemaMatcher,
+    sort_by_precedence,
+)
 from minik8s.control.apiserver.fairness.priority_level import Flow, PriorityLevel, QueuedRequest
 from minik8s.control.apiserver.request.authorization import Attributes
 from minik8s.control.apiserver.resource import Document
 from minik8s.kit.data.bounded_cache import BoundedCache
 
 ADJUSTMENT_S = 10.0
-_FLOWS_MAX = 10_000
+_MATCHES_MAX, _FLOWS_MAX = 10_000, 20_000
 
 
 class Dispatcher:
@@ -33,7 +39,9 @@ class Dispatcher:
         self._seats = seats
         self._schemas: list[FlowSchemaMatcher] = []
         self._specs: Mapping[str, Document] = {}
-        self._flows: BoundedCache[Any, Flow] = BoundedCache(_FLOWS_MAX)
+        self._named_users: frozenset[str] = frozenset()  # that a FlowSchema has as a subject
+        self._matches: BoundedCache[Any, FlowSchemaMatcher] = BoundedCache(_MATCHES_MAX)
+        self._flows: BoundedCache[tuple[str, str], Flow] = BoundedCache(_FLOWS_MAX)  # by name
         self._progress = 0.0  # virtual time of the level that was dispatched last
         self._adjusted_s = now_s
 
@@ -52,6 +60,8 @@ class Dispatcher:
         }
         for name, bounds in seat_shares.seat_bounds_by_level(self._specs, self._seats).items():
             self.levels[name].bounds = bounds
+        self._named_users = frozenset(name for schema in self._schemas for name in schema.named_users())
+        self._matches.clear()
         self._flows.clear()
         self._rebalance_seats(now_s)
 
@@ -61,8 +71,12 @@ class Dispatcher:
         place = (
             (intent.group, intent.resource, intent.subresource, intent.namespace) if not intent.path else intent.path
         )
-        key = (user.name, user.groups, intent.verb, place)
-        return self._flows.get(key) or self._flows.put(key, self._classify_request(intent))
+        # Thousands of nodes differ only by a name that no FlowSchema has.
+        is_named = user.name in self._named_users or user.name.startswith(SERVICE_ACCOUNT_PREFIX)
+        key = (user.name if is_named else None, user.groups, intent.verb, place)
+        schema = self._matches.get(key) or self._matches.put(key, self._matching_schema(intent))
+        name = (schema.name, schema.flow_distinguisher(intent))
+        return self._flows.get(name) or self._flows.put(name, self._new_flow(schema, name[1]))
 
     def dispatch_or_enqueue(
         self, flow: Flow, seats: int, now_s: float, *, is_free: bool = True
@@ -145,11 +159,13 @@ class Dispatcher:
         tally.seats_waiting -= ticket.seats
         tally.record_wait(now_s - ticket.arrived_s, ran=ran)
 
-    def _classify_request(self, intent: Attributes) -> Flow:
+    def _matching_schema(self, intent: Attributes) -> FlowSchemaMatcher:
         matching = next((schema for schema in self._schemas if schema.matches(intent)), None)
-        schema = matching or next(schema for schema in self._schemas if schema.name == CATCH_ALL)
+        return matching or next(schema for schema in self._schemas if schema.name == CATCH_ALL)
+
+    def _new_flow(self, schema: FlowSchemaMatcher, distinguisher: str) -> Flow:
         tally = self.tallies.setdefault((schema.level, schema.name), FlowCounters())
-        return Flow(schema, self.levels[schema.level], tally, schema.flow_distinguisher(intent))
+        return Flow(schema, self.levels[schema.level], tally, distinguisher)
 
     def _rebalance_seats(self, now_s: float) -> None:
         """Recomputes how many seats each priority level has, by lending unused seats to other levels."""

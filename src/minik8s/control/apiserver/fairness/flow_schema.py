@@ -12,7 +12,7 @@ from minik8s.control.apiserver.resource import Document
 CATCH_ALL, EXEMPT = "catch-all", "exempt"
 """The mandatory objects, each of which exists both as a FlowSchema and as a priority level."""
 
-_ACCOUNT = "system:serviceaccount:"
+SERVICE_ACCOUNT_PREFIX = "system:serviceaccount:"
 
 
 class FlowSchemaMatcher(msgspec.Struct, frozen=True):
@@ -28,6 +28,11 @@ class FlowSchemaMatcher(msgspec.Struct, frozen=True):
     def matches(self, intent: Attributes) -> bool:
         """Whether a request matches the rules of this FlowSchema."""
         return any(_rule_matches(rule, intent) for rule in self.rules)
+
+    def named_users(self) -> list[str]:
+        """Returns the names of the subjects of the kind User."""
+        subjects = [subject for rule in self.rules for subject in rule.get("subjects") or ()]
+        return [subject["user"]["name"] for subject in subjects if subject.get("user")]
 
     def flow_distinguisher(self, intent: Attributes) -> str:
         """Returns the flow distinguisher of a request: its user, its namespace, or ""."""
@@ -73,9 +78,9 @@ def _subject_matches(subject: dict[str, Any], user: User) -> bool:
         case {"kind": "Group", "group": {"name": name}}:
             return name == "*" or name in user.groups
         case {"kind": "ServiceAccount", "serviceAccount": {"name": "*", "namespace": namespace}}:
-            return user.name.startswith(f"{_ACCOUNT}{namespace}:")
+            return user.name.startswith(f"{SERVICE_ACCOUNT_PREFIX}{namespace}:")
         case {"kind": "ServiceAccount", "serviceAccount": {"name": name, "namespace": namespace}}:
-            return user.name == f"{_ACCOUNT}{namespace}:{name}"
+            return user.name == f"{SERVICE_ACCOUNT_PREFIX}{namespace}:{name}"
     return False
 
 
