@@ -31,6 +31,14 @@ def test_watch_cache_selects_pods_by_node_name_and_name():
     assert [pods.count(namespace) for namespace in ("", "default", "other", "none")] == [4, 3, 1, 0]
 
 
+def test_history_for_one_name_has_all_changes_of_that_object():
+    pods = KindCache(PODS, 10)
+    for revision, name in enumerate("abab", 1):
+        pods.apply_change(f"default/{name}", cached_pod(name, ""), revision)
+    pods.apply_change("default/a", None, 5)
+    assert [change.revision for change in pods.changes_since(0, ("metadata.name", "a"))] == [1, 3, 5]
+
+
 def test_watch_cache_history_grows_and_shrinks_with_the_number_of_objects():
     pods = KindCache(PODS, 10)
     for revision in range(1, 101):

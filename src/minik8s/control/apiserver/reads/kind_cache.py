@@ -70,8 +70,8 @@ class KindCache:
             raise self._unreadable_value_error(key)
         return self.entries.get(key)
 
-    def changes_since(self, revision: int) -> list[ObjectChange]:
-        """Returns the changes after `revision`.
+    def changes_since(self, revision: int, exact: tuple[str, str] | None = None) -> list[ObjectChange]:
+        """Returns the changes after `revision`. With `exact`, as in `select`, those of other objects may be missing.
 
         Raises StatusError Expired if the history does not reach back that far.
         """
@@ -82,6 +82,8 @@ class KindCache:
             if change.revision <= revision:
                 break
             changes.append(change)
+        if exact and exact[0] == "metadata.name":
+            changes = [each for each in changes if (entry := each.after or each.before) and entry.name == exact[1]]
         return changes[::-1]
 
     def replace_resource_definition(self, resource: Resource) -> None:

@@ -130,7 +130,7 @@ class Reader:
             backlog = _initial_events(list(self._select_objects(kind, selection)), resource, now, end)
         else:
             after = max(options.revision or 0, now)
-            changes = [*older, *kind.changes_since(last_revision)] if is_resumed else []
+            changes = [*older, *kind.changes_since(last_revision, selection.exact)] if is_resumed else []
             backlog = iter([event for change in changes if (event := change.event_for_selection(selection))])
         watcher = Watcher(
             kind.watchers,
