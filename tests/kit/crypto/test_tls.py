@@ -4,7 +4,14 @@ import ssl
 
 import pytest
 
-from minik8s.kit.crypto.tls import CertificateAuthority, client_context, context_trusting_ca, server_context
+from minik8s.kit.crypto.tls import (
+    CertificateAuthority,
+    Identity,
+    client_context,
+    context_trusting_ca,
+    lazy_server_context,
+    server_context,
+)
 
 
 def test_certificate_is_reissued_with_the_same_key_only_when_a_host_is_added(tmp_path):
@@ -46,6 +53,20 @@ def test_trusted_ca_need_not_be_a_root(tmp_path):
     with pytest.raises(ssl.SSLCertVerificationError):
         shake_hands(context_trusting_ca(), server_context(identity))
     shake_hands(context_trusting_ca(cafile=str(identity.cert_file)), server_context(identity))
+
+
+def test_lazy_server_context_verifies_clients_once_its_files_can_be_read(tmp_path, caplog):
+    authority = CertificateAuthority(tmp_path)
+    client = client_context(authority.issue("client", user="ann"))
+    server = lazy_server_context(Identity(tmp_path / "server.crt", tmp_path / "server.key", authority.cert_file))
+    with pytest.raises(ssl.SSLError):
+        shake_hands(client, server)
+    assert "cannot load a serving certificate" in caplog.text
+    authority.issue("server", user="node", hosts=["localhost"])
+    assert shake_hands(client, server).getpeercert()["subject"][0][0] == ("commonName", "ann")
+    stranger = CertificateAuthority(tmp_path, "other").issue("stranger", user="bob")
+    with pytest.raises(ssl.SSLCertVerificationError):
+        shake_hands(client_context(Identity(stranger.cert_file, stranger.key_file, authority.cert_file)), server)
 
 
 def shake_hands(client, server):

@@ -14,6 +14,7 @@ from urllib.parse import urlsplit
 from msgspec.structs import replace
 
 from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.private_file_batch import private_file_batch
 from minik8s.kit.crypto import jws
 from minik8s.kit.crypto.tls import CertificateAuthority, Identity, write_private_file
 
@@ -26,6 +27,7 @@ METRICS_SERVER_NAME = "metrics-server.kube-system.svc"  # in its certificate
 AUTHORITIES = ("ca.crt", "ca.key", "etcd-ca.crt", "etcd-ca.key", "front-proxy-ca.crt", "front-proxy-ca.key", "sa.key")
 """The files from which all others can be created again."""
 _WRITERS = 8  # threads that write certificates
+_BATCH_ABOVE_NODES = 1000  # For fewer, a sync of each file is faster than one that waits for other programs' files.
 _LOOPBACK = ("127.0.0.1", "localhost")
 _USERS = {
     # File: the user its certificate names (the API server's authorization knows them).
@@ -66,7 +68,12 @@ class ClusterCertificates:
         issues += [self.store_client_identity, self.metrics_server_identity]
         issues += [partial(self.store_member_identity, name) for name in self._cluster.store_names]
         issues += [partial(self.component_identity, name) for name in _USERS]
-        issues += [partial(self.node_identity, name) for name in self._cluster.node_names]
+        if len(self._cluster.node_names) > _BATCH_ABOVE_NODES:
+            with private_file_batch(self.directory) as write:
+                for name in self._cluster.node_names:
+                    self.node_identity(name, write=write)
+        else:
+            issues += [partial(self.node_identity, name) for name in self._cluster.node_names]
         with ThreadPoolExecutor(_WRITERS) as threads:
             for issued in [threads.submit(issue) for issue in issues]:
                 issued.result()
@@ -144,7 +151,9 @@ class ClusterCertificates:
         hosts = [machine, ip, *_LOOPBACK]
         return self._kubernetes.issue("own-node", user=f"system:node:{machine}", groups=["system:nodes"], hosts=hosts)
 
-    def node_identity(self, name: str) -> Identity:
-        """Return a kubelet's certificate, as client and as server."""
+    def node_identity(self, name: str, *, write: Callable[[Path, bytes], None] | None = None) -> Identity:
+        """Return a kubelet's certificate, as client and as server. `write` is as for `CertificateAuthority.issue`."""
         hosts = [name, self._cluster.node_ip(name), *_LOOPBACK]
-        return self._kubernetes.issue(name, user=f"system:node:{name}", groups=["system:nodes"], hosts=hosts)
+        return self._kubernetes.issue(
+            name, user=f"system:node:{name}", groups=["system:nodes"], hosts=hosts, write=write
+        )

@@ -9,7 +9,7 @@ import functools
 import ipaddress
 import os
 import ssl
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -21,6 +21,11 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
+from minik8s.kit.process.log import get_logger
+
+log = get_logger(__name__)
+
+_NOT_LOADED = (0, 0)  # instead of the stamp of a certificate
 
 
 class Identity(DataclassCompatible, msgspec.Struct, frozen=True):
@@ -74,13 +79,20 @@ class CertificateAuthority:
         return self._cert.subject
 
     def issue(
-        self, file_name: str, *, user: str, groups: Iterable[str] = (), hosts: Iterable[str] = (), days: float = 365
+        self,
+        file_name: str,
+        *,
+        user: str,
+        groups: Iterable[str] = (),
+        hosts: Iterable[str] = (),
+        days: float = 365,
+        write: Callable[[Path, bytes], None] | None = None,
     ) -> Identity:
         """Issues a certificate for `user` in `groups`, valid as a server certificate for `hosts` (names or IP
         addresses).
 
         The files are `directory`/file_name.{crt,key}. An existing certificate is kept if it is valid for all the hosts;
-        otherwise a new certificate is issued for the existing key.
+        otherwise a new certificate is issued for the existing key. `write` replaces `write_private_file`.
         """
         identity = Identity(self.directory / f"{file_name}.crt", self.directory / f"{file_name}.key", self.cert_file)
         alternatives = [_general_name(host) for host in hosts]
@@ -102,8 +114,9 @@ class CertificateAuthority:
         if alternatives:
             builder = builder.add_extension(x509.SubjectAlternativeName(alternatives), critical=False)
         cert = builder.sign(self._key, hashes.SHA256())
-        write_private_file(identity.key_file, _key_pem(key))
-        write_private_file(identity.cert_file, cert.public_bytes(serialization.Encoding.PEM))
+        write = write or write_private_file
+        write(identity.key_file, _key_pem(key))
+        write(identity.cert_file, cert.public_bytes(serialization.Encoding.PEM))
         return identity
 
     def renew(self, file: Path, *, days: float = 365) -> None:
@@ -183,6 +196,18 @@ def server_context(identity: Identity, *, require_client: bool = False) -> ssl.S
     return context
 
 
+def lazy_server_context(identity: Identity) -> ssl.SSLContext:
+    """Returns a context as `server_context` does, which reads its files at the first connection.
+
+    That takes milliseconds, too long for thousands of servers. While a file cannot be read, handshakes fail.
+    """
+    context = _LazyContext(ssl.PROTOCOL_TLS_SERVER)
+    context.identity = identity
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    context.verify_mode, context.num_tickets = ssl.CERT_OPTIONAL, 0
+    return context
+
+
 def client_context(identity: Identity) -> ssl.SSLContext:
     """Returns a context for TLS 1.2+ clients, which present `identity` and verify the server.
 
@@ -225,6 +250,25 @@ class _ReloadingContext(ssl.SSLContext):
             if (stamp := self.identity.stamp()) != self.stamp:
                 self.load_cert_chain(self.identity.cert_file, self.identity.key_file)
                 self.stamp = stamp
+
+
+class _LazyContext(_ReloadingContext):
+    """A TLS context that loads its CA certificate and its own certificate before the first connection."""
+
+    stamp = _NOT_LOADED
+
+    def _reload_if_changed(self) -> None:
+        if self.stamp != _NOT_LOADED:
+            super()._reload_if_changed()
+            return
+        try:
+            self.load_verify_locations(self.identity.ca_file)
+            stamp = self.identity.stamp()
+            self.load_cert_chain(self.identity.cert_file, self.identity.key_file)
+        except OSError as error:
+            log.error("cannot load a serving certificate", file=str(self.identity.cert_file), error=str(error))
+        else:
+            self.stamp = stamp
 
 
 def write_private_file(path: Path, data: bytes) -> None:

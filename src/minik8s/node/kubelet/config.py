@@ -54,3 +54,4 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     )  # certificates to renew: PEM files that also contain the key
     lease_duration_s: int = LEASE_DURATION_S  # of the node's Lease
     status_report_s: float = STATUS_S  # interval at which the node's status is sent if it does not change
+    loads_certificate_lazily: bool = False  # the HTTPS server reads `identity` at its first connection

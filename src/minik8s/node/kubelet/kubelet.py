@@ -28,7 +28,7 @@ from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.delegated_access import DelegatingAuthorizer
 from minik8s.client.events import WARNING
 from minik8s.client.informer import Informer
-from minik8s.kit.crypto.tls import server_context
+from minik8s.kit.crypto.tls import lazy_server_context, server_context
 from minik8s.kit.process import subprocess_limits
 from minik8s.kit.process.health import Check
 from minik8s.kit.process.run import StartError
@@ -222,7 +222,7 @@ class Kubelet:
         except (OSError, ValueError) as error:
             raise StartError(f"cannot use --root-dir or --pod-manifest-path: {error}") from error
         try:
-            return server_context(config.identity)
+            return (lazy_server_context if config.loads_certificate_lazily else server_context)(config.identity)
         except (OSError, ssl.SSLError) as error:
             raise StartError(
                 f"cannot read {config.identity.cert_file}, {config.identity.key_file} or {config.identity.ca_file} "
