@@ -33,6 +33,8 @@ from minik8s.node.simulated_nodes import CONCURRENT_STARTS, SimulatedNodes
 
 # Many Helm charts request ephemeral-storage.
 _CAPACITY = {"cpu": "32", "memory": "256Gi", "pods": "110", "ephemeral-storage": "1Ti"}
+_MANY_NODES = 250  # Loading the serving certificates of more nodes would delay their start by seconds.
+_KEEPALIVE_TIMEOUTS_PER_LEASE = 20
 
 
 def _accept_ignored_kubelet_flags(command: click.Command) -> click.Command:
@@ -241,6 +243,8 @@ def command(
         client_certificate=proxy_client_cert_file,
         client_key=proxy_client_key_file,
         in_flight_max=concurrent_requests,
+        # If a busy server were taken for a failed one, all nodes would list and watch again, and make it busier.
+        keepalive_timeout_s=node_lease_duration / _KEEPALIVE_TIMEOUTS_PER_LEASE,
     )
     for name, ips in addresses_of_nodes.items():
         home = root_dir / name
@@ -277,6 +281,7 @@ def command(
             has_short_lifecycle=pod_lifecycle == "short",
             lease_duration_s=math.ceil(node_lease_duration),
             status_report_s=node_status_report_frequency,
+            loads_certificate_lazily=len(addresses_of_nodes) > _MANY_NODES,
         )
         # Stopping simulated containers would only take time. Pods are unchanged when the nodes start again.
         beneath = runtime.Config(listen=home / "cri.sock", root=home / "runtime", engine="fake", stop_grace_s=None)

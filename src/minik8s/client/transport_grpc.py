@@ -15,6 +15,8 @@ from collections import defaultdict
 from collections.abc import AsyncIterator, Sequence
 from copy import copy
 
+from msgspec.structs import replace
+
 from minik8s.api import errors
 from minik8s.api.request import Request, Response, WatchEvent
 from minik8s.client.in_flight import InFlightLimit
@@ -28,6 +30,7 @@ from minik8s.wire.minik8s import api_pb2
 
 SERVICE = "minik8s.v1.Kubernetes"
 STATUS_METADATA = "minik8s-status-bin"
+KEEPALIVE_TIMEOUT_S = 2.0
 
 _METHODS = {
     "get": "Get",
@@ -44,9 +47,8 @@ _LIMITS = RpcLimits(
     message_bytes_max=WINDOW_MAX,  # A list can have any size.
     preface_timeout_s=2.0,  # to make a connection; TLS on a busy machine takes a while
     connect_timeout_max_s=8.0,
-    # A peer that vanished without closing (its machine, or SIGSTOP) is noticed after at most 3 + 2 s.
+    # A peer that vanished without closing (its machine, or SIGSTOP) is noticed after at most 3 s and the timeout.
     keepalive_s=2.0,
-    keepalive_timeout_s=2.0,
 )
 _PROGRESS = api_pb2.WatchRequest(progress=api_pb2.Progress()).SerializeToString()
 
@@ -62,13 +64,16 @@ class GrpcTransport:
         timeout_s: float = 15.0,
         server_name: str = "",
         in_flight_max: int = 0,
+        keepalive_timeout_s: float = KEEPALIVE_TIMEOUT_S,
     ) -> None:
         """Without an identity, the connection is plain text, for tests. `server_name` is the name that the servers'
         certificates must contain; by default the address. With `in_flight_max`, further requests with the same verb and
-        resource wait for their turn, and their timeout begins then.
+        resource wait for their turn, and their timeout begins then. A server that does not respond to a ping within
+        `keepalive_timeout_s` counts as failed.
         """
         assert servers
-        self._channels = [Channel(each, _LIMITS, identity=identity, server_name=server_name) for each in servers]
+        limits = replace(_LIMITS, keepalive_timeout_s=keepalive_timeout_s)
+        self._channels = [Channel(each, limits, identity=identity, server_name=server_name) for each in servers]
         self._turn = 0
         self._timeout_s = timeout_s
         self._metadata: Sequence[tuple[str, str]] = ()

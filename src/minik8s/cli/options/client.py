@@ -52,12 +52,14 @@ def build_grpc_transport(
     client_certificate: Path | None,
     client_key: Path | None,
     in_flight_max: int = IN_FLIGHT_MAX,
+    keepalive_timeout_s: float = 0.0,
 ) -> "GrpcTransport":
     """Returns a transport to the API servers, without opening a connection.
 
-    Raises click.UsageError, which names the invalid flag.
+    `keepalive_timeout_s` applies if it is longer than the default. Raises click.UsageError, which names the invalid
+    flag.
     """
-    from minik8s.client.transport_grpc import GrpcTransport
+    from minik8s.client.transport_grpc import KEEPALIVE_TIMEOUT_S, GrpcTransport
 
     servers = [address.strip() for address in server.split(",") if address.strip()]
     for address in servers:
@@ -67,7 +69,8 @@ def build_grpc_transport(
     if not servers:
         raise click.UsageError("--server: no address given")
     identity = _tls_identity_from_flags(certificate_authority, client_certificate, client_key)
-    return GrpcTransport(servers, identity, in_flight_max=in_flight_max)
+    timeout_s = max(keepalive_timeout_s, KEEPALIVE_TIMEOUT_S)
+    return GrpcTransport(servers, identity, in_flight_max=in_flight_max, keepalive_timeout_s=timeout_s)
 
 
 def _tls_identity_from_flags(authority: Path | None, certificate: Path | None, key: Path | None) -> tls.Identity | None:

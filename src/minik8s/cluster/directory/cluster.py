@@ -335,6 +335,11 @@ class Cluster(msgspec.Struct, frozen=True, kw_only=True):
         return [f"{kind}-{node}" for node in self.node_names for kind in ("runtime", "kubelet")]
 
     @property
+    def has_many_nodes(self) -> bool:
+        """Whether the cluster has more simulated nodes than one process runs."""
+        return self.engine == "fake" and self.nodes > NODES_PER_PROCESS
+
+    @property
     def network_agents(self) -> list[str]:
         """The names of the components that implement Services and NetworkPolicies."""
         agents = [f"{kind}-{node}" for node in self.node_names for kind in ("proxy", "policy")]

@@ -43,6 +43,7 @@ _NODE_LEASE_S = 40  # the default of kubelets, and the grace period of the contr
 _NODE_STATUS_S = 300  # the default of kubelets
 _STARTING_NODES_MAX = 120  # simulated nodes that start at the same time, in all their processes together
 _NODE_REQUESTS_MAX = 32  # that they have in flight for each verb and resource, likewise
+_SYNCS_OF_MANY_NODES = 16  # workers of each controller, so that they keep up with the starting nodes
 _METRIC_RESOLUTION, _AUTOSCALER_PERIOD = "5s", "5s"
 
 
@@ -236,7 +237,7 @@ class _TaskBuilder:
             "cloud-provider": "external" if self._cluster.has_cloud else "",
             "health-port": self._site.listener_port(f"{name}/health"),
         }
-        if self._node_lease_s != _NODE_LEASE_S:
+        if self._cluster.has_many_nodes:
             processes = len(self._cluster.node_agents)
             flags["node-lease-duration"] = f"{self._node_lease_s}s"
             flags["node-status-report-frequency"] = f"{_NODE_STATUS_S * processes}s"
@@ -255,8 +256,8 @@ class _TaskBuilder:
         flags |= {"cluster-cidr": self._cluster.pod_cidrs, "node-cidr-mask-size": self._cluster.node_cidr_mask_size}
         if not self._cluster.advertise_address:
             flags |= self._local_volume_flags()
-        if self._node_lease_s != _NODE_LEASE_S:
-            flags |= {"node-monitor-grace-period": f"{self._node_lease_s}s"}
+        if self._cluster.has_many_nodes:
+            flags |= {"node-monitor-grace-period": f"{self._node_lease_s}s", "concurrent-syncs": _SYNCS_OF_MANY_NODES}
         flags |= {"horizontal-pod-autoscaler-sync-period": _AUTOSCALER_PERIOD}
         flags |= {"health-port": self._site.listener_port(f"{name}/health")}
         if self._cluster.advertise_address:
@@ -300,6 +301,8 @@ class _TaskBuilder:
             "cluster-cidr": cluster.pod_cidr,
             "health-port": self._site.listener_port(f"{name}/health"),
         }
+        if self._cluster.has_many_nodes:
+            flags |= {"concurrent-syncs": _SYNCS_OF_MANY_NODES}
         return build_task(name, "cloud", flags, stage=STAGE_CLIENT, imports=["minik8s.control.cloud"])
 
     def _scheduler_task(self, name: str) -> SupervisedTask:
