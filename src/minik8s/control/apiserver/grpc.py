@@ -168,7 +168,7 @@ class GrpcServer:
     ) -> tuple[User, contextlib.AbstractAsyncContextManager[RequestContext]]:
         """Returns the user of a call, and the context that applies limits, metrics and audit. Raises StatusError."""
         origin = RequestOrigin(f"/{SERVICE}/{request.verb}", (stream.peer_host,), request.user_agent)
-        audit_id = ids.new_uuid(self._rng)
+        audit_id = ids.new_uuid(self._rng) if self._calls.is_audited else ""
         try:
             user = await self._authenticator.authenticate(RequestCredentials(stream.peer_certificate, stream.metadata))
         except StatusError as error:

@@ -109,6 +109,7 @@ class RequestLifecycle:
         self._config = config
         self.metrics = metrics
         self._audit = audit
+        self.is_audited = audit is not None
         self._clock = clock
 
     @property

@@ -37,6 +37,8 @@ class Impersonator(msgspec.Struct, frozen=True):
 
 def _impersonated_user(credentials: RequestCredentials) -> User | None:
     """Returns the user in the headers, or None without impersonation headers."""
+    if not any(credentials.headers_with_prefix("impersonate-")):
+        return None
     name, uid = credentials.first_header_value("impersonate-user"), credentials.first_header_value("impersonate-uid")
     groups = tuple(credentials.header_values("impersonate-group"))
     extra: dict[str, tuple[str, ...]] = {}

@@ -183,7 +183,8 @@ class Reader:
         """
         target = await self._newest.get() if revision is None else revision
         while True:
-            await self._wait_until_cache_filled()
+            if not self._cache.filled.is_set():
+                await self._wait_until_cache_filled()
             is_reached = await self._cache.wait_for_revision(target, self._cache_wait_timeout_s(revision))
             if self._cache.filled.is_set():  # Otherwise it is being filled again: start over.
                 break

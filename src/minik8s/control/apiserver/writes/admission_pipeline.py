@@ -10,6 +10,7 @@ from typing import Any
 
 from minik8s.api import errors
 from minik8s.api.errors import Cause
+from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.api.validation_causes import validate_until_cause_limit
 from minik8s.control.apiserver import version_conversion
 from minik8s.control.apiserver.admission.chain import AdmissionChain
@@ -75,6 +76,8 @@ def _builtin_kind_errors(
     """Returns the errors that the validation of a built-in kind finds."""
     if old is not None and call.resource.validate_status and call.request.subresource == "status":
         return call.resource.validate_status(document, old)
+    if call.request.subresource == "binding" and not dns_subdomain_errors(document["spec"]["nodeName"]):
+        return []  # Nothing else in the spec has changed.
     spoken = call.requested_resource  # Some versions are stricter than the stored one.
     causes = [] if can_skip_validation(call.resource, document, old) else spoken.validate(document)
     if old is None:
