@@ -15,8 +15,8 @@ import signal
 import sys
 import tempfile
 import time
-from collections import Counter
-from collections.abc import AsyncIterator, Callable, Collection, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterator, Sequence
 from functools import partial
 from pathlib import Path
 
@@ -67,9 +67,6 @@ class MeasuredCluster:
                 waiting.remove(name)
             return True
 
-        # After `down`, the API shows nodes as ready whose kubelets have not started yet.
-        for component in self._record().node_agents:
-            await self._wait_until_healthy(component)
         await self._wait_for(are_usable)
 
     def down(self, *flags: str) -> None:
@@ -142,7 +139,7 @@ class MeasuredCluster:
         self.steps[name] = {"seconds": seconds, "cpu_s": _by_kind(used), "memory_mib": _by_kind(memory)}
         self._report(name, self.steps[name])
 
-    async def _wait_until_healthy(self, component: str, killed: Process | None = None) -> None:
+    async def _wait_until_healthy(self, component: str, killed: Process) -> None:
         check = partial(check_component_health, self._record(), self._certificates(), component)
         async with asyncio.timeout(_RESTART_S):
             while True:
@@ -151,12 +148,12 @@ class MeasuredCluster:
                     return
                 await asyncio.sleep(_HEALTH_S)
 
-    async def _wait_for(self, condition: Callable[[Client], object]) -> None:
+    async def _wait_for(self, condition: Callable[[Client], Awaitable[bool]]) -> None:
         plane = self._plane()
 
         async def is_met(client: Client) -> bool:
             with contextlib.suppress(StatusError):  # A server may be restarting.
-                return bool(await condition(client))  # type: ignore[misc]
+                return await condition(client)
             return False
 
         await scale.with_client(plane, lambda client: scale._poll(plane, partial(is_met, client)))
@@ -182,9 +179,9 @@ class MeasuredCluster:
 
 def _by_kind(figures: dict[str, float]) -> dict[str, float]:
     """Add up the figures of components such as store-0 and store-1."""
-    sums: Counter[str] = Counter()
+    sums: dict[str, float] = defaultdict(float)
     for name, figure in figures.items():
-        sums[name.rstrip("-0123456789")] += figure  # type: ignore[assignment]
+        sums[name.rstrip("-0123456789")] += figure
     return dict(sums)
 
 
@@ -243,7 +240,7 @@ def main() -> None:
     parser.add_argument("--pods", type=int, default=10_000, help="at most 110 for each node")
     parser.add_argument("--only", default=",".join(STEPS), help="the steps after the start")
     parser.add_argument("--json", action="store_true")
-    parser.add_argument("flags", nargs="*", help="for minik8s up")
+    parser.add_argument("flags", nargs="*", help="further arguments of `minik8s up`, after --")
     args = parser.parse_args()
 
     def report(name: str, figures: Figures) -> None:

@@ -232,7 +232,9 @@ def parse_arguments(arguments: Sequence[str]) -> argparse.Namespace:
     parser.add_argument("--minutes", type=float, default=120.0, help="how long the cluster is used (120)")
     parser.add_argument("--round", type=float, default=5.0, metavar="S", help="seconds from round to round (5)")
     parser.add_argument("--kill-every", type=float, default=120.0, metavar="S", help="seconds from kill to kill (120)")
-    parser.add_argument("--readings", type=Path, default=Path(os.devnull), metavar="FILE", help="gets all readings")
+    parser.add_argument(
+        "--readings", type=Path, default=Path(os.devnull), metavar="FILE", help="file for the figures of each round"
+    )
     parser.add_argument("up", nargs="*", help="further arguments of `minik8s up`, after --")
     return parser.parse_args(arguments)
 

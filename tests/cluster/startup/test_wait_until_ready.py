@@ -204,3 +204,27 @@ def test_the_wait_for_nodes_reads_all_pages_and_ends_in_time_while_nodes_keep_ch
     assert not waiter._watch_until_nodes_ready(set())
     assert pages == ["", "continue=a%2B"]
     assert len(events) < 10
+
+
+def test_nodes_that_were_ready_before_down_count_only_when_their_kubelets_have_started(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / STATE_FILE).write_bytes(
+        msgspec.json.encode(SupervisorState(supervisor=find_process(os.getpid()), tasks=[]))
+    )
+    ports = small_cluster().ports | {"nodes/health": 1, "nodes-1/health": 2}
+    cluster = msgspec.structs.replace(small_cluster(), engine="fake", nodes=1001, ports=ports)
+    printed, clock, checked = io.StringIO(), HandClock(), []
+
+    def check_readyz(port: int, *, timeout_s: float) -> str:
+        checked.append(port)
+        clock.at_s += 10
+        return "ok" if port == 1 else "node-1000/node failed"
+
+    monkeypatch.setattr(wait_until_ready, "check_readyz", check_readyz)
+    monkeypatch.setattr(wait_until_ready, "sleep", lambda seconds: None)
+    monkeypatch.setattr(StartupWaiter, "_watch_until_nodes_ready", lambda self, ready: True)
+    with pytest.raises(StartupError, match="the kubelets of the component nodes-1"):
+        StartupWaiter(cluster, tmp_path, Api(), StartupProgress(printed), lambda: True, 60.0, b"", clock).wait()
+    assert checked[:3] == [1, 2, 2]
+    assert "nodes Ready" not in printed.getvalue()

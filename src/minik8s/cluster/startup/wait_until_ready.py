@@ -21,6 +21,7 @@ from minik8s.cluster.addons.default_objects import (
     is_metrics_api_provided,
 )
 from minik8s.cluster.clients.api import ApiClient, is_node_ready, read_node_readiness
+from minik8s.cluster.clients.health import check_readyz
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.processes.component_process import STEADY_S
 from minik8s.cluster.processes.failure_diagnosis import append_remedy, full_disk_message, last_error, last_log_lines
@@ -38,6 +39,8 @@ _LOG_LINES = 12
 _NAMES_MAX = 10  # above this number, nodes are counted and not listed
 _METRICS_S = 15.0  # how long `up` waits for metrics, as the cluster works without them
 _COMPONENT_PODS_S = 5.0  # and for the pods that show its components
+_STARTED_AT_ONCE_MAX = 100  # simulated nodes, whose kubelets start within about a second
+_KUBELETS_TIMEOUT_S, _KUBELETS_PAUSE_S = 10.0, 1.0  # A check of a thousand kubelets is expensive.
 
 
 class StartupError(Exception):
@@ -83,6 +86,11 @@ class StartupWaiter:
         self._wait_until(
             lambda: self._watch_until_nodes_ready(ready), deadline_s, f"nodes Ready ({self.cluster.nodes} expected)"
         )
+        if self.cluster.engine == "fake" and self.cluster.nodes > _STARTED_AT_ONCE_MAX:
+            # They start in turn. After `down`, the API shows nodes as Ready whose kubelets have not started yet.
+            for agent in self.cluster.node_agents:
+                has_started = functools.partial(self._have_kubelets_started, agent)
+                self._wait_until(has_started, deadline_s, f"the kubelets of the component {agent}")
         self.progress.report_phase_done(
             "nodes Ready", " ".join(sorted(ready)) if len(ready) <= _NAMES_MAX else f"{len(ready)}"
         )
@@ -106,6 +114,13 @@ class StartupWaiter:
         if why:
             self.progress.print_line(f"volumes are directories without a size limit, as disks are not available: {why}")
         return why
+
+    def _have_kubelets_started(self, agent: str) -> bool:
+        """Whether all simulated nodes of a component are ready."""
+        if check_readyz(self.cluster.ports[f"{agent}/health"], timeout_s=_KUBELETS_TIMEOUT_S) == "ok":
+            return True
+        sleep(_KUBELETS_PAUSE_S)
+        return False
 
     def _has_metrics_or_timed_out(self, late_s: float) -> bool:
         """Whether metrics are available, or the wait for them is over."""
