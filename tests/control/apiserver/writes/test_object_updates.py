@@ -123,6 +123,18 @@ async def test_invalid_binding_is_rejected(body):
         assert (await refused(Client(api).call("create", "pods", "a", body, sub="binding"))).code == 400
 
 
+@pytest.mark.parametrize(
+    ("node", "annotations"), [("No_Name", {}), ("n1", {"controller.kubernetes.io/pod-deletion-cost": "x"})]
+)
+@scenario
+async def test_binding_cannot_make_a_pod_invalid(node, annotations):
+    async with local_api() as api:
+        client = Client(api)
+        await client.create("pods", POD)
+        binding = {"metadata": {"name": "a", "annotations": annotations}, "target": {"name": node}}
+        assert (await refused(client.call("create", "pods", "a", binding, sub="binding"))).code == 422
+
+
 @scenario
 async def test_gated_pod_has_its_condition_and_cannot_be_bound():
     async with local_api() as api:

@@ -76,8 +76,8 @@ def _builtin_kind_errors(
     """Returns the errors that the validation of a built-in kind finds."""
     if old is not None and call.resource.validate_status and call.request.subresource == "status":
         return call.resource.validate_status(document, old)
-    if call.request.subresource == "binding" and not dns_subdomain_errors(document["spec"]["nodeName"]):
-        return []  # Nothing else in the spec has changed.
+    if old is not None and call.request.subresource == "binding" and _is_plain_binding(document, old):
+        return []
     spoken = call.requested_resource  # Some versions are stricter than the stored one.
     causes = [] if can_skip_validation(call.resource, document, old) else spoken.validate(document)
     if old is None:
@@ -85,6 +85,12 @@ def _builtin_kind_errors(
     if call.request.subresource == "binding":  # A binding may change immutable fields.
         return causes
     return causes + (view.validate_update or spoken.validate_update)(document, old)
+
+
+def _is_plain_binding(pod: Document, old: Document) -> bool:
+    """Whether a binding sets a valid node name, and nothing else that the validation of pods looks at."""
+    has_same_annotations = pod["metadata"].get("annotations") == old["metadata"].get("annotations")
+    return has_same_annotations and not dns_subdomain_errors(pod["spec"]["nodeName"])
 
 
 def _normalize_stored_object(old: Document, resource: Resource) -> Document:
