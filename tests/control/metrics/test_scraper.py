@@ -8,7 +8,7 @@ import pytest
 from minik8s.api.core_v1 import Node, NodeAddress, NodeStatus
 from minik8s.api.meta_v1 import ObjectMeta
 from minik8s.client.client import ObjectList
-from minik8s.control.metrics.scraper import IDLE_PER_NODE_S, MANY_NODES, Scraper
+from minik8s.control.metrics.scraper import GROWING_S, IDLE_PER_NODE_S, MANY_NODES, Scraper
 from minik8s.control.metrics.usage import ResourceUsageStore
 from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.harness import running
@@ -80,6 +80,21 @@ def test_a_scrape_of_many_nodes_is_spread_until_a_reader_comes():
         assert len(kubelets.scrapes) == 10
         await scraper.wait_for_fresh_usage()
         assert scrape.done() and kubelets.scrapes == [{"Connection": "close"}] * (MANY_NODES + 1)
+
+    run(main())
+
+
+def test_a_reader_ends_the_delay_for_starting_nodes_and_waits_for_their_scrape():
+    async def main():
+        kubelets = _Kubelets(MANY_NODES + 1)
+        scraper = kubelets.scraper()
+        scraper._looks = 2  # of the first nodes
+        scraper._fetch_metrics = lambda session, url: kubelets.get(url)
+        async with running(scraper.run()):
+            await asyncio.sleep(GROWING_S - 1)
+            assert not kubelets.scrapes
+            await scraper.wait_for_fresh_usage()
+            assert len(kubelets.scrapes) == MANY_NODES + 1
 
     run(main())
 

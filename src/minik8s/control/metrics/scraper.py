@@ -60,6 +60,7 @@ class Scraper:
         self._read_at_s = -math.inf
         self._scraped_at_s = -math.inf
         self._nodes = 0
+        self._is_postponed = False  # whether the last scrape was omitted, as more nodes may be starting
         self._wanted = asyncio.Event()
         self._fresh = asyncio.Event()  # set when a scrape has given usage
         self._slots = asyncio.Semaphore(AT_ONCE)
@@ -93,6 +94,10 @@ class Scraper:
                     await self._scrape_all_nodes(session)
                 except StatusError as error:
                     log.warning("cannot list nodes", error=error.message)
+                if self._is_postponed:
+                    self._is_postponed = False
+                    await self._wait_for_usage_request(started_s + GROWING_S)
+                    continue
                 if self._looks > 1:
                     self._scraped_at_s = self._clock.monotonic_s()
                     self._fresh.set()
@@ -120,7 +125,7 @@ class Scraper:
         nodes = (await self._client.list(COMPACT_NODES, page_size=_PAGE_NODES)).items
         is_growing, self._nodes = len(nodes) > max(self._nodes, MANY_NODES), len(nodes)
         if is_growing and not self._has_readers():
-            await self._wait_for_usage_request(self._clock.monotonic_s() + GROWING_S)
+            self._is_postponed = True
             return
         self._usages.retain_nodes({node.metadata.name or "" for node in nodes if node.metadata})
         scrapes = []
