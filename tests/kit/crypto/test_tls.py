@@ -55,13 +55,15 @@ def test_trusted_ca_need_not_be_a_root(tmp_path):
     shake_hands(context_trusting_ca(cafile=str(identity.cert_file)), server_context(identity))
 
 
-def test_lazy_server_context_verifies_clients_once_its_files_can_be_read(tmp_path, caplog):
+def test_lazy_server_context_verifies_clients_once_its_files_can_be_read(tmp_path):
     authority = CertificateAuthority(tmp_path)
     client = client_context(authority.issue("client", user="ann"))
-    server = lazy_server_context(Identity(tmp_path / "server.crt", tmp_path / "server.key", authority.cert_file))
+    errors = []
+    identity = Identity(tmp_path / "server.crt", tmp_path / "server.key", authority.cert_file)
+    server = lazy_server_context(identity, errors.append)
     with pytest.raises(ssl.SSLError):
         shake_hands(client, server)
-    assert "cannot load a serving certificate" in caplog.text
+    assert [type(error) for error in errors] == [FileNotFoundError]
     authority.issue("server", user="node", hosts=["localhost"])
     assert shake_hands(client, server).getpeercert()["subject"][0][0] == ("commonName", "ann")
     stranger = CertificateAuthority(tmp_path, "other").issue("stranger", user="bob")

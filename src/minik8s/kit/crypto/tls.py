@@ -21,9 +21,6 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
-from minik8s.kit.process.log import get_logger
-
-log = get_logger(__name__)
 
 _NOT_LOADED = (0, 0)  # instead of the stamp of a certificate
 
@@ -196,13 +193,14 @@ def server_context(identity: Identity, *, require_client: bool = False) -> ssl.S
     return context
 
 
-def lazy_server_context(identity: Identity) -> ssl.SSLContext:
+def lazy_server_context(identity: Identity, on_error: Callable[[OSError], None]) -> ssl.SSLContext:
     """Returns a context as `server_context` does, which reads its files at the first connection.
 
-    That takes milliseconds, too long for thousands of servers. While a file cannot be read, handshakes fail.
+    That takes milliseconds, too long for thousands of servers. While a file cannot be read, each connection calls
+    `on_error`, and its handshake fails.
     """
     context = _LazyContext(ssl.PROTOCOL_TLS_SERVER)
-    context.identity = identity
+    context.identity, context.on_error = identity, on_error
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     context.verify_mode, context.num_tickets = ssl.CERT_OPTIONAL, 0
     return context
@@ -256,6 +254,7 @@ class _LazyContext(_ReloadingContext):
     """A TLS context that loads its CA certificate and its own certificate before the first connection."""
 
     stamp = _NOT_LOADED
+    on_error: Callable[[OSError], None]
 
     def _reload_if_changed(self) -> None:
         if self.stamp != _NOT_LOADED:
@@ -266,7 +265,7 @@ class _LazyContext(_ReloadingContext):
             stamp = self.identity.stamp()
             self.load_cert_chain(self.identity.cert_file, self.identity.key_file)
         except OSError as error:
-            log.error("cannot load a serving certificate", file=str(self.identity.cert_file), error=str(error))
+            self.on_error(error)
         else:
             self.stamp = stamp
 

@@ -31,6 +31,7 @@ from minik8s.client.informer import Informer
 from minik8s.kit.crypto.tls import lazy_server_context, server_context
 from minik8s.kit.process import subprocess_limits
 from minik8s.kit.process.health import Check
+from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
 from minik8s.kit.rpc.protobuf_calls import ProtobufRpcConnection
 from minik8s.kit.time.clock import Clock
@@ -57,6 +58,8 @@ from minik8s.node.kubelet.server.stats import KubeletStatsHandler
 from minik8s.node.kubelet.simulated_subsystems import SimulatedSubsystems
 from minik8s.node.kubelet.subsystems import KubeletSubsystems, SubsystemContext
 from minik8s.node.kubelet.volumes.csi.csi_node import CsiNodeWriter
+
+log = get_logger(__name__)
 
 
 class Kubelet:
@@ -221,13 +224,18 @@ class Kubelet:
             self._parts.prepare_directories_and_state()
         except (OSError, ValueError) as error:
             raise StartError(f"cannot use --root-dir or --pod-manifest-path: {error}") from error
+        if config.loads_certificate_lazily:
+            return lazy_server_context(config.identity, self._log_certificate_error)
         try:
-            return (lazy_server_context if config.loads_certificate_lazily else server_context)(config.identity)
+            return server_context(config.identity)
         except (OSError, ssl.SSLError) as error:
             raise StartError(
                 f"cannot read {config.identity.cert_file}, {config.identity.key_file} or {config.identity.ca_file} "
                 f"(--tls-cert-file, --tls-private-key-file, --client-ca-file): {error}"
             ) from error
+
+    def _log_certificate_error(self, error: OSError) -> None:
+        log.error("cannot load the serving certificate", file=str(self._config.identity.cert_file), error=str(error))
 
     async def _sync_with_api_pods(self) -> None:
         """Ends pods that should not be here, once the API's pods are known, and creates mirror pods of static pods."""
