@@ -34,7 +34,7 @@ from minik8s.node.simulated_nodes import CONCURRENT_STARTS, SimulatedNodes
 # Many Helm charts request ephemeral-storage.
 _CAPACITY = {"cpu": "32", "memory": "256Gi", "pods": "110", "ephemeral-storage": "1Ti"}
 _MANY_NODES = 250  # Loading the serving certificates of more nodes would delay their start by seconds.
-_KEEPALIVE_TIMEOUTS_PER_LEASE = 20
+_KEEPALIVE_TIMEOUT_S_MAX = 20.0
 
 
 def _accept_ignored_kubelet_flags(command: click.Command) -> click.Command:
@@ -131,7 +131,8 @@ Example:
     default="40s",
     show_default=True,
     help="Duration of the Lease of each node, rounded up to whole seconds. A node renews it after a quarter of this "
-    "time, which must be shorter than --node-monitor-grace-period of the controllers.",
+    "time, which must be shorter than --node-monitor-grace-period of the controllers. A shared connection waits "
+    "a twentieth of it for a silent API server, 2 to 20 seconds.",
 )
 @click.option(
     "--node-status-report-frequency",
@@ -244,7 +245,7 @@ def command(
         client_key=proxy_client_key_file,
         in_flight_max=concurrent_requests,
         # If a busy server were taken for a failed one, all nodes would list and watch again, and make it busier.
-        keepalive_timeout_s=node_lease_duration / _KEEPALIVE_TIMEOUTS_PER_LEASE,
+        keepalive_timeout_s=min(node_lease_duration / 20, _KEEPALIVE_TIMEOUT_S_MAX),
     )
     for name, ips in addresses_of_nodes.items():
         home = root_dir / name

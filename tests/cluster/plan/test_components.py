@@ -74,7 +74,6 @@ def test_more_than_a_thousand_nodes_have_several_processes_and_longer_leases(tmp
     assert value(second, "--concurrent-starts") == "30"
     for component in ("controllers", "cloud"):
         assert value(plan[component], "--concurrent-syncs") == "16"
-        assert value(plan[component], "--leader-elect-lease-duration") == "60s"
 
 
 def test_simulated_nodes_accept_kubelet_flags(tmp_path: Path) -> None:

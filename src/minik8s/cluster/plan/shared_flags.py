@@ -17,8 +17,6 @@ _LEASE: dict[str, object] = {
     "leader-elect-renew-deadline": "7s",
     "leader-elect-retry-period": "500ms",
 }
-# With thousands of nodes, a busy API server can pause for seconds, and a new leader has to read all objects.
-_LONG_LEASE = _LEASE | {"leader-elect-lease-duration": "60s", "leader-elect-renew-deadline": "40s"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,8 +34,7 @@ class SharedFlagBuilder:
     def leader_election_flags(self, kind: str) -> Flags:
         """Return the flags for leader election. Instances share the identity file: one that can lock it knows that the
         leader is dead, and replaces it."""
-        lease = _LONG_LEASE if self.cluster.has_many_nodes else _LEASE
-        return lease | {"leader-elect-identity-file": leader_identity_path(self.directory, kind)}
+        return _LEASE | {"leader-elect-identity-file": leader_identity_path(self.directory, kind)}
 
     def api_client_flags(self, identity: Identity) -> Flags:
         """Return the flags of components that are clients of the API servers."""

@@ -86,7 +86,8 @@ class StartupWaiter:
         self._wait_until(
             lambda: self._watch_until_nodes_ready(ready), deadline_s, f"nodes Ready ({self.cluster.nodes} expected)"
         )
-        if self.cluster.engine == "fake" and self.cluster.nodes > _STARTED_AT_ONCE_MAX:
+        has_known_ports = not {"nodes.health-port", "kubelet.health-port"} & self.cluster.extra_config.keys()
+        if self.cluster.engine == "fake" and self.cluster.nodes > _STARTED_AT_ONCE_MAX and has_known_ports:
             # They start in turn. After `down`, the API shows nodes as Ready whose kubelets have not started yet.
             for agent in self.cluster.node_agents:
                 has_started = functools.partial(self._have_kubelets_started, agent)
