@@ -430,6 +430,16 @@ def test_a_step_is_repeated_while_a_webhook_refuses_it_because_of_a_failed_read(
     assert bool(run.outcome.failure) != has_recovered
 
 
+def test_a_refused_read_does_not_hide_the_failure_of_an_earlier_step() -> None:
+    run = Mock(undisturbed=undisturbed(), outcome=RunOutcome())
+    hits = run.inject_fault.return_value.hits = []
+    refusal = RefusedRead(parse_disturbance("unreadable:list:pods:default/:1"), run)
+    refusal.before_steps()
+    run.outcome.failure = "the Website is not ready"
+    refusal.run_step(1, lambda: hits.extend(["list"] * (len(hits) < 3)))
+    assert run.outcome.failure == "the Website is not ready"
+
+
 def test_a_foreground_deletion_is_held_for_a_while_if_objects_can_prolong_it() -> None:
     run = Mock(undisturbed=undisturbed(), outcome=RunOutcome(), requests=[])
     run.undisturbed.runs[0].phases[0][1]["metadata"]["ownerReferences"][0]["blockOwnerDeletion"] = True

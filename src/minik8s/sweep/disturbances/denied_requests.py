@@ -71,9 +71,9 @@ class RefusedRead(FaultyRequest):
 
     def run_step(self, phase: int, step: Callable[[], None]) -> None:
         """A webhook that cannot read refuses the user's request. The user then repeats it."""
-        hits = self.hit_count
+        hits, has_failed_earlier = self.hit_count, bool(self.run.outcome.failure)
         step()
-        while self.run.outcome.failure and hits < self.hit_count:
+        while not has_failed_earlier and self.run.outcome.failure and hits < self.hit_count:
             self.run.outcome.failure, hits = "", self.hit_count
             step()
 
