@@ -1,6 +1,7 @@
 """Shared reads: one round trip for many, and never an answer from before the question."""
 
 import asyncio
+import weakref
 
 import pytest
 
@@ -87,3 +88,14 @@ async def test_different_keys_are_read_separately():
     for number in range(3000):
         if number % 100 == 0:
             assert await joined.get(str(number).encode()) == str(number).encode()
+
+
+@scenario
+async def test_reads_by_key_keep_no_result():
+    async def read(key):
+        return Source()
+
+    reads = CoalescedReadsByKey(read)
+    result = weakref.ref(await reads.get(b"a"))
+    await asyncio.sleep(0)
+    assert result() is None

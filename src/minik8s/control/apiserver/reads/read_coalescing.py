@@ -9,13 +9,11 @@ import asyncio
 import functools
 from collections.abc import Awaitable, Callable
 from typing import Generic, TypeVar
+from weakref import WeakValueDictionary
 
-from minik8s.kit.data.bounded_cache import BoundedCache
 from minik8s.kit.time.shielded_wait import await_shielded
 
 T = TypeVar("T")
-
-_KEYS_KEPT_MAX = 1000
 
 
 class CoalescedRead(Generic[T]):
@@ -47,15 +45,15 @@ def _mark_exception_retrieved(future: asyncio.Future[T]) -> None:
 
 
 class CoalescedReadsByKey(Generic[T]):
-    """A `CoalescedRead` for each key of the store."""
+    """A `CoalescedRead` for each key of the store that is being read. No result is kept after its callers have it."""
 
     def __init__(self, read: Callable[[bytes], Awaitable[T]]) -> None:
         self._read = read
-        self._reads: BoundedCache[bytes, CoalescedRead[T]] = BoundedCache(_KEYS_KEPT_MAX)  # Dropped reads continue.
+        self._reads: WeakValueDictionary[bytes, CoalescedRead[T]] = WeakValueDictionary()
 
     async def get(self, key: bytes) -> T:
         """Returns the result of a read of `key` that begins after this call. Raises what the read raises."""
         joined = self._reads.get(key)
         if joined is None:
-            joined = self._reads.put(key, CoalescedRead(functools.partial(self._read, key)))
+            joined = self._reads[key] = CoalescedRead(functools.partial(self._read, key))
         return await joined.get()
