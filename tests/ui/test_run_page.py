@@ -43,6 +43,16 @@ def test_page_opens_at_the_time_when_the_write_with_a_lost_response_is_visible(
     assert "the response was lost" in browser.text("#list .current")
 
 
+def test_a_link_can_select_an_object_whose_changes_have_not_arrived(browser: Browser, tmp_path: Path) -> None:
+    run = Run("early")
+    run.put(ADMIN, config("a"))
+    run.document["objects"].append(run.document["objects"][0] | {"id": 1, "name": "next", "uid": "uid-1"})
+    page = tmp_path / "page.html"
+    page.write_text(render_page(json.dumps(run.finished("It failed.")).encode()))
+    browser.open(f"{page.as_uri()}#object=uid-1")
+    browser.wait_for("have not arrived yet", "#object")
+
+
 def test_an_object_that_was_created_again_shows_its_earlier_versions(browser: Browser, tmp_path: Path) -> None:
     run = Run("replaced")
     run.at_s = 1

@@ -67,6 +67,8 @@ export function tabList(tabs, current, label, select) {
 
 /** @param {View} view @param {Version[]} versions @param {number} index @returns {Child} */
 function existence(view, versions, index) {
+  // A live page knows an object a moment before its first change, and a link can select it then.
+  if (!versions.length) return h("p.note", {key: "existence"}, "Its changes have not arrived yet.");
   if (index < 0) {
     const go = () => view.go(versions[0].atMs);
     return h("p.note", {key: "existence"}, "It does not exist yet. ", h("button.link", {type: "button", onclick: go}, `Go to its creation at ${view.moment(versions[0].atMs)}`));
