@@ -49,6 +49,7 @@ SOCKET_PATH_BYTES_MAX = 107  # the size of sun_path without the terminating zero
 _METHODS = [method for service in cri.DESCRIPTOR.services_by_name.values() for method in service.methods]
 _METHODS_BY_PATH = {method_path(method): method for method in _METHODS}
 _METHODS_BY_REQUEST = {method.input_type.full_name: method for method in _METHODS}
+_STREAMING_OPERATIONS = frozenset({"Exec", "Attach", "PortForward"})  # They return a URL of the stream server.
 
 
 class Config(DataclassCompatible, msgspec.Struct, frozen=True):
@@ -95,6 +96,7 @@ class RuntimeServer:
         self._clock = clock
         self._rng = rng
         self._is_listening = False
+        self._streams: StreamServer  # from `run` on
         self._meters = _CallCounters(self.registry) if has_metrics else None
 
     def checks(self) -> Mapping[str, Check]:
@@ -108,6 +110,7 @@ class RuntimeServer:
         try:
             async with asyncio.TaskGroup() as group:
                 streams = StreamServer(clock=self._clock, rng=self._rng, idle_s=self._config.stream_idle_s)
+                self._streams = streams
                 state = (RuntimeJournal if self._config.engine == "fake" else RuntimeStateStore)(self._config.root)
                 engine = ENGINES[self._config.engine](state, self._config.options, self._clock)
                 service = RuntimeService(engine, state, streams, clock=self._clock, rng=self._rng)
@@ -151,6 +154,9 @@ class RuntimeServer:
         async def answer(request: Any) -> Any:
             self._count_call(operation)
             try:
+                if operation in _STREAMING_OPERATIONS:
+                    # Only when it is needed: thousands of simulated nodes would each take a port.
+                    await self._streams.start()
                 result = call(request)
                 return result if isinstance(result, Message) else await result
             except (CriCallError, OSError) as error:

@@ -29,7 +29,7 @@ from minik8s.node.runtime.stats import RuntimeStatsCollector
 from minik8s.node.runtime.streaming.attach import AttachSession
 from minik8s.node.runtime.streaming.exec import ExecSession
 from minik8s.node.runtime.streaming.port_forward import PortForwardSession
-from minik8s.node.runtime.streaming.server import StreamingSession, StreamServer
+from minik8s.node.runtime.streaming.server import StreamServer
 from minik8s.wire.cri import api_pb2 as cri
 
 log = get_logger(__name__)
@@ -318,19 +318,19 @@ class RuntimeService:
         result = await self._all.get_container(request.container_id).exec_sync(list(request.cmd), request.timeout)
         return cri.ExecSyncResponse(stdout=result.stdout, stderr=result.stderr, exit_code=result.exit_code)
 
-    async def exec(self, request: cri.ExecRequest) -> cri.ExecResponse:
+    def exec(self, request: cri.ExecRequest) -> cri.ExecResponse:
         _validate_stdio_options(request)
         if not request.cmd:
             raise invalid_argument("no command to execute")
         container = self._all.get_running_container(request.container_id)
-        return cri.ExecResponse(url=await self._session_url("exec", ExecSession(container, request)))
+        return cri.ExecResponse(url=self._streams.register_session("exec", ExecSession(container, request)))
 
-    async def attach(self, request: cri.AttachRequest) -> cri.AttachResponse:
+    def attach(self, request: cri.AttachRequest) -> cri.AttachResponse:
         _validate_stdio_options(request)
         container = self._all.get_running_container(request.container_id)
-        return cri.AttachResponse(url=await self._session_url("attach", AttachSession(container, request)))
+        return cri.AttachResponse(url=self._streams.register_session("attach", AttachSession(container, request)))
 
-    async def port_forward(self, request: cri.PortForwardRequest) -> cri.PortForwardResponse:
+    def port_forward(self, request: cri.PortForwardRequest) -> cri.PortForwardResponse:
         sandbox = self._all.get_sandbox(request.pod_sandbox_id)
         _check_sandbox_ready(sandbox)
 
@@ -340,12 +340,7 @@ class RuntimeService:
             return self._engine.open_pod_socket(sandbox.record)
 
         session = PortForwardSession(sandbox.record.id, open_socket)
-        return cri.PortForwardResponse(url=await self._session_url("portforward", session))
-
-    async def _session_url(self, call: str, session: StreamingSession) -> str:
-        # The server starts with its first session. Thousands of simulated nodes would each take a port otherwise.
-        await self._streams.start()
-        return self._streams.register_session(call, session)
+        return cri.PortForwardResponse(url=self._streams.register_session("portforward", session))
 
     def get_container_events(self, request: cri.GetEventsRequest) -> AsyncIterator[cri.ContainerEventResponse]:
         return self._events.subscribe()
