@@ -70,6 +70,13 @@ def test_healthy_backends_take_turns_and_unhealthy_ones_come_last() -> None:
     assert [backends.connection_order() for _ in range(3)] == [[a, c, b], [c, a, b], [a, c, b]]
 
 
+def test_backends_take_turns_if_none_is_healthy() -> None:
+    a, b = ("h", 1), ("h", 2)
+    backends = ApiServerBackends((a, b))
+    backends.out |= {a, b}
+    assert [backends.connection_order() for _ in range(2)] == [[a, b], [b, a]]
+
+
 def test_local_backends_are_preferred_while_one_is_healthy() -> None:
     a, b, c = ("h", 1), ("h", 2), ("h", 3)
     backends = ApiServerBackends((a, b, c), own=(b,))

@@ -24,13 +24,14 @@ from minik8s.control.apiserver.fairness.max_in_flight import MaxInFlightConfig
 from minik8s.control.apiserver.reads.watch_cache import WatchCacheConfig
 from minik8s.control.apiserver.request_lifecycle import RequestLimitsConfig
 from minik8s.control.apiserver.server import ApiServer
+from minik8s.control.apiserver.storage.store import StoreError
 from minik8s.kit.crypto.tls import CertificateAuthority
 from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import SystemClock
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.control.apiserver.harness import local_core, local_store, scenario
 from tests.control.apiserver.protobuf_encoder import encode
-from tests.control.apiserver.serving import MAPS
+from tests.control.apiserver.serving import MAPS, World
 from tests.waiting import until
 
 pytestmark = pytest.mark.slow
@@ -360,3 +361,27 @@ async def test_health_metrics_and_version_endpoints_respond(world):
         assert (await session.get("/version", params={"timeout": "invalid"})).status == 400
         version = await (await session.get("/version")).json()
         assert version["gitVersion"].startswith("v1.36.")
+
+
+@pytest.mark.parametrize("is_silent", [True, False], ids=["no response", "an error"])
+def test_readiness_fails_while_the_store_serves_no_reads(tmp_path, monkeypatch, is_silent):
+    is_back = asyncio.Event()
+
+    async def fail(request):
+        if is_silent:
+            await is_back.wait()
+        raise StoreError("UNAVAILABLE", "etcdserver: no leader")
+
+    async def main():
+        world = World(tmp_path)
+        async with world.serving_api() as server, world.session(server) as session:
+            with monkeypatch.context() as patch:
+                patch.setattr(server.core.registry.store, "range", fail)
+                assert "[-]etcd failed" in await (await session.get("/readyz")).text()
+                for path in ("/livez", "/readyz?exclude=etcd", "/readyz/etcd"):
+                    async with world.session(server, world.admin) as admin:
+                        assert (await admin.get(path)).status == (500 if path == "/readyz/etcd" else 200)
+            is_back.set()
+            assert (await session.get("/readyz")).status == 200
+
+    asyncio.run(main())

@@ -264,9 +264,13 @@ class ClusterFaultInjector:
             finally:
                 self._lasting.remove(victims)
                 self._unwell.append((victims, is_new))
-                for ended in [each for each in self._unwell if self._can_recover_despite_faults(each[0])]:
+                for ended in [each for each in self._unwell if self._can_become_healthy(each[0])]:
                     self._unwell.remove(ended)
                     self._wait_until_healthy(ended[0], is_new=ended[1])
+
+    def _can_become_healthy(self, victims: _AffectedComponents) -> bool:
+        has_other_fault = any(name in victims.names for fault in self._lasting for name in fault.names)
+        return not has_other_fault and self._can_recover_despite_faults(victims)
 
     def _can_recover_despite_faults(self, victims: _AffectedComponents) -> bool:
         return can_be_healthy_despite_faults(

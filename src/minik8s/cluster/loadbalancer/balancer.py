@@ -88,8 +88,8 @@ class ApiServerBackends:
 
     def connection_order(self) -> list[Address]:
         """Return the backends in the order in which to try them for one connection: healthy ones in turn, then the
-        others."""
-        well = [address for address in self.addresses if address not in self.out]
+        others. If none is healthy, for example because the store is slow, all take turns."""
+        well = [address for address in self.addresses if address not in self.out] or list(self.addresses)
         if near := [address for address in well if address in self._own]:
             well = near
         unhealthy = sorted(set(self.addresses) - set(well), key=lambda address: (address in self.out, address))

@@ -40,6 +40,7 @@ from minik8s.control.apiserver.rest.proxy_backends import ProxyBackends
 from minik8s.control.apiserver.rest.zpages import ServerProcessInfo
 from minik8s.control.apiserver.storage.metered_store import MeteredStore
 from minik8s.control.apiserver.storage.store import Store
+from minik8s.control.apiserver.storage.store_probe import StoreProbe
 from minik8s.control.apiserver.streams.kubelet_lookup import KubeletTls
 from minik8s.control.apiserver.streams.kubelet_stream_proxy import KubeletStreamProxy
 from minik8s.kit.crypto import tls
@@ -102,6 +103,7 @@ class ApiServer:
         self.grpc_port = config.grpc_port
         self._config = config
         self._store = store
+        self._store_probe = StoreProbe(self.core.registry.current_revision)
         self._clock = clock
         self._rng = rng
         self._audit = AuditLog(config.audit, self.registry, clock=clock, rng=rng) if config.audit else None
@@ -134,9 +136,13 @@ class ApiServer:
     def checks(self) -> Mapping[str, health.Check]:
         """The checks of /readyz."""
         return {
-            "etcd": self.core.not_ready_reason,
+            "etcd": lambda: self.core.not_ready_reason() or self._store_probe.failure,
             "shutdown": lambda: "process is shutting down" if self._is_stopping else None,
         }
+
+    async def _probe_store(self) -> None:
+        if not self.core.not_ready_reason():
+            await self._store_probe.probe()
 
     async def run(self) -> None:
         """Serves until cancelled, then shuts down gracefully. Raises StartError if it cannot listen."""
@@ -241,6 +247,7 @@ class ApiServer:
             calls=self._calls,
             metrics=self._metrics,
             checks=self.checks(),
+            probes={"etcd": self._probe_store},
             registry=self.registry,
             facts=self._process_info_for_zpages(),
             faults=ActiveFaultsDirectory(self._config.faults_dir) if self._config.faults_dir else None,

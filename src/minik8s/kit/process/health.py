@@ -88,7 +88,7 @@ def run_health_checks(
             return None
         why = selected[name]()
         return CheckResult(500, f"internal server error: {why}\n") if why else CheckResult(200, "ok")
-    excluded = {each for value in query.get("exclude", ()) for each in value.split(",")}
+    excluded = _excluded_checks(query.get("exclude", ()))
     lines, failed = [], False
     for each, check in selected.items():
         if each in excluded:
@@ -109,6 +109,16 @@ def run_health_checks(
         return CheckResult(200, "ok")
     lines.append(f"{probe} check {'failed' if failed else 'passed'}")
     return CheckResult(500 if failed else 200, "\n".join(lines) + "\n")
+
+
+def runs_check(path: str, exclude: Sequence[str], name: str) -> bool:
+    """Whether a request for `path` with these `exclude` parameters runs the readiness check `name`."""
+    path = path.strip("/")
+    return path == f"readyz/{name}" or (path == "readyz" and name not in _excluded_checks(exclude))
+
+
+def _excluded_checks(exclude: Sequence[str]) -> set[str]:
+    return {each for value in exclude for each in value.split(",")}
 
 
 def _always_healthy() -> str | None:

@@ -99,6 +99,7 @@ class RestDependencies(msgspec.Struct, frozen=True):
     registry: CollectorRegistry
     facts: zpages.ServerProcessInfo  # of this process
     faults: ActiveFaultsDirectory | None = None  # faults to inject into requests
+    probes: Mapping[str, Callable[[], Awaitable[None]]] = {}  # run before the check of the same name
 
 
 def make_application(parts: RestDependencies, *, clock: Clock, rng: random.Random) -> web.Application:
@@ -205,6 +206,9 @@ class _RestHandlers:
     ) -> web.Response:
         """Serves non-resource paths: discovery, OpenAPI, /version, health checks and metrics."""
         await self._parts.api.authorize(intent, exchange.annotations)
+        for name, probe in self._parts.probes.items():
+            if health.runs_check(http.path, http.query.getall("exclude", ()), name):
+                await probe()
         return self._pages.serve(http)
 
     def _find_extension_server(self, path: str) -> AggregatedApi | None:
