@@ -1,12 +1,14 @@
 """What the watch cache answers, and how it gets on when its own watch of the store ends."""
 
 import asyncio
+import json
 
 import pytest
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.control.apiserver.core import CoreConfig
+from minik8s.control.apiserver.reads.watch_cache import WatchCacheConfig
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.control.apiserver.faultystores import CuttableStore
 from tests.control.apiserver.harness import local_api, local_core, local_store, scenario
@@ -29,6 +31,21 @@ async def test_watch_resumes_from_its_resource_version_after_an_apiserver_restar
             assert [event[:2] for event in await take(stream, 3)] == [("ADDED", "a"), ("DELETED", "a"), ("ADDED", "b")]
             quiet = Request("watch", "", "v1", "secrets", "default", query={"resourceVersion": start})
             assert await client.handler.watch(quiet)
+
+
+@scenario
+async def test_old_changes_of_events_leave_the_cache_and_watches_still_get_them():
+    config = CoreConfig(watch_cache=WatchCacheConfig(event_history_s=0.01, event_history_changes=1))
+    async with local_core(config=config) as core:
+        client = Client(core.api)
+        start = await client.revision()
+        for name in "abc":
+            body = json.dumps({"metadata": {"name": name}, "involvedObject": {"namespace": "default"}}).encode()
+            await client.handler.call(Request("create", "", "v1", "events", "default", body=body))
+        await client.revision()
+        await until(lambda: len(core.cache.kind_cache(core.api.find_resource("", "v1", "events")).history) == 1)
+        watch = Request("watch", "", "v1", "events", "default", query={"resourceVersion": start})
+        assert [event[1] for event in await take(await client.handler.watch(watch), 3)] == ["a", "b", "c"]
 
 
 @scenario

@@ -113,6 +113,11 @@ class KindCache:
             self.oldest = self.history.popleft().revision
         self.watchers.deliver(change)
 
+    def forget_changes(self, revision: int, *, keep: int) -> None:
+        """Drops the changes up to `revision` from the history, except for the last `keep` ones."""
+        while len(self.history) > keep and self.history[0].revision <= revision:
+            self.oldest = self.history.popleft().revision
+
     def put(self, key: str, entry: CachedObject | None) -> CachedObject | None:
         """Stores or removes an object without recording a change. Returns its previous state."""
         before = self.entries.get(key)

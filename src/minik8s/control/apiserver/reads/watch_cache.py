@@ -48,6 +48,8 @@ class WatchCacheConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     bookmark_interval_s: float = 60.0
     progress_interval_s: float = 0.1  # between progress requests while a caller waits for a revision
     progress_delay_s: float = 0.005  # before the first progress request: the change itself usually arrives sooner
+    event_history_s: float = 60.0  # Changes of Events are kept for this time to twice this time,
+    event_history_changes: int = 256  # or as the last so many.
 
 
 class CustomKindTracker(Protocol):
@@ -112,6 +114,7 @@ class WatchCache:
         """Follows the changes in the store until cancelled."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self._send_periodic_bookmarks())
+            group.create_task(self._forget_old_event_changes())
             await self._list_and_watch_store_forever()
 
     async def wait_for_revision(self, revision: int, timeout_s: float) -> bool:
@@ -319,6 +322,14 @@ class WatchCache:
             await self._request_progress()
             for watcher in self._all_watchers():
                 watcher.send_bookmark(self.revision)
+
+    async def _forget_old_event_changes(self) -> None:
+        """Frees expired Events, which only their deletions refer to. As upstream, older watches read the store."""
+        while True:
+            revision = self.revision
+            await sleep(self.config.event_history_s)
+            if self.is_progress_sound and (events := self._kinds.get("events")):
+                events.forget_changes(revision, keep=self.config.event_history_changes)
 
     def _all_watchers(self) -> Iterator[Watcher]:
         for kind in self._kinds.values():
