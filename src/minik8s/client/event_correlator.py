@@ -44,6 +44,11 @@ class CorrelatedEvent:
     first_timestamp: str
 
 
+def _tokens(tokens: float, at_s: float, now_s: float) -> float:
+    """Returns what a budget that had `tokens` at `at_s` has now."""
+    return min(_BURST, tokens + (now_s - at_s) * _REFILL_PER_S)
+
+
 class EventCorrelator:
     """Remembers the recent events of one recorder."""
 
@@ -58,6 +63,7 @@ class EventCorrelator:
     def correlate(self, key: EventKey) -> CorrelatedEvent | None:
         """Counts an event. Returns the Event to write, or None if the budget of its object is used up."""
         now_s = self._clock.monotonic_s()
+        self._forget_expired(now_s)
         similar, message = replace(key, message="", field_path=""), key.message
         if self._should_aggregate(similar, message, now_s):
             key, message = similar, f"(combined from similar events): {message}"
@@ -68,18 +74,22 @@ class EventCorrelator:
         self._events.put(key, event)
         return event if self._take_rate_limit_token(replace(similar, reason=""), now_s) else None
 
+    def _forget_expired(self, now_s: float) -> None:
+        """Drops the oldest entries, as long as they have the same effect as none."""
+        while self._messages and now_s - next(iter(self._messages.values()))[1] > _SIMILAR_FOR_S:
+            self._messages.popitem(last=False)
+        while self._budgets and _tokens(*next(iter(self._budgets.values())), now_s) >= _BURST:
+            self._budgets.popitem(last=False)
+
     def _should_aggregate(self, similar: EventKey, message: str, now_s: float) -> bool:
-        messages, last_s = self._messages.get(similar, ([], now_s))
-        if now_s - last_s > _SIMILAR_FOR_S:
-            messages = []
+        messages, _ = self._messages.get(similar, ([], now_s))
         if message not in messages:
             messages = [*messages, message]
         self._messages.put(similar, (messages[1 - _SIMILAR_MAX :], now_s))
         return len(messages) >= _SIMILAR_MAX
 
     def _take_rate_limit_token(self, source: EventKey, now_s: float) -> bool:
-        tokens, at_s = self._budgets.get(source, (_BURST, now_s))
-        tokens = min(_BURST, tokens + (now_s - at_s) * _REFILL_PER_S)
+        tokens = _tokens(*self._budgets.get(source, (_BURST, now_s)), now_s)
         self._budgets.put(source, (tokens - 1 if tokens >= 1 else tokens, now_s))
         return tokens >= 1
 
