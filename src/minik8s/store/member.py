@@ -66,7 +66,14 @@ class Member:
         self._config = config
         self.registry = CollectorRegistry()
         machine = StoreStateMachine()
-        self._raft = RaftNode(_raft_config(config), machine, clock=clock, rng=rng, has_run=machine.was_in_cluster)
+        self._raft = RaftNode(
+            _raft_config(config),
+            machine,
+            clock=clock,
+            rng=rng,
+            has_run=machine.was_in_cluster,
+            state_bytes=lambda: machine.space.mvcc.size_bytes,
+        )
         self.service = KvWatchLeaseService(_service_config(config), machine, self._raft, clock=clock, rng=rng)
         self._upkeep = PeriodicTasks(_periodic_tasks_config(config), self.service, clock=clock)
         addresses = [parse_url(url)[:2] for url in config.listen_client_urls]

@@ -50,55 +50,47 @@ def test_entries_that_are_applied_during_a_snapshot_do_not_start_another_one():
     assert run(main()) == 3
 
 
-@pytest.mark.parametrize(
-    ("state_bytes", "entry_bytes", "snapshots"),
-    [
-        pytest.param(1, 1, 0, id="the log is small"),
-        pytest.param(1, 1000, 9, id="at most once a minute"),
-        pytest.param(80_000, 100, 3, id="when the log has a quarter of the state"),
-    ],
-)
-def test_store_in_light_use_takes_snapshots_early(state_bytes, entry_bytes, snapshots):
-    taken = []
+async def snapshot_times_s(state_bytes, name="a"):
+    """The seconds at which a member takes snapshots in ten minutes, with an entry each second."""
+    members = ClusterConfiguration({each: MemberAddress("h", port) for port, each in enumerate("abc")})
+    world, journal, taken = World(1, faults=CALM), Journal(None, members), []
 
     class State:
         def snapshot(self):
-            taken.append(state_bytes)
-            return iter([bytes(state_bytes)])
+            taken.append(journal.last_index)
+            return iter([b"state"])
 
-    async def main():
-        world, journal = World(1, faults=CALM), Journal()
-        config = RaftConfig("a", Path("none"), {"a": ("h", 1)}, ("h", 1), early_snapshot_bytes=1000)
-        keeper = RaftSnapshotter(
-            config, journal, Disk(world), State(), LoopClock(), snapshot_index=0, sending=lambda: None
-        )
-        task = asyncio.ensure_future(keeper.run(lambda: journal.last_index))
-        for index in range(1, 600):
-            journal.add(b"x", index, 1)
-            keeper.on_entry_applied(index, entry_bytes)
-            await asyncio.sleep(1)
-        task.cancel()
-        return len(taken)
+    keeper = RaftSnapshotter(
+        RaftConfig(name, Path("none"), {name: ("h", 1)}, ("h", 1), early_snapshot_bytes=1000),
+        journal,
+        Disk(world),
+        State(),
+        LoopClock(),
+        snapshot_index=0,
+        sending=lambda: None,
+        state_bytes=lambda: state_bytes(journal.last_index),
+    )
+    task = asyncio.ensure_future(keeper.run(lambda: journal.last_index))
+    for index in range(1, 600):
+        journal.add(b"x", index, 1)
+        keeper.on_entry_applied(index, 100)
+        await asyncio.sleep(1.001)
+    task.cancel()
+    return taken
 
-    assert run(main()) == snapshots
+
+@pytest.mark.parametrize(
+    ("state_bytes", "times_s"),
+    [
+        pytest.param(lambda second: 100 * second, [], id="not without compactions"),
+        pytest.param(lambda second: second % 200, [], id="not for a few bytes"),
+        pytest.param(lambda second: 100 * (second % 200), [220, 420], id="after each compaction"),
+        pytest.param(lambda second: 100_000 + 100 * (second % 200), [420], id="when a quarter is freed"),
+    ],
+)
+def test_store_in_light_use_takes_snapshots_early(state_bytes, times_s):
+    assert run(snapshot_times_s(state_bytes)) == times_s
 
 
-@pytest.mark.parametrize("entry_bytes", [10, 1000], ids=["due by size", "due by time"])
-def test_members_take_early_snapshots_in_turns(entry_bytes):
-    members = ClusterConfiguration({name: MemberAddress("h", port) for port, name in enumerate("abc")})
-
-    async def first_snapshot_index(name):
-        world, journal = World(1, faults=CALM), Journal(None, members)
-        config = RaftConfig(name, Path("none"), {name: ("h", 1)}, ("h", 1), early_snapshot_bytes=1000)
-        keeper = RaftSnapshotter(
-            config, journal, Disk(world), Machine(world), LoopClock(), snapshot_index=0, sending=lambda: None
-        )
-        for index in range(1, 200):
-            keeper.on_entry_applied(index, entry_bytes)
-            if keeper._due.is_set():
-                return index
-            await asyncio.sleep(1)
-        return None
-
-    a, b, c = (run(first_snapshot_index(name)) for name in "abc")
-    assert a + 10 < b < c - 10
+def test_members_take_early_snapshots_in_turns():
+    assert [run(snapshot_times_s(lambda second: 100 * (second % 300), name)) for name in "abc"] == [[320], [327], [334]]

@@ -83,7 +83,7 @@ class RaftConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     """How long a leader that is stopped may take to transfer leadership. 0: it does not, and the other members elect a
     leader when its connections close."""
 
-    segment_bytes: int = 4 << 20
+    segment_bytes: int = 2 << 20
     """When a file of the log has reached this size, the next one is started. Space is freed by whole files."""
     unsafe_no_fsync: bool = False
     """Whether the log is not synced to the disk. Acknowledged writes are then lost if the machine fails."""
@@ -125,11 +125,11 @@ class RaftConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     """A leader that logs at least `busy_entries_per_s` sends what no write or read waits for only every `busy_round_s`.
     Watches on followers get events that much later, and a follower that stalls delays writes by two such rounds."""
 
-    early_snapshot_s: float = 60.0
+    early_snapshot_s: float = 20.0
     early_snapshot_bytes: int = 4 << 20
-    """At most once in `early_snapshot_s`, a member takes a snapshot before `snapshot_entries` and `snapshot_bytes` are
-    reached: if the commands since the last one have `early_snapshot_bytes`, and a quarter of its size. So the log of a
-    store in light use stays smaller than its state, in memory and on the disk."""
+    """When compactions have freed `early_snapshot_bytes` and a quarter of the state since the last snapshot, a member
+    takes the next one after `early_snapshot_s` to twice that time. The state is then at its smallest, and a store in
+    light use does not keep the compacted versions in its log until `snapshot_entries` is reached."""
 
     @property
     def member_names(self) -> tuple[str, ...]:

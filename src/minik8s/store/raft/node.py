@@ -73,8 +73,10 @@ class RaftNode:
         disk: RaftStorage | None = None,
         network: MessageNetwork | None = None,
         has_run: Callable[[str], bool] = lambda name: False,
+        state_bytes: Callable[[], int] = lambda: 0,
     ) -> None:
-        """`has_run` returns whether a member was part of the cluster before, according to the state machine."""
+        """`has_run` returns whether a member was part of the cluster before, according to the state machine.
+        `state_bytes` returns the size of its state."""
         assert config.name in config.peers, f"{config.name} is not among the peers {config.member_names}"
         self.config = config
         self.name = config.name
@@ -85,6 +87,7 @@ class RaftNode:
         self._replay_index = 0
         self._machine = machine
         self._has_run = has_run
+        self._state_bytes = state_bytes
         self._clock = clock
         self._disk: RaftStorage = disk or FileRaftStorage(config)
         self._network: MessageNetwork = network or SocketNetwork(config, rng)
@@ -173,6 +176,7 @@ class RaftNode:
             self._clock,
             snapshot_index=snapshot_index,
             sending=self._sender.oldest_sent_index,
+            state_bytes=self._state_bytes,
         )
         self._core_or_none = make_core(
             self.config,

@@ -6,6 +6,7 @@ busy at the same time.
 """
 
 import asyncio
+import math
 from collections.abc import Callable, Iterator
 from typing import Protocol
 
@@ -18,7 +19,7 @@ from minik8s.store.raft.snapshots import SnapshotFrameEncoder, SnapshotHeader
 
 log = get_logger(__name__)
 
-_EARLY_SHARE = 0.25  # of the last snapshot's size. It limits the bytes of early snapshots for each byte of the log.
+_EARLY_SHARE = 0.25  # of the state's size. It limits the bytes that early snapshots write for each byte that they free.
 
 
 class SnapshottableState(Protocol):
@@ -31,7 +32,7 @@ class SnapshottableState(Protocol):
 class RaftSnapshotter:
     """Takes the snapshots of one member, and drops the log entries that they replace.
 
-    `sending` returns the oldest snapshot index that is being sent to a follower.
+    `sending` returns the oldest snapshot index that is being sent to a follower, `state_bytes` the size of the state.
     """
 
     def __init__(
@@ -44,6 +45,7 @@ class RaftSnapshotter:
         *,
         snapshot_index: int,
         sending: Callable[[], int | None],
+        state_bytes: Callable[[], int] = lambda: 0,
     ) -> None:
         self._config = config
         self._journal = journal
@@ -51,16 +53,16 @@ class RaftSnapshotter:
         self._machine = machine
         self._clock = clock
         self._sending = sending
+        self._state_bytes = state_bytes
         self._snapshot_index = snapshot_index
-        self._applied_bytes = 0
+        self._reset_growth()
         self._plan: tuple[int, int] | None = None
         """The indexes of the snapshot and of the configuration from which the next two were computed."""
         self._due_index, self._due_bytes = 0, 0.0
-        self._plan_early_snapshot(last_size_bytes=0)
         self._due = asyncio.Event()
 
     def on_entry_applied(self, index: int, size_bytes: int) -> None:
-        """Record an applied entry. Starts a snapshot if the log has grown enough."""
+        """Record an applied entry. Starts a snapshot if the log has grown enough, or the state has shrunk enough."""
         self._applied_bytes += size_bytes
         plan = (self._snapshot_index, self._journal.configuration_index)
         if plan != self._plan:
@@ -69,14 +71,13 @@ class RaftSnapshotter:
                 self._next_snapshot_index(),
                 self._config.snapshot_bytes * (1 + self._stagger_fraction()),
             )
-        is_due_early = self._applied_bytes >= self._early_bytes and self._clock.monotonic_s() >= self._early_from_s
-        if index >= self._due_index or self._applied_bytes >= self._due_bytes or is_due_early:
+        if index >= self._due_index or self._applied_bytes >= self._due_bytes or self._is_due_early():
             self._due.set()
 
     def on_snapshot_installed(self, index: int) -> None:
         """Record that a leader's snapshot has become the current one."""
         self._snapshot_index = index
-        self._applied_bytes = 0
+        self._reset_growth()
 
     async def run(self, applied_index: Callable[[], int]) -> None:
         """Take snapshots until cancelled. Raises LogWriteFailed."""
@@ -88,11 +89,23 @@ class RaftSnapshotter:
             # Only now: every entry that was applied meanwhile has found the same snapshot due.
             self._due.clear()
 
-    def _plan_early_snapshot(self, *, last_size_bytes: int) -> None:
-        """Set the size of the log and the time that the next early snapshot needs. Both differ between members."""
-        factor = 1 + self._stagger_fraction()
-        self._early_bytes = factor * max(self._config.early_snapshot_bytes, _EARLY_SHARE * last_size_bytes)
-        self._early_from_s = self._clock.monotonic_s() + factor * self._config.early_snapshot_s
+    def _reset_growth(self) -> None:
+        self._applied_bytes = self._freed_bytes = 0
+        self._last_state_bytes = self._state_bytes()
+        self._early_from_s = math.inf
+
+    def _is_due_early(self) -> bool:
+        """Whether much of the snapshot and the log is no longer part of the state, and it is this member's turn."""
+        if self._early_from_s < math.inf:
+            return self._clock.monotonic_s() >= self._early_from_s
+        before, now = self._last_state_bytes, self._state_bytes()
+        self._last_state_bytes = now
+        if now < before:
+            self._freed_bytes += before - now
+            if self._freed_bytes >= max(self._config.early_snapshot_bytes, _EARLY_SHARE * now):
+                delay_s = (1 + self._stagger_fraction()) * self._config.early_snapshot_s
+                self._early_from_s = self._clock.monotonic_s() + delay_s
+        return False
 
     def _stagger_fraction(self) -> float:
         """The position of this member among all members, from 0 to 1."""
@@ -109,11 +122,10 @@ class RaftSnapshotter:
 
     async def _take_snapshot(self, index: int) -> None:
         begun_s = self._clock.monotonic_s()
-        self._applied_bytes = 0
+        self._reset_growth()
         header = SnapshotHeader(index, self._journal.term_at(index), self._journal.configuration_at(index))
         chunks = self._machine.snapshot()
         size_bytes = await self._write_snapshot(header, chunks)
-        self._plan_early_snapshot(last_size_bytes=size_bytes)
         if self._snapshot_index >= index:
             return
         self._snapshot_index = index
