@@ -1,8 +1,8 @@
 """Steady use of a default cluster with killed leaders: whether its memory, open files and folders level off.
 
 Each round runs a Job, rolls out a Deployment, and writes a ConfigMap while new connections watch it. The growth of a
-figure is its trend in the second half of the run, as a share of its mean there: compactions and snapshots make single
-readings rise and fall. Events are kept for an hour, so with the default settings a run needs two hours to level off.
+figure is the trend of its peaks in six parts of the second half, as a share of its mean there: compactions, snapshots
+and restarts make single readings fall. Events are kept for an hour, so a run needs two hours to level off.
 
     scripts/bench soak [--minutes 120] [--round 5] [--kill-every 120] [--readings FILE] [-- ARGUMENTS OF UP]
 """
@@ -42,6 +42,7 @@ from tests.waiting import until
 GROWTH_MAX = 0.05
 _SMALLEST_GROWTH = {"memory": 1.0, "folder": 0.1, "files": 2.0}  # Less is noise: a few pages, a pod, a connection.
 _UNITS = {"memory": "MiB", "folder": "MiB", "files": ""}
+_PARTS = 6  # In a run of two hours, each has two compactions.
 _WATCHES = 3
 _ROUND_LIMIT_S = 120.0
 _IN = {"namespace": "default"}
@@ -68,22 +69,23 @@ class Trend:
 
 
 def trends(readings: Sequence[tuple[float, Reading]]) -> dict[str, Trend]:
-    """Return the trend of each figure that has at least two readings in the second half."""
+    """Return the trend of each figure that has readings in at least two parts of the second half."""
     half_s = readings[-1][0] / 2
     series: dict[str, dict[float, float]] = {}
     for at_s, reading in readings:
         if at_s >= half_s:
             for name, value in reading.items():
                 series.setdefault(name, {})[at_s] = value
-    return {
-        name: Trend(
-            statistics.mean(values.values()),
-            max(values.values()),
-            statistics.linear_regression(list(values), list(values.values())).slope * half_s,
-        )
-        for name, values in sorted(series.items())
-        if len(values) > 1
-    }
+    found = {}
+    for name, values in sorted(series.items()):
+        peaks: dict[int, float] = {}
+        for at_s, value in values.items():
+            part = min(int((at_s / half_s - 1) * _PARTS), _PARTS - 1)
+            peaks[part] = max(peaks.get(part, value), value)
+        if len(peaks) > 1:
+            growth = statistics.linear_regression(list(peaks), list(peaks.values())).slope * _PARTS
+            found[name] = Trend(statistics.mean(values.values()), max(peaks.values()), growth)
+    return found
 
 
 def is_growing(name: str, trend: Trend) -> bool:

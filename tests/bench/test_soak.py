@@ -13,6 +13,7 @@ MINUTES = range(121)
         pytest.param(lambda minute: 100 + minute / 5, True, id="a leak"),
         pytest.param(lambda minute: 100 + minute / 5 + 4 * (minute % 5), True, id="a leak between compactions"),
         pytest.param(lambda minute: 100 + 4 * (minute % 5), False, id="compactions"),
+        pytest.param(lambda minute: 70 if 61 <= minute <= 66 else 100, False, id="a restart"),
         pytest.param(lambda minute: 100 + min(minute, 60), False, id="growth in the first half"),
         pytest.param(lambda minute: minute / 1000, False, id="a few pages"),
     ],
