@@ -70,11 +70,12 @@ def test_healthy_backends_take_turns_and_unhealthy_ones_come_last() -> None:
     assert [backends.connection_order() for _ in range(3)] == [[a, c, b], [c, a, b], [a, c, b]]
 
 
-def test_backends_take_turns_if_none_is_healthy() -> None:
-    a, b = ("h", 1), ("h", 2)
-    backends = ApiServerBackends((a, b))
-    backends.out |= {a, b}
-    assert [backends.connection_order() for _ in range(2)] == [[a, b], [b, a]]
+def test_backends_that_were_healthy_last_take_turns_if_none_is() -> None:
+    a, b, c = ("h", 1), ("h", 2), ("h", 3)
+    backends = ApiServerBackends((a, b, c))
+    backends.out |= {a, b, c}
+    backends.failed_checks |= {a: 9, b: 2, c: 1}
+    assert [backends.connection_order() for _ in range(2)] == [[b, c, a], [c, b, a]]
 
 
 def test_local_backends_are_preferred_while_one_is_healthy() -> None:
@@ -314,6 +315,30 @@ def test_api_server_without_anonymous_auth_is_healthy(tmp_path: Path) -> None:
         async with api_server(a, identity, {"code": 200, "anonymous": 401}), running(balancer):
             async with asyncio.timeout(120):
                 await until(lambda: balancer.backends.out == {b})
+
+    asyncio.run(main())
+
+
+def test_idle_balancer_notices_the_end_of_an_outage_of_all_backends(tmp_path: Path) -> None:
+    authority = CertificateAuthority(tmp_path)
+    identity = authority.issue("server", user="kube-apiserver", hosts=["127.0.0.1"])
+
+    async def main() -> None:
+        a, state = free_address(), {"code": 500}
+        config = LoadBalancerConfig(
+            listen=free_address(),
+            backends=(a,),
+            ca_file=authority.cert_file,
+            probe_interval_s=0.02,
+            rest_after_s=0,
+            rest_interval_s=3600,
+        )
+        balancer = ApiServerBalancer(config)
+        balancer.backends.out.add(a)
+        async with api_server(a, identity, state), running(balancer):
+            await until(lambda: balancer.backends.failed_checks)
+            state["code"] = 200
+            await until(lambda: balancer.checks()["backends"]() is None)
 
     asyncio.run(main())
 

@@ -85,17 +85,27 @@ class ApiServerBackends:
         self._own = frozenset(own)
         self._next = 0
         self.out: set[Address] = set()
+        self.failed_checks: dict[Address, int] = {}  # in a row
+
+    @property
+    def are_all_out(self) -> bool:
+        """Whether no backend is healthy."""
+        return self.out >= set(self.addresses)
 
     def connection_order(self) -> list[Address]:
         """Return the backends in the order in which to try them for one connection: healthy ones in turn, then the
-        others. If none is healthy, for example because the store is slow, all take turns."""
-        well = [address for address in self.addresses if address not in self.out] or list(self.addresses)
+        others. If none is healthy, for example because the store is slow, those take turns that were healthy last."""
+        well = [address for address in self.addresses if address not in self.out] or self._last_healthy()
         if near := [address for address in well if address in self._own]:
             well = near
         unhealthy = sorted(set(self.addresses) - set(well), key=lambda address: (address in self.out, address))
         turn = self._next % len(well) if well else 0
         self._next += 1
         return well[turn:] + well[:turn] + unhealthy
+
+    def _last_healthy(self) -> list[Address]:
+        failed = {address: self.failed_checks.get(address, 0) for address in self.addresses}
+        return [address for address, count in failed.items() if count <= min(failed.values()) + 1]
 
 
 class ApiServerBalancer:
@@ -125,7 +135,7 @@ class ApiServerBalancer:
     def checks(self) -> Mapping[str, health.Check]:
         """The check for /readyz: healthy while any backend is."""
         all_out = "no backend is healthy"
-        return {"backends": lambda: all_out if self.backends.out >= set(self.backends.addresses) else None}
+        return {"backends": lambda: all_out if self.backends.are_all_out else None}
 
     async def run(self) -> None:
         """Accept and forward connections until cancelled. Raises StartError."""
@@ -217,10 +227,9 @@ class ApiServerBalancer:
         """Check the health of every backend periodically. Only this function marks a backend as healthy again."""
         self._postpone_idle_mode()
         while True:
+            rests = self._is_idle() and not self.backends.are_all_out  # Its own /readyz must recover soon.
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(
-                    self._config.rest_interval_s if self._is_idle() else self._config.probe_interval_s
-                ):
+                async with asyncio.timeout(self._config.rest_interval_s if rests else self._config.probe_interval_s):
                     await self._woken.wait()
             self._woken.clear()
             async with asyncio.TaskGroup() as group:
@@ -282,11 +291,13 @@ class ApiServerBalancer:
         if address not in self.backends.out:
             log.warning("backend is unhealthy", backend=_format_address(address), error=why)
         self.backends.out.add(address)
+        self.backends.failed_checks[address] = self.backends.failed_checks.get(address, 0) + 1
 
     def _mark_healthy(self, address: Address) -> None:
         if address in self.backends.out:
             log.info("backend is healthy again", backend=_format_address(address))
         self.backends.out.discard(address)
+        self.backends.failed_checks.pop(address, None)
         if self._first and not self._first.done():
             self._first.set_result(address)
 
