@@ -10,6 +10,8 @@ from click.testing import CliRunner
 from kubernetes import client, config
 
 from minik8s.cli import history
+from minik8s.cluster.clients.api import ApiClient
+from minik8s.cluster.directory.certificates import ClusterCertificates
 from tests.waiting import wait_until
 
 POD = {
@@ -35,6 +37,19 @@ def test_retrying_client_makes_progress_during_a_fault(minik8s, namespace, verb,
     assert outage.writes_after_s > 0
     assert outage.longest_wait_s > 0
     assert verb.removesuffix("ed") in str(outage)
+
+
+def test_api_server_that_is_cut_off_is_not_ready_and_may_have_another_fault(minik8s):
+    def ready_apiservers():
+        admin = ClusterCertificates(minik8s.record, minik8s.directory / "pki").admin_identity()
+        ports = {name: minik8s.record.ports[f"{name}/rest"] for name in minik8s.record.apiserver_names}
+        return [name for name, port in ports.items() if ApiClient(f"https://127.0.0.1:{port}", admin).is_ready(30)]
+
+    with minik8s.cut("apiserver-0"):
+        wait_until(lambda: ready_apiservers() == ["apiserver-1"])
+        with minik8s.paused("apiserver-0"):
+            pass
+    wait_until(lambda: len(ready_apiservers()) == 2)
 
 
 def test_a_node_dies_with_its_pods_and_comes_back(minik8s, namespace):

@@ -270,7 +270,8 @@ class ClusterFaultInjector:
 
     def _can_become_healthy(self, victims: _AffectedComponents) -> bool:
         has_other_fault = any(name in victims.names for fault in self._lasting for name in fault.names)
-        return not has_other_fault and self._can_recover_despite_faults(victims)
+        is_cut = any(is_locked(partition_lock_path(self._directory, name)) for name in victims.names)  # by any program
+        return not has_other_fault and not is_cut and self._can_recover_despite_faults(victims)
 
     def _can_recover_despite_faults(self, victims: _AffectedComponents) -> bool:
         return can_be_healthy_despite_faults(
