@@ -8,6 +8,7 @@ import pytest
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.control.apiserver.core import CoreConfig
+from minik8s.control.apiserver.reads.history import StoreHistoryReader
 from minik8s.control.apiserver.reads.watch_cache import WatchCacheConfig
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.control.apiserver.faultystores import CuttableStore
@@ -46,6 +47,26 @@ async def test_old_changes_of_events_leave_the_cache_and_watches_still_get_them(
         await until(lambda: len(core.cache.kind_cache(core.api.find_resource("", "v1", "events")).history) == 1)
         watch = Request("watch", "", "v1", "events", "default", query={"resourceVersion": start})
         assert [event[1] for event in await take(await client.handler.watch(watch), 3)] == ["a", "b", "c"]
+
+
+@scenario
+async def test_watch_resumes_although_the_cache_drops_changes_while_the_store_is_read(monkeypatch):
+    async with local_core(config=CoreConfig(watch_cache=WatchCacheConfig(history_changes=1))) as core:
+        client, read, later = Client(core.api), StoreHistoryReader.read_changes, ["c"]
+        await until(lambda: core.cache.is_progress_sound)
+        start = await client.revision()
+
+        async def read_during_a_write(*arguments):
+            if later:
+                await client.create(later.pop())
+                await client.revision()
+            return await read(*arguments)
+
+        monkeypatch.setattr(StoreHistoryReader, "read_changes", read_during_a_write)
+        for name in "ab":
+            await client.create(name)
+        await client.revision()
+        assert [event[1] for event in await take(await client.watch(resourceVersion=start), 3)] == ["a", "b", "c"]
 
 
 @scenario

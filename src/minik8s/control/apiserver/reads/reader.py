@@ -45,6 +45,7 @@ from minik8s.control.apiserver.storage.stored_object import StoredObject, key_pr
 INITIAL_EVENTS_END = "k8s.io/initial-events-end"
 _TOO_LARGE_TIMEOUT_S = 3.0  # as upstream: how long to wait for a revision that the cache does not have
 _NO_PROGRESS_TIMEOUT_S = 0.5
+_HISTORY_READS_MAX = 3
 _GET_PATIENCE_S = 0.004  # longer than an event takes to arrive after the response to its write
 _FILL_TIMEOUT_S = 10.0
 _WATCH_TIMEOUT_S_MAX = 7 * 24 * 3600  # beyond it, timers overflow
@@ -158,13 +159,17 @@ class Reader:
 
     async def _changes_older_than_cache(self, resource: Resource, revision: int) -> tuple[Sequence[ObjectChange], int]:
         """Returns the changes after `revision` that the cache lacks, and the revision up to which they are complete."""
-        oldest = self._cache.kind_cache(resource).oldest
-        if revision >= oldest:
-            return [], revision
-        if not self._cache.is_progress_sound:
-            # Early versions of etcd report progress before they have read the history (etcd issue 15220).
-            raise revision_too_old_error(revision, oldest)
-        return await self._history.read_changes(resource, revision, oldest), oldest
+        changes: list[ObjectChange] = []
+        for _ in range(_HISTORY_READS_MAX):  # The cache may drop further changes during a read.
+            oldest = self._cache.kind_cache(resource).oldest
+            if revision >= oldest:
+                break
+            if not self._cache.is_progress_sound:
+                # Early versions of etcd report progress before they have read the history (etcd issue 15220).
+                raise revision_too_old_error(revision, oldest)
+            changes += await self._history.read_changes(resource, revision, oldest)
+            revision = oldest
+        return changes, revision
 
     async def _is_cache_fresh(self) -> bool:
         """Whether the cache has (at once or after a short wait) every write before this call.
