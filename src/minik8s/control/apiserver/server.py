@@ -141,7 +141,7 @@ class ApiServer:
         }
 
     async def _probe_store(self) -> None:
-        if not self.core.not_ready_reason():
+        if not self.core.not_ready_reason() and not self._is_stopping:
             await self._store_probe.probe()
 
     async def run(self) -> None:
