@@ -9,6 +9,7 @@ from minik8s.api.core_v1 import CONFIGMAPS, EVENTS, ConfigMap
 from minik8s.api.meta_v1 import ObjectMeta
 from minik8s.api.rbac_v1 import CLUSTERROLES
 from minik8s.client.client import Client
+from minik8s.client.event_correlator import EventCorrelator, EventKey
 from minik8s.client.events import NORMAL, QUEUE_MAX, WARNING, EventRecorder
 from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.harness import ADMIN, local_api, running
@@ -105,6 +106,17 @@ def test_similar_events_are_combined_and_do_not_use_the_budget_of_warnings():
                 assert await record(NORMAL, "Created", "pod 31") == [*created, ("pod 31", 1)]
 
     run(main())
+
+
+def test_correlator_forgets_similar_events_and_budgets_that_have_expired():
+    async def main():
+        correlator = EventCorrelator(LoopClock())
+        for minute in range(60):
+            correlator.correlate(EventKey("v1", "Pod", "default", f"pod-{minute}", "", NORMAL, "Started", "", "me"))
+            await asyncio.sleep(61)
+        return len(correlator._messages), len(correlator._budgets)
+
+    assert run(main()) == (10, 5)
 
 
 def test_unwritable_event_is_dropped_and_later_ones_are_written():
