@@ -99,6 +99,40 @@ def test_startup_waits_for_the_kube_system_pods_of_the_components(tmp_path: Path
     assert not listed
 
 
+@pytest.mark.parametrize(
+    ("taint", "lists_with_taint", "lists"),
+    [
+        pytest.param("node.kubernetes.io/not-ready", 3, 4, id="until it is removed"),
+        pytest.param("node.cloudprovider.kubernetes.io/uninitialized", 100, 7, id="not for ever"),
+        pytest.param("example.com/own", 100, 1, id="not for other taints"),
+    ],
+)
+def test_startup_waits_for_the_taints_of_new_nodes(
+    tmp_path: Path, taint: str, lists_with_taint: int, lists: int
+) -> None:
+    state = SupervisorState(supervisor=find_process(os.getpid()), tasks=[])
+    (tmp_path / STATE_FILE).write_bytes(msgspec.json.encode(state))
+    clock, requests = HandClock(), []
+
+    class Tainted(Api):
+        def get(self, path: str, timeout_s: float = 5.0) -> dict[str, Any]:
+            if not path.startswith("/api/v1/nodes?"):
+                return {"items": []} if path == PATH or path.endswith("/pods") else super().get(path)
+            spec = {"taints": [{"key": taint}]} if len(requests) <= lists_with_taint else {}
+            requests.append(path)
+            ready = {"conditions": [{"type": "Ready", "status": "True"}]}
+            node = {"metadata": {"name": "node-0"}, "spec": spec, "status": ready}
+            return {"metadata": {"resourceVersion": "1"}, "items": [node]}
+
+    def is_supervised() -> bool:
+        clock.at_s += 1
+        return True
+
+    cluster = msgspec.structs.replace(small_cluster(), nodes=1)
+    StartupWaiter(cluster, tmp_path, Tainted(), StartupProgress(io.StringIO()), is_supervised, 60.0, b"", clock).wait()
+    assert len(requests) == 1 + lists
+
+
 @pytest.mark.parametrize(("failing", "error"), [(1, "waited 60 s for the API"), (2, "store-0 exits repeatedly")])
 def test_startup_fails_early_only_if_a_majority_of_store_members_crash_loop(
     tmp_path: Path, failing: int, error: str

@@ -3,6 +3,7 @@
 If a component exits repeatedly, this fails early, without waiting for the timeout.
 """
 
+import contextlib
 import functools
 import http.client
 import math
@@ -39,6 +40,8 @@ _LOG_LINES = 12
 _NAMES_MAX = 10  # above this number, nodes are counted and not listed
 _METRICS_S = 15.0  # how long `up` waits for metrics, as the cluster works without them
 _COMPONENT_PODS_S = 5.0  # and for the pods that show its components
+_TAINTS_S = 5.0  # and for the removal of the taints that new nodes have
+_STARTUP_TAINTS = ("node.kubernetes.io/not-ready", "node.cloudprovider.kubernetes.io/uninitialized")
 _STARTED_AT_ONCE_MAX = 100  # simulated nodes, whose kubelets start within about a second
 _KUBELETS_TIMEOUT_S, _KUBELETS_PAUSE_S = 10.0, 1.0  # A check of a thousand kubelets is expensive.
 
@@ -104,6 +107,10 @@ class StartupWaiter:
         if self.cluster.nodes and self.cluster.extra_config.get("kubelet.cluster-dir") != "":
             late_s = min(deadline_s, self.clock.monotonic_s() + _COMPONENT_PODS_S)
             self._wait_until(lambda: self._has_component_pods(late_s), math.inf, "the pods of the components")
+        has_usual_controllers = "controllers.controllers" not in self.cluster.extra_config
+        if 0 < self.cluster.nodes <= _STARTED_AT_ONCE_MAX and has_usual_controllers:
+            late_s = min(deadline_s, self.clock.monotonic_s() + _TAINTS_S)
+            self._wait_until(lambda: self._are_nodes_untainted(late_s), math.inf, "the removal of the nodes' taints")
 
     def _disks_unavailable_reason(self) -> str:
         """Return why volumes are directories; "" if they can be disks. Called once, for a new cluster."""
@@ -143,6 +150,15 @@ class StartupWaiter:
             listed = []
         missing = {f"{name}-{node}" for name in names} - {pod["metadata"]["name"] for pod in listed}
         return not missing or self.clock.monotonic_s() > late_s
+
+    def _are_nodes_untainted(self, late_s: float) -> bool:
+        """Whether the first pods can use all nodes, which are Ready a moment before that, or the wait is over."""
+        with contextlib.suppress(OSError, http.client.HTTPException):
+            listed = self.api.get(f"/api/v1/nodes?limit={_STARTED_AT_ONCE_MAX}")["items"]
+            own = [node for node in listed if node["metadata"]["name"] in self.cluster.node_names]
+            if not any(taint["key"] in _STARTUP_TAINTS for node in own for taint in node["spec"].get("taints", ())):
+                return True
+        return self.clock.monotonic_s() > late_s
 
     def _has_default_service_account(self) -> bool:
         """Whether pods are accepted. The controllers create the ServiceAccount while nodes start."""
