@@ -9,9 +9,9 @@ from minik8s.api import errors
 from minik8s.api.core_v1 import CONFIGMAPS, SERVICES, ConfigMap
 from minik8s.api.meta_v1 import ObjectMeta
 from minik8s.client.client import Client, ObjectList
-from minik8s.client.informer import Informer, Store
+from minik8s.client.informer import Informer, Store, reach_all
 from minik8s.kit.time.clock import LoopClock
-from tests.control.apiserver.harness import ADMIN, local_api
+from tests.control.apiserver.harness import ADMIN, local_api, running
 from tests.sim.control.faulty import Faults, FaultyTransport
 from tests.sim.store.virtual_loop import run
 
@@ -154,6 +154,22 @@ def test_waiting_for_a_revision_of_another_kind_requests_progress():
             with pytest.raises(TimeoutError):
                 await informer.reach(10**9, timeout_s=1)
             task.cancel()
+
+    run(main())
+
+
+def test_new_leader_requests_progress_for_all_caches_without_a_delay():
+    async def main():
+        async with local_api(clock=LoopClock()) as api:
+            client, clock = Client(api.as_user(ADMIN), field_manager="test"), LoopClock()
+            informers = [Informer(client, kind, clock=clock, rng=random.Random(1)) for kind in (CONFIGMAPS, SERVICES)]
+            async with running(informers[0].run()), running(informers[1].run()):
+                await asyncio.sleep(1)
+                made = await client.create(CONFIGMAPS, {"metadata": {"name": "a"}}, namespace="default")
+                revision, started_s = int(made.metadata.resourceVersion), clock.monotonic_s()
+                await reach_all(informers, revision, expects_event=False)
+                assert [each.revision for each in informers] == [revision, revision]
+                assert clock.monotonic_s() - started_s < 0.01  # in virtual time
 
     run(main())
 

@@ -238,11 +238,16 @@ class Informer(Generic[T]):
         """Return the objects with `value` in an index."""
         return self.store.by_index(name, value)
 
-    async def reach(self, revision: int, *, timeout_s: float = 10.0) -> None:
-        """Wait until `items` contains all changes up to `revision`. Raises TimeoutError."""
+    async def reach(self, revision: int, *, timeout_s: float = 10.0, expects_event: bool = True) -> None:
+        """Wait until `items` contains all changes up to `revision`. Raises TimeoutError.
+
+        Without `expects_event`, it requests a bookmark at once.
+        """
         if self.revision >= revision:
             return
         async with asyncio.timeout(timeout_s):
+            if not expects_event and self._stream is not None:
+                await self._stream.request_progress()
             while self.revision < revision:
                 moved = self._moved
                 try:
@@ -328,12 +333,12 @@ class Informer(Generic[T]):
         self._moved = LightweightAsyncEvent()
 
 
-async def reach_all(informers: Iterable[Informer[Any]], revision: int) -> None:
+async def reach_all(informers: Iterable[Informer[Any]], revision: int, *, expects_event: bool = True) -> None:
     """Wait for several informers at the same time, as each may need a bookmark. Raises the first error."""
     try:
         async with asyncio.TaskGroup() as tasks:
             for informer in informers:
-                tasks.create_task(informer.reach(revision))
+                tasks.create_task(informer.reach(revision, expects_event=expects_event))
     except ExceptionGroup as group:
         raise group.exceptions[0] from None
 

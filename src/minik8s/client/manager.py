@@ -120,7 +120,7 @@ class Manager:
         await informer.synced.wait()
         while True:
             try:
-                return await informer.reach(revision)
+                return await informer.reach(revision, expects_event=False)
             except (StatusError, TimeoutError) as error:
                 log.info("waiting for a cache", kind=informer.kind.name, error=str(error))
 

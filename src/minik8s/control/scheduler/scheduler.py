@@ -27,7 +27,7 @@ from minik8s.client.client import Client
 from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.events import EventRecorder
-from minik8s.client.informer import Informer
+from minik8s.client.informer import Informer, reach_all
 from minik8s.client.leader import LeaderElection, LeaderElectionTiming
 from minik8s.control.scheduler import queueing_hints
 from minik8s.control.scheduler.config.parsing import DEFAULT_NAME, with_defaults
@@ -311,8 +311,7 @@ class Scheduler:
         while True:
             try:
                 revision = await self._client.current_revision(NODES)
-                for informer in (*self._informers, *self._devices.informers):
-                    await informer.reach(revision)
+                await reach_all([*self._informers, *self._devices.informers], revision, expects_event=False)
                 return
             except (StatusError, TimeoutError) as error:
                 log.info("waiting for caches", error=str(error))
