@@ -31,6 +31,7 @@ from minik8s.control.apiserver.fairness.priority_and_fairness import FairQueuein
 from minik8s.control.apiserver.grpc import GrpcServer
 from minik8s.control.apiserver.handler import KubernetesApi
 from minik8s.control.apiserver.metrics import CallbackGauge, Metrics
+from minik8s.control.apiserver.reads.store_probe import StoreProbe
 from minik8s.control.apiserver.request.users import SERVER
 from minik8s.control.apiserver.request_lifecycle import RequestLifecycle, RequestLimitsConfig
 from minik8s.control.apiserver.rest import http
@@ -40,7 +41,6 @@ from minik8s.control.apiserver.rest.proxy_backends import ProxyBackends
 from minik8s.control.apiserver.rest.zpages import ServerProcessInfo
 from minik8s.control.apiserver.storage.metered_store import MeteredStore
 from minik8s.control.apiserver.storage.store import Store
-from minik8s.control.apiserver.storage.store_probe import StoreProbe
 from minik8s.control.apiserver.streams.kubelet_lookup import KubeletTls
 from minik8s.control.apiserver.streams.kubelet_stream_proxy import KubeletStreamProxy
 from minik8s.kit.crypto import tls
