@@ -50,7 +50,7 @@ def test_entries_that_are_applied_during_a_snapshot_do_not_start_another_one():
     assert run(main()) == 3
 
 
-async def snapshot_times_s(state_bytes, name="a"):
+async def snapshot_times_s(state_bytes, name="a", **options):
     """The seconds at which a member takes snapshots in ten minutes, with an entry each second."""
     members = ClusterConfiguration({each: MemberAddress("h", port) for port, each in enumerate("abc")})
     world, journal, taken = World(1, faults=CALM), Journal(None, members), []
@@ -61,7 +61,7 @@ async def snapshot_times_s(state_bytes, name="a"):
             return iter([b"state"])
 
     keeper = RaftSnapshotter(
-        RaftConfig(name, Path("none"), {name: ("h", 1)}, ("h", 1), early_snapshot_bytes=1000),
+        RaftConfig(name, Path("none"), {name: ("h", 1)}, ("h", 1), early_snapshot_bytes=1000, **options),
         journal,
         Disk(world),
         State(),
@@ -90,6 +90,11 @@ async def snapshot_times_s(state_bytes, name="a"):
 )
 def test_store_in_light_use_takes_snapshots_early(state_bytes, times_s):
     assert run(snapshot_times_s(state_bytes)) == times_s
+
+
+@pytest.mark.parametrize(("state_bytes", "times_s"), [(1, [220, 440]), (120_000, [320])])
+def test_large_log_starts_a_snapshot_without_a_compaction(state_bytes, times_s):
+    assert run(snapshot_times_s(lambda second: state_bytes, early_log_bytes=20_000)) == times_s
 
 
 def test_members_take_early_snapshots_in_turns():

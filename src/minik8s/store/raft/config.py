@@ -130,6 +130,9 @@ class RaftConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     """When compactions have freed `early_snapshot_bytes` and a quarter of the state since the last snapshot, a member
     takes the next one after `early_snapshot_s` to twice that time. The state is then at its smallest, and a store in
     light use does not keep the compacted versions in its log until `snapshot_entries` is reached."""
+    early_log_bytes: int = 32 << 20
+    """It also does so when the commands since the last snapshot have this size and a quarter of the state's, as the
+    log holds them in memory a second time."""
 
     @property
     def member_names(self) -> tuple[str, ...]:

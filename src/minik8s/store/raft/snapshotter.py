@@ -95,16 +95,16 @@ class RaftSnapshotter:
         self._early_from_s = math.inf
 
     def _is_due_early(self) -> bool:
-        """Whether much of the snapshot and the log is no longer part of the state, and it is this member's turn."""
+        """Whether a snapshot would free much disk space or memory, and it is this member's turn."""
         if self._early_from_s < math.inf:
             return self._clock.monotonic_s() >= self._early_from_s
         before, now = self._last_state_bytes, self._state_bytes()
         self._last_state_bytes = now
-        if now < before:
-            self._freed_bytes += before - now
-            if self._freed_bytes >= max(self._config.early_snapshot_bytes, _EARLY_SHARE * now):
-                delay_s = (1 + self._stagger_fraction()) * self._config.early_snapshot_s
-                self._early_from_s = self._clock.monotonic_s() + delay_s
+        self._freed_bytes += max(before - now, 0)
+        config, share_bytes = self._config, _EARLY_SHARE * now
+        has_shrunk = self._freed_bytes >= max(config.early_snapshot_bytes, share_bytes)
+        if has_shrunk or self._applied_bytes >= max(config.early_log_bytes, share_bytes):
+            self._early_from_s = self._clock.monotonic_s() + (1 + self._stagger_fraction()) * config.early_snapshot_s
         return False
 
     def _stagger_fraction(self) -> float:
