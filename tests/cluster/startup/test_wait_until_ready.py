@@ -20,6 +20,7 @@ from minik8s.cluster.startup.wait_until_ready import StartupError, StartupWaiter
 from tests.clocks import HandClock
 
 PORT = 4443
+NOT_READY, UNINITIALIZED = "node.kubernetes.io/not-ready", "node.cloudprovider.kubernetes.io/uninitialized"
 
 
 class Api:
@@ -100,15 +101,18 @@ def test_startup_waits_for_the_kube_system_pods_of_the_components(tmp_path: Path
 
 
 @pytest.mark.parametrize(
-    ("taint", "lists_with_taint", "lists"),
+    ("taint", "settings", "lists_with_taint", "lists"),
     [
-        pytest.param("node.kubernetes.io/not-ready", 3, 4, id="until it is removed"),
-        pytest.param("node.cloudprovider.kubernetes.io/uninitialized", 100, 7, id="not for ever"),
-        pytest.param("example.com/own", 100, 1, id="not for other taints"),
+        pytest.param(NOT_READY, {}, 3, 4, id="until it is removed"),
+        pytest.param(NOT_READY, {"extra_config": {"controllers.controllers": "*,-job"}}, 3, 4, id="fewer controllers"),
+        pytest.param(NOT_READY, {"extra_config": {"controllers.controllers": "job"}}, 3, 1, id="no controller for it"),
+        pytest.param(UNINITIALIZED, {"has_cloud": False}, 3, 1, id="no cloud controller"),
+        pytest.param(UNINITIALIZED, {}, 100, 7, id="not for ever"),
+        pytest.param("example.com/own", {}, 100, 1, id="not for other taints"),
     ],
 )
 def test_startup_waits_for_the_taints_of_new_nodes(
-    tmp_path: Path, taint: str, lists_with_taint: int, lists: int
+    tmp_path: Path, taint: str, settings: dict[str, Any], lists_with_taint: int, lists: int
 ) -> None:
     state = SupervisorState(supervisor=find_process(os.getpid()), tasks=[])
     (tmp_path / STATE_FILE).write_bytes(msgspec.json.encode(state))
@@ -128,9 +132,11 @@ def test_startup_waits_for_the_taints_of_new_nodes(
         clock.at_s += 1
         return True
 
-    cluster = msgspec.structs.replace(small_cluster(), nodes=1)
-    StartupWaiter(cluster, tmp_path, Tainted(), StartupProgress(io.StringIO()), is_supervised, 60.0, b"", clock).wait()
+    cluster = msgspec.structs.replace(small_cluster(), nodes=1, **settings)
+    output = io.StringIO()
+    StartupWaiter(cluster, tmp_path, Tainted(), StartupProgress(output), is_supervised, 60.0, b"", clock).wait()
     assert len(requests) == 1 + lists
+    assert ("may not take pods yet" in output.getvalue()) == (1 < lists <= lists_with_taint)
 
 
 @pytest.mark.parametrize(("failing", "error"), [(1, "waited 60 s for the API"), (2, "store-0 exits repeatedly")])

@@ -41,7 +41,6 @@ _NAMES_MAX = 10  # above this number, nodes are counted and not listed
 _METRICS_S = 15.0  # how long `up` waits for metrics, as the cluster works without them
 _COMPONENT_PODS_S = 5.0  # and for the pods that show its components
 _TAINTS_S = 5.0  # and for the removal of the taints that new nodes have
-_STARTUP_TAINTS = ("node.kubernetes.io/not-ready", "node.cloudprovider.kubernetes.io/uninitialized")
 _STARTED_AT_ONCE_MAX = 100  # simulated nodes, whose kubelets start within about a second
 _KUBELETS_TIMEOUT_S, _KUBELETS_PAUSE_S = 10.0, 1.0  # A check of a thousand kubelets is expensive.
 
@@ -107,8 +106,7 @@ class StartupWaiter:
         if self.cluster.nodes and self.cluster.extra_config.get("kubelet.cluster-dir") != "":
             late_s = min(deadline_s, self.clock.monotonic_s() + _COMPONENT_PODS_S)
             self._wait_until(lambda: self._has_component_pods(late_s), math.inf, "the pods of the components")
-        has_usual_controllers = "controllers.controllers" not in self.cluster.extra_config
-        if 0 < self.cluster.nodes <= _STARTED_AT_ONCE_MAX and has_usual_controllers:
+        if 0 < self.cluster.nodes <= _STARTED_AT_ONCE_MAX:
             late_s = min(deadline_s, self.clock.monotonic_s() + _TAINTS_S)
             self._wait_until(lambda: self._are_nodes_untainted(late_s), math.inf, "the removal of the nodes' taints")
 
@@ -153,12 +151,16 @@ class StartupWaiter:
 
     def _are_nodes_untainted(self, late_s: float) -> bool:
         """Whether the first pods can use all nodes, which are Ready a moment before that, or the wait is over."""
+        keys = _taints_that_controllers_remove(self.cluster)
         with contextlib.suppress(OSError, http.client.HTTPException):
             listed = self.api.get(f"/api/v1/nodes?limit={_STARTED_AT_ONCE_MAX}")["items"]
             own = [node for node in listed if node["metadata"]["name"] in self.cluster.node_names]
-            if not any(taint["key"] in _STARTUP_TAINTS for node in own for taint in node["spec"].get("taints", ())):
+            if not any(taint["key"] in keys for node in own for taint in node["spec"].get("taints", ())):
                 return True
-        return self.clock.monotonic_s() > late_s
+        is_late = self.clock.monotonic_s() > late_s
+        if is_late:
+            self.progress.print_line("some nodes may not take pods yet: `kubectl describe nodes` shows their taints")
+        return is_late
 
     def _has_default_service_account(self) -> bool:
         """Whether pods are accepted. The controllers create the ServiceAccount while nodes start."""
@@ -262,6 +264,14 @@ def wait_for(
             )
         sleep(pause_s)
         pause_s = min(2 * pause_s, _LOOK_EVERY_S)
+
+
+def _taints_that_controllers_remove(cluster: Cluster) -> set[str]:
+    """Return the keys of those taints of new nodes for which the cluster runs a controller."""
+    selected = {name.strip() for name in cluster.extra_config.get("controllers.controllers", "*").split(",")}
+    has_node_lifecycle = "-nodelifecycle" not in selected and not selected.isdisjoint({"*", "nodelifecycle"})
+    keys = {"node.kubernetes.io/not-ready"} if has_node_lifecycle else set()
+    return keys | {"node.cloudprovider.kubernetes.io/uninitialized"} if cluster.has_cloud else keys
 
 
 def _is_crash_looping(task: TaskState) -> bool:
