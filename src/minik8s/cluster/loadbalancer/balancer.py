@@ -217,6 +217,8 @@ class ApiServerBalancer:
         self._grpc.update(addresses)
         self.backends.addresses = tuple(addresses)
         self.backends.out &= addresses.keys()
+        for gone in self.backends.failed_checks.keys() - addresses.keys():
+            del self.backends.failed_checks[gone]
         if self._config.memory:
             try:
                 save_cached_addresses(addresses, self._config.memory)
