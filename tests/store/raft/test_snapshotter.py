@@ -50,6 +50,27 @@ def test_entries_that_are_applied_during_a_snapshot_do_not_start_another_one():
     assert run(main()) == 3
 
 
+@pytest.mark.parametrize(("entry_bytes", "first_index"), [(1, 50), (100, 90), (2000, 100)])
+def test_entries_that_stay_before_a_snapshot_are_limited_in_number_and_size(entry_bytes, first_index):
+    async def main():
+        world, journal = World(1, faults=CALM), Journal()
+        limits = {"snapshot_entries": 100, "keep_entries": 50, "keep_bytes": 1000}
+        config = RaftConfig("a", Path("none"), {"a": ("h", 1)}, ("h", 1), **limits)
+        keeper = RaftSnapshotter(
+            config, journal, Disk(world), Machine(world), LoopClock(), snapshot_index=0, sending=lambda: None
+        )
+        task = asyncio.ensure_future(keeper.run(lambda: journal.last_index))
+        for index in range(1, 101):
+            journal.add(b"x" * entry_bytes, index, 1)
+            journal.setRaftCommitIndex(index)
+            keeper.on_entry_applied(index, entry_bytes)
+        await asyncio.sleep(10)
+        task.cancel()
+        return journal.first_index
+
+    assert run(main()) == first_index
+
+
 async def snapshot_times_s(state_bytes, name="a", **options):
     """The seconds at which a member takes snapshots in ten minutes, with an entry each second."""
     members = ClusterConfiguration({each: MemberAddress("h", port) for port, each in enumerate("abc")})

@@ -134,6 +134,9 @@ class RaftConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     """It also does so when the commands since the last snapshot have this size and a quarter of the state's, as the
     log holds them in memory a second time."""
 
+    keep_bytes: int = 32 << 20
+    """The size limit of the `keep_entries`. Under load, each entry contains many commands."""
+
     @property
     def member_names(self) -> tuple[str, ...]:
         """All names, sorted."""

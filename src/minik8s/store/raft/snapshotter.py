@@ -137,11 +137,20 @@ class RaftSnapshotter:
             took_s=round(self._clock.monotonic_s() - begun_s, 3),
         )
         sending = self._sending()
-        keep_from = min(index - self._config.keep_entries, index if sending is None else sending)
+        keep_from = min(self._first_kept_index(index), index if sending is None else sending)
         if keep_from > self._journal.first_index:
             self._journal.compact(keep_from)
         # After a restart, the files begin earlier than the journal.
         await self._disk.drop_entries_before(keep_from)
+
+    def _first_kept_index(self, snapshot_index: int) -> int:
+        """The index of the oldest entry that stays in the log for followers that are behind."""
+        first, size_bytes = snapshot_index - self._config.keep_entries, 0
+        for index in range(snapshot_index - 1, max(first, self._journal.first_index) - 1, -1):
+            size_bytes += len(self._journal.entry_at(index)[0])
+            if size_bytes > self._config.keep_bytes:
+                return index + 1
+        return first
 
     async def _write_snapshot(self, header: SnapshotHeader, chunks: Iterator[bytes]) -> int:
         framer = SnapshotFrameEncoder()
