@@ -11,6 +11,7 @@ from contextlib import ExitStack, contextmanager
 from math import inf
 from pathlib import Path
 from threading import Event
+from time import sleep
 
 import msgspec
 
@@ -32,6 +33,7 @@ from minik8s.cluster.processes.supervisor_state import TaskState, read_state
 from minik8s.kit.time.clock import SystemClock
 
 LEADER = "leader"
+_LOCK_CHECK_S = 0.05  # The fault relay holds the lock of a partition for a moment when it checks it.
 
 
 def target_components(target: str, names: Sequence[str]) -> list[str]:
@@ -270,8 +272,16 @@ class ClusterFaultInjector:
 
     def _can_become_healthy(self, victims: _AffectedComponents) -> bool:
         has_other_fault = any(name in victims.names for fault in self._lasting for name in fault.names)
-        is_cut = any(is_locked(partition_lock_path(self._directory, name)) for name in victims.names)  # by any program
-        return not has_other_fault and not is_cut and self._can_recover_despite_faults(victims)
+        if has_other_fault or any(map(self._is_cut_by_any_program, victims.names)):
+            return False
+        return self._can_recover_despite_faults(victims)
+
+    def _is_cut_by_any_program(self, name: str) -> bool:
+        path = partition_lock_path(self._directory, name)
+        if not is_locked(path):
+            return False
+        sleep(_LOCK_CHECK_S)
+        return is_locked(path)
 
     def _can_recover_despite_faults(self, victims: _AffectedComponents) -> bool:
         return can_be_healthy_despite_faults(
