@@ -29,5 +29,5 @@ def test_short_run_kills_leaders_and_reads_all_figures():
     run = soak.measure(soak.parse_arguments(["--minutes=0.1", "--round=1", "--kill-every=1", "--", "--engine=process"]))
     assert not run.errors
     assert run.kills > 0
-    found = soak.trends(run.readings)
-    assert all(found[name].mean > 0 for name in ("memory loadbalancer", "files apiserver-0", "folder store-0"))
+    _, last = run.readings[-1]
+    assert all(last[name] > 0 for name in ("memory loadbalancer", "files apiserver-0", "folder store-0"))
