@@ -2,8 +2,8 @@
 
 import pytest
 
-from minik8s.rehearsal.observation.cluster_state import ObjectName
-from minik8s.rehearsal.observation.progress import patience_s, progress_summary
+from minik8s.rehearsal.observation.cluster_state import ObjectName, ObjectVersions
+from minik8s.rehearsal.observation.progress import is_progress, patience_s
 from minik8s.rehearsal.observation.service_endpoints import ready_endpoints
 from minik8s.rehearsal.observation.workloads import workloads_of
 from tests.rehearsal.objects import document, nodes, owned_by, pod, state, web
@@ -31,7 +31,14 @@ def test_the_pods_of_a_cronjob_are_neither_judged_nor_progress() -> None:
     job = document("batch/v1", "Job", "backup-1", metadata=owned_by(cron_job), spec={})
     objects = state([cron_job, job, pod("backup-1-a", "node-0", job)])
     assert workloads_of(objects) == {}
-    assert progress_summary(objects, workloads_of(objects)) == frozenset()
+    assert not is_progress(ObjectVersions(None, pod("backup-1-a", "node-0", job)), objects)
+    assert is_progress(ObjectVersions(None, pod("single", "node-0")), objects)
+
+
+def test_a_mirror_pod_belongs_to_no_workload() -> None:
+    mirror = pod("etcd-node-0", "node-0", nodes()[0])
+    mirror["metadata"]["annotations"] = {"kubernetes.io/config.mirror": "1"}
+    assert workloads_of(state([mirror])) == {}
 
 
 def test_an_operator_is_expected_to_keep_as_many_pods_as_it_had() -> None:
@@ -54,4 +61,4 @@ def test_an_endpoint_that_is_only_published_is_not_ready() -> None:
 def test_the_patience_covers_the_longest_delay_of_a_probe() -> None:
     slow = pod("slow", "node-0")
     slow["spec"]["containers"][0]["readinessProbe"] = {"initialDelaySeconds": 3600}
-    assert patience_s(workloads_of(state([slow]))) > 3600
+    assert patience_s(workloads_of(state([slow])).values()) > 3600

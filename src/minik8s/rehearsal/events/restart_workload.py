@@ -4,9 +4,9 @@ from collections.abc import Iterator
 from functools import partial
 
 from minik8s.rehearsal.events.event import EventKind, InstalledSource, PlannedEvent, target_name
-from minik8s.rehearsal.observation.cluster_state import ObjectName
+from minik8s.rehearsal.observation.cluster_state import ObjectName, node_of
 from minik8s.rehearsal.observation.recording import StepKind
-from minik8s.rehearsal.observation.workloads import ROLLED_OUT_KINDS, claims_of, node_of, workloads_of
+from minik8s.rehearsal.observation.workloads import ROLLED_OUT_KINDS, claims_of, workloads_of
 from minik8s.rehearsal.runs.node_actions import add_nodes, add_nodes_while_they_help
 from minik8s.rehearsal.runs.object_writer import require_success
 from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
@@ -20,6 +20,7 @@ def _plan(installed: InstalledSource) -> Iterator[PlannedEvent]:
     for reference, workload in sorted(workloads.items()):
         if (
             workload.pods
+            and workload.is_complete
             and workload.document
             and reference.kind in ROLLED_OUT_KINDS
             and reference not in installed.ignored

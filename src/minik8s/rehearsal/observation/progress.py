@@ -1,9 +1,9 @@
 """Tells changes that bring workloads forward from retries and heartbeats, which never end. Pure."""
 
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterable
 
-from minik8s.rehearsal.observation.cluster_state import ClusterState, Document
-from minik8s.rehearsal.observation.workloads import Workloads, is_terminating, node_of
+from minik8s.rehearsal.observation.cluster_state import ClusterState, Document, ObjectVersions, node_of
+from minik8s.rehearsal.observation.workloads import Workload, has_ended, is_terminating, workload_of
 from minik8s.why.cluster_objects import is_condition_true
 
 _KUBERNETES_TIMEOUTS_S = 420.0
@@ -11,26 +11,15 @@ _KUBERNETES_TIMEOUTS_S = 420.0
 _PROBES = ("startupProbe", "readinessProbe")
 
 
-def progress_summary(state: ClusterState, workloads: Workloads) -> frozenset[Hashable]:
-    """Return a value that changes whenever a pod, a volume or a node reaches another stage."""
-    pods = (
-        (pod["metadata"]["uid"], node_of(pod), is_terminating(pod), is_condition_true(pod, "Ready"), _started(pod))
-        for workload in workloads.values()
-        for pod in workload.pods
-    )
-    nodes = ((each["metadata"]["uid"], is_condition_true(each, "Ready")) for each in state.of_kind("Node"))
-    volumes = (
-        (each["metadata"]["uid"], str(each.get("status")))
-        for kind in ("PersistentVolumeClaim", "VolumeAttachment")
-        for each in state.of_kind(kind)
-    )
-    return frozenset((*pods, *nodes, *volumes))
+def is_progress(change: ObjectVersions, state: ClusterState) -> bool:
+    """Whether a pod, a volume or a node has reached another stage."""
+    return _stage(change.old, state) != _stage(change.new, state)
 
 
-def patience_s(workloads: Workloads) -> float:
+def patience_s(workloads: Iterable[Workload]) -> float:
     """Return after how long without progress none is to be expected, given the delays that the workloads ask for."""
     delays = [0]
-    for workload in workloads.values():
+    for workload in workloads:
         delays.append(workload.document["spec"].get("minReadySeconds", 0) if workload.document else 0)
         for spec in (pod["spec"] for pod in workload.pods[:1]):
             containers = (*spec.get("initContainers", ()), *spec["containers"])
@@ -39,6 +28,19 @@ def patience_s(workloads: Workloads) -> float:
             delays.append(spec.get("terminationGracePeriodSeconds", 0))
             delays += (toleration.get("tolerationSeconds", 0) for toleration in spec.get("tolerations", ()))
     return _KUBERNETES_TIMEOUTS_S + max(delays)
+
+
+def _stage(document: Document | None, state: ClusterState) -> Hashable:
+    """Return a value that differs between the stages of an object; None if it is gone, or has no stages that count."""
+    if not document:
+        return None
+    kind, uid = document["kind"], document["metadata"].get("uid")
+    if kind == "Pod" and not has_ended(document) and workload_of(document, state).kind != "CronJob":
+        is_ready = is_condition_true(document, "Ready")
+        return uid, node_of(document), is_terminating(document), is_ready, _started(document)
+    if kind == "Node":
+        return uid, is_condition_true(document, "Ready")
+    return (uid, str(document.get("status"))) if kind in ("PersistentVolumeClaim", "VolumeAttachment") else None
 
 
 def _started(pod: Document) -> int:

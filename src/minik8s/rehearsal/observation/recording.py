@@ -64,3 +64,5 @@ class Recording(msgspec.Struct):
 
     objects: dict[str, Document]
     steps: list[RecordedStep] = []
+    is_copy: bool = False
+    """Whether the cluster is the copy of another one: some of it may be broken, and its operators do not run."""

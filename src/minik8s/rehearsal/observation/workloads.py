@@ -9,13 +9,16 @@ from minik8s.rehearsal.observation.cluster_state import (
     Document,
     ObjectName,
     annotation_of,
+    node_of,
+    owner_of,
     reference_to,
 )
-from minik8s.why.cluster_objects import controller_of, find_condition, is_condition_true, is_spec_observed
+from minik8s.why.cluster_objects import find_condition, is_condition_true, is_spec_observed
 
 ROLLED_OUT_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
-_KINDS = (*ROLLED_OUT_KINDS, "ReplicaSet", "ReplicationController", "Job")
+WORKLOAD_KINDS = (*ROLLED_OUT_KINDS, "ReplicaSet", "ReplicationController", "Job")
 _PARENTS = {"ReplicaSet": "Deployment", "Job": "CronJob"}
+_MIRROR = "kubernetes.io/config.mirror"
 
 
 class Workload(NamedTuple):
@@ -32,40 +35,61 @@ Workloads = Mapping[ObjectName, Workload]
 
 
 def workloads_of(state: ClusterState, before: Workloads | None = None) -> dict[ObjectName, Workload]:
-    """Return all workloads except CronJobs, whose pods come and go.
+    """Return all workloads. `before`: see `find_workload`."""
+    references = (
+        *(reference_to(each) for kind in WORKLOAD_KINDS for each in state.of_kind(kind)),
+        *(before or ()),
+        *(workload_of(pod, state) for pod in state.of_kind("Pod")),
+    )
+    return {each: found for each in dict.fromkeys(references) if (found := find_workload(each, state, before))}
+
+
+def find_workload(reference: ObjectName, state: ClusterState, before: Workloads | None = None) -> Workload | None:
+    """Return a workload; None if there is none of this name, or if it is a CronJob, whose pods come and go.
 
     A workload that does not state its number of pods is expected to have as many as it had `before`.
     """
-    lost = lost_nodes(state)
-    documents = {reference_to(each): each for kind in _KINDS for each in state.of_kind(kind) if not _parent_of(each)}
-    expected = {reference: each.desired for reference, each in (before or {}).items() if not each.document}
-    pods: dict[ObjectName, list[Document]] = {reference: [] for reference in (*documents, *expected)}
-    for pod in state.of_kind("Pod"):
-        if not has_ended(pod) and (owner := workload_of(pod, state)).kind != "CronJob":
-            pods.setdefault(owner, []).append(pod)
-    return {
-        reference: _workload(documents.get(reference), own, expected.get(reference), lost)
-        for reference, own in pods.items()
-    }
+    document = state.get(reference) if reference.kind in WORKLOAD_KINDS else None
+    if reference.kind == "CronJob" or (document and _parent_of(document)):
+        return None
+    replica_sets = state.owned_by(reference, "ReplicaSet") if reference.kind == "Deployment" else ()
+    pods = [pod for owner in (reference, *map(reference_to, replica_sets)) for pod in state.owned_by(owner, "Pod")]
+    if reference.kind == "Pod" and (single := state.get(reference)) and not owner_of(single):
+        pods.append(single)
+    pods = [pod for pod in pods if not (has_ended(pod) or is_mirror_pod(pod))]
+    usual = (before or {}).get(reference)
+    expected = usual.desired if usual and not usual.document else None
+    return _workload(document, pods, expected, lost_nodes(state)) if document or pods or expected else None
 
 
 def workload_of(pod: Document, state: ClusterState) -> ObjectName:
     """Return the workload of a pod: its Deployment instead of its ReplicaSet, and the pod itself if it has no owner."""
-    if not (owner := controller_of(pod)):
+    if not (owner := owner_of(pod)):
         return reference_to(pod)
-    reference = ObjectName(owner["kind"], pod["metadata"]["namespace"], owner["name"])
-    document = state.get(reference)
-    return (document and _parent_of(document)) or reference
+    document = state.get(owner)
+    return (document and _parent_of(document)) or owner
 
 
-def lost_nodes(state: ClusterState) -> set[str]:
+def operator_resource_of(reference: ObjectName, workload: Workload) -> ObjectName | None:
+    """Return the custom resource whose operator creates a workload or its pods; None if there is none."""
+    if workload.document:
+        return owner_of(workload.document)
+    return None if reference.kind in ("Pod", *WORKLOAD_KINDS) else reference
+
+
+def lost_nodes(state: ClusterState) -> frozenset[str]:
     """Return the names of the nodes that do not respond."""
-    return {node["metadata"]["name"] for node in state.of_kind("Node") if annotation_of(node, LOST) == "true"}
+    return state.derived(_lost_nodes)
 
 
-def node_of(pod: Document) -> str:
-    """Return the node of a pod; "" if it has none yet."""
-    return str(pod["spec"].get("nodeName") or "")
+def is_lost(node: Document) -> bool:
+    """Whether a node does not respond."""
+    return annotation_of(node, LOST) == "true"
+
+
+def is_mirror_pod(pod: Document) -> bool:
+    """Whether a pod stands for a static pod, which belongs to its machine and not to a workload."""
+    return bool(annotation_of(pod, _MIRROR))
 
 
 def claims_of(pod: Document) -> list[ObjectName]:
@@ -95,11 +119,13 @@ def scheduling_failure(pod: Document) -> str:
     return str(condition.get("message") or "") if condition.get("reason") == "Unschedulable" else ""
 
 
+def _lost_nodes(state: ClusterState) -> frozenset[str]:
+    return frozenset(node["metadata"]["name"] for node in state.of_kind("Node") if is_lost(node))
+
+
 def _parent_of(document: Document) -> ObjectName | None:
-    owner = controller_of(document)
-    if owner and owner["kind"] == _PARENTS.get(document["kind"]):
-        return ObjectName(owner["kind"], document["metadata"]["namespace"], owner["name"])
-    return None
+    owner = owner_of(document)
+    return owner if owner and owner.kind == _PARENTS.get(document["kind"]) else None
 
 
 def _workload(document: Document | None, pods: list[Document], expected: int | None, lost: Collection[str]) -> Workload:

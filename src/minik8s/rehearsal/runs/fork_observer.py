@@ -1,7 +1,7 @@
 """Follows the objects of a fork in its store, and moves its time."""
 
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
 from time import monotonic, sleep
 
@@ -14,7 +14,7 @@ from minik8s.cluster.faults import fault_log
 from minik8s.cluster.faults.clock_skip import ClusterClock
 from minik8s.cluster.rewind import END, ROOT
 from minik8s.rehearsal.errors import RehearsalError
-from minik8s.rehearsal.observation.cluster_state import Changes
+from minik8s.rehearsal.observation.cluster_state import Changes, Document
 from minik8s.rehearsal.runs.idle_wait import wait_until_idle
 from minik8s.rehearsal.runs.object_writer import REQUEST_S
 from minik8s.sweep.observation.changes import ChangeLog, watch_store
@@ -56,7 +56,7 @@ class ForkObserver:
         self._first_revision = self._revision()
         identity = ClusterCertificates(self._fork.record, self._fork.directory / "pki").store_client_identity()
         stored = read_key_range(self._fork.record.store_urls, identity, ROOT, END, timeout_s=REQUEST_S)
-        return _decoded({kv.key.removeprefix(ROOT).decode(): kv.value for kv in stored})
+        return _StoredObjects({kv.key.removeprefix(ROOT).decode(): kv.value for kv in stored})
 
     def changes_when_idle(self, quiet_s: float) -> Changes:
         """Wait until nothing has happened for this real time, and return the changes since the last call."""
@@ -70,7 +70,7 @@ class ForkObserver:
             sleep(_CATCH_UP_S)
         new = changes[self._returned :]
         self._returned += len(new)
-        return _decoded({each.key: each.value for each in new})
+        return _StoredObjects({each.key: each.value for each in new})
 
     def mark(self, text: str) -> None:
         """Note on the fork's timeline what is done to it."""
@@ -113,9 +113,17 @@ def observe_fork(
         yield ForkObserver(fork, api, watch, programs, cancelled)
 
 
-def _decoded(values: dict[str, bytes]) -> Changes:
-    return {
-        key: msgspec.json.decode(value) if value else None
-        for key, value in values.items()
-        if not key.startswith(_NOT_RECORDED)
-    }
+class _StoredObjects(Mapping[str, Document | None]):
+    """Objects by their keys, which are decoded when they are read. So a long recording needs far less memory."""
+
+    def __init__(self, values: Mapping[str, bytes]) -> None:
+        self._values = {key: value for key, value in values.items() if not key.startswith(_NOT_RECORDED)}
+
+    def __getitem__(self, key: str) -> Document | None:
+        return msgspec.json.decode(value) if (value := self._values[key]) else None
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._values)
+
+    def __len__(self) -> int:
+        return len(self._values)

@@ -4,9 +4,9 @@ from collections.abc import Sequence
 
 from minik8s.api.nodes.simulation import LOST
 from minik8s.rehearsal.errors import RehearsalError
-from minik8s.rehearsal.observation.cluster_state import Document, ObjectName, annotation_of, reference_to
+from minik8s.rehearsal.observation.cluster_state import Document, ObjectName, reference_to
 from minik8s.rehearsal.observation.recording import FailedAction, StepKind
-from minik8s.rehearsal.observation.workloads import has_ended, is_terminating, node_of
+from minik8s.rehearsal.observation.workloads import has_ended, is_mirror_pod, is_terminating
 from minik8s.rehearsal.runs.object_writer import require_success
 from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
 from minik8s.rehearsal.setup.nodes import node_like, nodes_for
@@ -14,7 +14,6 @@ from minik8s.why.cluster_objects import controller_of, is_condition_true
 
 NODE_START_S = 120.0
 """How long a new machine takes until it is a node."""
-_MIRROR = "kubernetes.io/config.mirror"
 _ROUNDS_MAX = 40
 
 
@@ -30,7 +29,7 @@ def drain(cluster: RehearsedCluster, node: Document) -> None:
     refusals: dict[ObjectName, str] = {}
 
     def remaining() -> list[Document]:
-        return [pod for pod in cluster.state.of_kind("Pod") if node_of(pod) == name and _is_evicted_by_drain(pod)]
+        return [*filter(_is_evicted_by_drain, cluster.state.pods_on(name))]
 
     def evict() -> bool:
         answers = {reference_to(pod): cluster.writer.evict(pod) for pod in remaining() if not is_terminating(pod)}
@@ -97,4 +96,4 @@ def add_nodes_while_they_help(cluster: RehearsedCluster) -> list[Document]:
 
 def _is_evicted_by_drain(pod: Document) -> bool:
     is_of_daemonset = (controller_of(pod) or {}).get("kind") == "DaemonSet"
-    return not (is_of_daemonset or annotation_of(pod, _MIRROR) or has_ended(pod))
+    return not (is_of_daemonset or is_mirror_pod(pod) or has_ended(pod))

@@ -5,36 +5,43 @@ from math import inf
 
 from minik8s.rehearsal.errors import RehearsalError
 from minik8s.rehearsal.observation.cluster_state import ClusterState, Document
-from minik8s.rehearsal.observation.progress import patience_s, progress_summary
+from minik8s.rehearsal.observation.progress import patience_s
 from minik8s.rehearsal.observation.recording import FailedAction, Moment, RecordedStep, Recording, StepKind
-from minik8s.rehearsal.observation.workloads import Workloads, scheduling_failure, workloads_of
+from minik8s.rehearsal.observation.workload_tracker import WorkloadTracker
+from minik8s.rehearsal.observation.workloads import Workloads, scheduling_failure
 from minik8s.rehearsal.runs.fork_observer import ForkObserver
 from minik8s.rehearsal.runs.object_writer import ObjectWriter
 
 _QUIET_S, _REST_S = 0.008, 0.25
 """For how long in real time a fork must be idle before its time is moved, and before it counts as at rest."""
 _SKIP_MIN_S, _SKIP_FIRST_S, _SKIP_MAX_S = 5.0, 60.0, 300.0
-_SKIPS_MAX = 5000
+_SKIPS_MAX = 5000  # in one step
 
 
 class RehearsedCluster:
     """A fork with the recording of one event. Events act through `writer`, and then wait."""
 
-    def __init__(self, observer: ForkObserver, writer: ObjectWriter, recover_s: float) -> None:
+    def __init__(
+        self, observer: ForkObserver, writer: ObjectWriter, recover_s: float, *, is_copy: bool = False
+    ) -> None:
         """`recover_s`: how long in real time an operator's program may take to react, as its timers are not skipped."""
-        self.writer, self._observer = writer, observer
+        self.writer, self._observer, self._is_copy = writer, observer, is_copy
         self._rest_s = recover_s if observer.has_programs else _REST_S
         self.state = ClusterState(observer.all_objects())
         if observer.has_programs:
             self.state.apply(observer.changes_when_idle(_QUIET_S))
-        self._skips = 0
+        self._skips = self._progress = 0
         self.restart_recording()
 
     def restart_recording(self) -> None:
         """Forget the steps so far: the event begins with the present state."""
-        self.recording = Recording(self.state.by_key())
-        self.workloads: Workloads = workloads_of(self.state)
-        self._usual: Workloads | None = self.workloads
+        self.recording = Recording(self.state.by_key(), is_copy=self._is_copy)
+        self._tracker = WorkloadTracker(self.state, is_copy=self._is_copy)
+
+    @property
+    def workloads(self) -> Workloads:
+        """The workloads as they were at the last moment."""
+        return self._tracker.workloads
 
     @property
     def nodes(self) -> list[Document]:
@@ -43,26 +50,26 @@ class RehearsedCluster:
 
     @property
     def is_complete(self) -> bool:
-        """Whether all workloads have all their pods, ready and up to date."""
-        return all(each.is_complete for each in self.workloads.values())
+        """Whether all workloads have all their pods, ready and up to date, apart from those that were broken before."""
+        return not self._tracker.harmed
 
     @property
     def unschedulable_pods(self) -> list[Document]:
         """The pods for which the scheduler has found no node."""
-        return [pod for workload in self.workloads.values() for pod in workload.pods if scheduling_failure(pod)]
+        return [pod for each in self._tracker.harmed for pod in self.workloads[each].pods if scheduling_failure(pod)]
 
     def begin_step(self, kind: StepKind, text: str, nodes: Sequence[str] = ()) -> None:
         """Begin the next step of the event. `text` is a clause, such as «node-0 is drained»."""
         if kind in (StepKind.RELEASE, StepKind.REMOVAL):
-            self._usual = None
+            self._tracker.forget_usual_pods()
+        self._skips = 0
         self.recording.steps.append(RecordedStep(kind, text, tuple(nodes)))
         self._observer.mark(text)
 
     def observe(self, quiet_s: float = _QUIET_S) -> None:
         """Wait until the cluster has reacted to all that has happened, and record this moment."""
         changes = self._observer.changes_when_idle(quiet_s)
-        self.state.apply(changes)
-        self.workloads = workloads_of(self.state, self._usual)
+        self._progress += self._tracker.apply(changes).has_progress
         self.recording.steps[-1].moments.append(Moment(self._observer.clock.now_s(), changes))
 
     def record_failures(self, failures: Sequence[FailedAction]) -> None:
@@ -76,20 +83,21 @@ class RehearsedCluster:
         of Kubernetes. `retry` is called at each moment, and returns whether it has changed something.
         """
         self.observe()
-        end_s, summary, without_progress_s = self._observer.clock.now_s() + at_most_s, None, 0.0
+        end_s, progress, without_progress_s = self._observer.clock.now_s() + at_most_s, self._progress, 0.0
         while True:
             if retry():
                 self.observe()
             if is_done():
                 return True
-            before, summary = summary, progress_summary(self.state, self.workloads)
-            without_progress_s = without_progress_s if summary == before else 0.0
-            left_s = min(end_s - self._observer.clock.now_s(), patience_s(self.workloads) - without_progress_s)
+            if progress != self._progress:
+                progress, without_progress_s = self._progress, 0.0
+            patient_s = patience_s(self.workloads[each] for each in self._tracker.incomplete)
+            left_s = min(end_s - self._observer.clock.now_s(), patient_s - without_progress_s)
             if left_s > 0:
                 without_progress_s += self._skip(left_s, without_progress_s)
                 continue
             self.observe(self._rest_s if at_most_s == inf else _REST_S)
-            if progress_summary(self.state, self.workloads) == summary and not retry():
+            if progress == self._progress and not retry():
                 return is_done()
 
     def wait_until_complete(self) -> bool:

@@ -55,9 +55,8 @@ def budgets_of(pod: Document, state: ClusterState) -> list[Document]:
     """Return the PodDisruptionBudgets that select a pod."""
     return [
         budget
-        for budget in state.of_kind("PodDisruptionBudget")
-        if budget["metadata"]["namespace"] == pod["metadata"]["namespace"]
-        and label_selector_matches(budget["spec"].get("selector"), labels_of(pod))
+        for budget in state.of_kind("PodDisruptionBudget", pod["metadata"]["namespace"])
+        if label_selector_matches(budget["spec"].get("selector"), labels_of(pod))
     ]
 
 

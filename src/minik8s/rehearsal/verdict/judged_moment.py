@@ -1,11 +1,12 @@
 """Replays a recording, and gives each check a moment together with the state before the event. Pure."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from minik8s.rehearsal.observation.cluster_state import ClusterState, ObjectName
+from minik8s.rehearsal.observation.cluster_state import ClusterState, ObjectName, reference_to
 from minik8s.rehearsal.observation.recording import FailedAction, RecordedStep, Recording, StepKind
 from minik8s.rehearsal.observation.service_endpoints import ready_endpoints
+from minik8s.rehearsal.observation.workload_tracker import Affected, WorkloadTracker
 from minik8s.rehearsal.observation.workloads import Workloads, workload_of, workloads_of
 
 
@@ -18,7 +19,7 @@ class UsualState(NamedTuple):
 
 
 class JudgedMoment(NamedTuple):
-    """A moment of a recording. `state` is only valid until the next one."""
+    """A moment of a recording. `state` and `workloads` are only valid until the next one."""
 
     at_s: float
     step: RecordedStep
@@ -28,21 +29,41 @@ class JudgedMoment(NamedTuple):
     failures: Sequence[FailedAction]
     is_final: bool
     """Whether the cluster stays like this, unless somebody acts."""
+    affected: Affected
+    """What has changed since the moment before. In a final moment, that is everything."""
+    harmed: Sequence[ObjectName]
+    """The workloads that are incomplete, and worse than before the event."""
+    broken: Collection[ObjectName]
+    """The workloads of a copy that were incomplete before the event."""
+    is_copy: bool
 
 
 def replay(recording: Recording) -> Iterator[JudgedMoment]:
     """Yield the moments of a recording in their order."""
     state = ClusterState(recording.objects)
-    usual = _usual_state(state)
+    tracker, usual = WorkloadTracker(state, is_copy=recording.is_copy), _usual_state(state)
     for step in recording.steps:
-        is_new_version = step.kind in (StepKind.RELEASE, StepKind.REMOVAL)
-        if is_new_version:
+        if step.kind in (StepKind.RELEASE, StepKind.REMOVAL):
             usual = _usual_state(state)
+            tracker.forget_usual_pods()
         for moment in step.moments:
-            state.apply(moment.changes)
-            workloads = workloads_of(state, None if is_new_version else usual.workloads)
-            is_final = step.has_waited and moment is step.moments[-1]
-            yield JudgedMoment(moment.at_s, step, state, workloads, usual, moment.failures, is_final)
+            affected = tracker.apply(moment.changes)
+            if is_final := step.has_waited and moment is step.moments[-1]:
+                services = [*map(reference_to, state.of_kind("Service"))]
+                affected = affected._replace(workloads=tracker.workloads, services=services)
+            yield JudgedMoment(
+                at_s=moment.at_s,
+                step=step,
+                state=state,
+                workloads=tracker.workloads,
+                usual=usual,
+                failures=moment.failures,
+                is_final=is_final,
+                affected=affected,
+                harmed=tracker.harmed,
+                broken=tracker.broken,
+                is_copy=recording.is_copy,
+            )
 
 
 def _usual_state(state: ClusterState) -> UsualState:

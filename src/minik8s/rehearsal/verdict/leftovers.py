@@ -16,7 +16,7 @@ def check_leftovers(moment: JudgedMoment) -> Iterator[Remark]:
     """Yield remarks about the end of a step."""
     if not moment.is_final:
         return
-    if moment.step.kind is StepKind.NODE_CHANGE and all(each.is_complete for each in moment.workloads.values()):
+    if moment.step.kind is StepKind.NODE_CHANGE and not moment.harmed:
         yield from (Remark(RemarkKind.UNUSED_BUDGET, budget) for budget in unused_budgets(moment.state))
     if moment.step.kind is StepKind.ROLLOUT:
         for reference, workload in moment.workloads.items():

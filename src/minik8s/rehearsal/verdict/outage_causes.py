@@ -5,9 +5,16 @@
 
 from collections.abc import Collection
 
-from minik8s.rehearsal.observation.cluster_state import ClusterState, Document, ObjectName, labels_of, reference_to
+from minik8s.rehearsal.observation.cluster_state import (
+    ClusterState,
+    Document,
+    ObjectName,
+    labels_of,
+    node_of,
+    reference_to,
+)
 from minik8s.rehearsal.observation.recording import StepKind
-from minik8s.rehearsal.observation.workloads import claims_of, is_ready, lost_nodes, node_of
+from minik8s.rehearsal.observation.workloads import claims_of, is_ready, lost_nodes
 from minik8s.rehearsal.setup.nodes import HOSTNAME_LABEL, ZONE_LABEL
 from minik8s.rehearsal.verdict.failed_actions import budgets_of
 from minik8s.rehearsal.verdict.judged_moment import JudgedMoment
@@ -109,20 +116,19 @@ def _explain_evictions(reference: ObjectName, pod: Document, state: ClusterState
             change,
         )
     cause = f"No PodDisruptionBudget selects the pods of {reference}, so a drain does not wait for their replacements."
-    for budget in unused_budgets(state):
-        if budget.namespace == reference.namespace:
-            change = (
-                f"If the budget {budget.name} is meant for {reference}, set `spec.selector` to the labels of its pods. "
-                "Otherwise add another one."
-            )
-            return Explanation(f"{cause} {budget} selects no pod at all.", change)
+    if budget := min(unused_budgets(state, reference.namespace), default=None):
+        change = (
+            f"If the budget {budget.name} is meant for {reference}, set `spec.selector` to the labels of its pods. "
+            "Otherwise add another one."
+        )
+        return Explanation(f"{cause} {budget} selects no pod at all.", change)
     return Explanation(cause, f"Add a PodDisruptionBudget with `maxUnavailable: 1` for {reference}.")
 
 
-def unused_budgets(state: ClusterState) -> list[ObjectName]:
-    """Return the PodDisruptionBudgets that select no pod."""
-    used = {reference_to(budget) for pod in state.of_kind("Pod") for budget in budgets_of(pod, state)}
-    return sorted({*map(reference_to, state.of_kind("PodDisruptionBudget"))} - used)
+def unused_budgets(state: ClusterState, namespace: str | None = None) -> list[ObjectName]:
+    """Return the PodDisruptionBudgets that select no pod, in one namespace or in all."""
+    used = {reference_to(budget) for pod in state.of_kind("Pod", namespace) for budget in budgets_of(pod, state)}
+    return sorted({*map(reference_to, state.of_kind("PodDisruptionBudget", namespace))} - used)
 
 
 def _explain_rollout(reference: ObjectName, moment: JudgedMoment) -> Explanation:

@@ -19,7 +19,7 @@ def check_services(moment: JudgedMoment) -> Iterator[Observation]:
     """Yield a problem for each Service that had ready endpoints before the event, and has none."""
     if moment.step.kind in _NOT_JUDGED:
         return
-    for service, endpoints in ready_endpoints(moment.state).items():
+    for service, endpoints in ready_endpoints(moment.state, moment.affected.services).items():
         usual = Counter(each for each in moment.usual.services.get(service, ()) if each in moment.workloads)
         if endpoints or not usual:
             continue
@@ -36,9 +36,11 @@ def check_ready_pods(moment: JudgedMoment) -> Iterator[Observation]:
     """Yield what follows for each workload that has lost more than half of its ready pods."""
     if moment.step.kind in _NOT_JUDGED:
         return
-    for reference, workload in moment.workloads.items():
-        usual = moment.usual.workloads.get(reference)
-        count = min(usual.ready, workload.desired) if usual and reference.kind != "DaemonSet" else 0
+    for reference in moment.affected.workloads:
+        workload, usual = moment.workloads.get(reference), moment.usual.workloads.get(reference)
+        if not (workload and usual) or reference.kind == "DaemonSet":
+            continue
+        count = min(usual.ready, workload.desired)
         if workload.ready >= count / 2:
             continue
         if _is_recreated(workload, moment):

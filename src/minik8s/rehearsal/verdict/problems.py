@@ -31,6 +31,7 @@ class RemarkKind(StrEnum):
     DEGRADED = "These have fewer pods for as long as a node or a zone is lost"
     FEW_PODS = "These Deployments are left with less than half of their pods for a while"
     MORE_NODES = "These need more nodes when their autoscaler is at its maximum"
+    NEEDS_OPERATOR = "The pods of these only come back if their operator, which does not run in a copy, creates them"
     ON_DELETE = "With the strategy OnDelete, a rollout does not replace the pods of these"
     UNUSED_BUDGET = "These budgets select no pod, and so protect nothing"
     LEFT = "These are left after the uninstallation"

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from minik8s.rehearsal.observation.cluster_state import ClusterState, ObjectName
+from minik8s.rehearsal.observation.cluster_state import ClusterState, ObjectName, node_of
 from minik8s.rehearsal.observation.recording import StepKind
 from minik8s.rehearsal.observation.workloads import (
     Workload,
@@ -10,7 +10,7 @@ from minik8s.rehearsal.observation.workloads import (
     is_ready,
     is_terminating,
     lost_nodes,
-    node_of,
+    operator_resource_of,
     scheduling_failure,
 )
 from minik8s.rehearsal.verdict.judged_moment import JudgedMoment
@@ -24,10 +24,13 @@ def check_stuck_workloads(moment: JudgedMoment) -> Iterator[Observation]:
     """Yield what is wrong with each workload that stays incomplete."""
     if not moment.is_final or moment.step.kind in (StepKind.REMOVAL, StepKind.MORE_NODES):
         return
-    for reference, workload in moment.workloads.items():
-        if workload.is_complete:
-            continue
-        if moment.step.kind is StepKind.LOSS and _waits_for_lost_nodes(workload, moment.state):
+    for reference in moment.harmed:
+        workload = moment.workloads[reference]
+        if moment.is_copy and operator_resource_of(reference, workload) == reference:
+            yield Remark(RemarkKind.NEEDS_OPERATOR, reference)
+        elif moment.step.kind is StepKind.LOSS and (
+            reference in moment.broken or _waits_for_lost_nodes(workload, moment.state)
+        ):
             yield Remark(RemarkKind.STAYS_DOWN if workload.desired == 1 else RemarkKind.DEGRADED, reference)
         else:
             explanation = explain_workload(reference, workload, moment.state)

@@ -1,0 +1,97 @@
+"""Keeps the workloads of a cluster up to date. A moment costs as much as has changed in it. Pure."""
+
+from collections.abc import Collection, Iterable, Iterator
+from typing import NamedTuple
+
+from minik8s.rehearsal.observation.cluster_state import (
+    Changes,
+    ClusterState,
+    Document,
+    ObjectName,
+    node_of,
+    owner_of,
+    reference_to,
+)
+from minik8s.rehearsal.observation.progress import is_progress
+from minik8s.rehearsal.observation.workloads import (
+    WORKLOAD_KINDS,
+    Workloads,
+    find_workload,
+    lost_nodes,
+    workload_of,
+    workloads_of,
+)
+
+
+class Affected(NamedTuple):
+    """What the changes of a moment concern."""
+
+    workloads: Collection[ObjectName]
+    services: Collection[ObjectName]
+    has_progress: bool
+
+
+class WorkloadTracker:
+    """The workloads of a state, which only changes through `apply`."""
+
+    def __init__(self, state: ClusterState, *, is_copy: bool = False) -> None:
+        """In a copy of a cluster, a workload may be broken from the start. It then only has to get no worse."""
+        self.state, self.workloads = state, workloads_of(state)
+        self.incomplete = {reference for reference, each in self.workloads.items() if not each.is_complete}
+        self.broken = {each: self._missing_pods(each) for each in self.incomplete if is_copy}
+        """Each workload that was incomplete at the start → the number of pods that it lacked."""
+        self._before: Workloads | None = dict(self.workloads)
+
+    @property
+    def harmed(self) -> list[ObjectName]:
+        """The incomplete workloads, except those that were as bad at the start."""
+        return sorted(
+            each for each in self.incomplete if each not in self.broken or self._missing_pods(each) > self.broken[each]
+        )
+
+    def forget_usual_pods(self) -> None:
+        """Expect no number of pods any more from workloads that state none, as a release may add or remove them."""
+        self._before = None
+        self._update([*self.workloads])
+
+    def apply(self, changes: Changes) -> Affected:
+        """Bring the state and its workloads up to date."""
+        lost = lost_nodes(self.state)
+        applied = self.state.apply(changes)
+        documents = [each for change in applied for each in change if each]
+        if nodes := lost ^ lost_nodes(self.state):  # Their pods have changed without a write.
+            documents += (pod for node in nodes for pod in self.state.pods_on(node))
+            documents += self.state.of_kind("Service")
+        workloads = dict.fromkeys(each for document in documents for each in self._workloads_concerned(document))
+        self._update(workloads)
+        services = dict.fromkeys(filter(None, map(_service_concerned, documents)))
+        return Affected(workloads, services, any(is_progress(each, self.state) for each in applied))
+
+    def _workloads_concerned(self, document: Document) -> Iterator[ObjectName]:
+        if document["kind"] == "Pod":
+            yield workload_of(document, self.state)
+        elif document["kind"] in WORKLOAD_KINDS:
+            yield from filter(None, (reference_to(document), owner_of(document)))
+
+    def _update(self, references: Iterable[ObjectName]) -> None:
+        for reference in references:
+            self.incomplete.discard(reference)
+            if workload := find_workload(reference, self.state, self._before):
+                self.workloads[reference] = workload
+                if not workload.is_complete:
+                    self.incomplete.add(reference)
+            else:
+                self.workloads.pop(reference, None)
+
+    def _missing_pods(self, reference: ObjectName) -> int:
+        workload = self.workloads[reference]
+        if reference.kind != "DaemonSet":
+            return max(workload.desired - workload.ready, 0)
+        lost = lost_nodes(self.state)
+        return sum(node_of(pod) not in lost for pod in workload.pods) - workload.ready
+
+
+def _service_concerned(document: Document) -> ObjectName | None:
+    if document["kind"] == "Service":
+        return reference_to(document)
+    return owner_of(document) if document["kind"] == "EndpointSlice" else None
