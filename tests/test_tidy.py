@@ -31,6 +31,7 @@ ALLOWED = {
     "node": {"client", "api", "kit", "wire"},
     "kubectl": {"client", "api", "kit", "wire"},
     "cluster": {"kubectl", "node", "client", "api", "kit", "wire"},
+    "cluster_copy": {"cluster", "kubectl", "store", "control", "node", "client", "api", "kit"},
     "why": {"control", "kubectl", "client", "api", "kit"},
     "timeline": {"cluster", "api", "kit"},
     "ui": {"timeline", "cluster", "api", "kit"},
@@ -72,6 +73,8 @@ ORDER = {
         processes directory clients loadbalancer plan addons startup teardown machines backups snapshots * faults
     """,
     "cluster/addons": "* gateway_api",
+    "cluster_copy": "errors sources *",
+    "cluster_copy/sources": "contents limits copied_kinds formats *",
     "control/apiserver": """
         table_columns resource metrics storage encryption bodies
         request cel rules schemas resources removed_versions resource_registry
@@ -330,7 +333,7 @@ def test_time_and_randomness_are_injected():
         for name, line in imports(tree)
         if name in banned
         and not place.startswith(
-            ("kit/", "cli/", "cluster/", "kubectl/", "testing/", "sweep/", "install/", "rehearsal/")
+            ("kit/", "cli/", "cluster/", "cluster_copy/", "kubectl/", "testing/", "sweep/", "install/", "rehearsal/")
         )
     ]
     for place, tree in modules():

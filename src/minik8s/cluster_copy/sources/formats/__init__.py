@@ -1,0 +1,1 @@
+"""The layouts of dumps, one in each file. `catalog` lists them."""

@@ -1,0 +1,59 @@
+"""The limits for reading a source, and the errors for a source that exceeds them. Pure."""
+
+from dataclasses import dataclass
+
+from minik8s.cluster_copy.errors import CopyError
+
+_MIB = 1024**2
+_GIB = 1024**3
+# Small archives of similar objects can have any compression ratio, and do no harm.
+_UNPACKED_BYTES_OF_ANY_RATIO = 256 * _MIB
+
+
+@dataclass(frozen=True)
+class SourceLimits:
+    """How large a source may be, and how fast a live cluster is read."""
+
+    size_bytes_max: int = 2 * _GIB  # the text of all objects; files with logs do not count
+    objects_max: int = 500_000
+    files_max: int = 500_000
+    unpacked_bytes_max: int = 64 * _GIB  # all files of an archive, with logs
+    compression_ratio_max: int = 200
+    requests_per_second: float = 10.0
+    page_size_objects: int = 500
+    request_timeout_s: float = 60.0
+
+    def check_size(self, size_bytes: int) -> None:
+        """Raise CopyError if the text of the objects is too large."""
+        if size_bytes > self.size_bytes_max:
+            raise CopyError(f"its objects take more than the limit of {_format_size(self.size_bytes_max)}")
+
+    def check_objects(self, count: int) -> None:
+        """Raise CopyError if there are too many objects."""
+        if count > self.objects_max:
+            raise CopyError(f"it has more than the limit of {self.objects_max:,} objects")
+
+    def check_files(self, count: int) -> None:
+        """Raise CopyError if there are too many files."""
+        if count > self.files_max:
+            raise CopyError(f"it has more than the limit of {self.files_max:,} files")
+
+    def check_unpacked_size(self, *, unpacked_bytes: int, packed_bytes: int) -> None:
+        """Raise CopyError if an archive unpacks to too much."""
+        if unpacked_bytes > self.unpacked_bytes_max:
+            raise CopyError(f"it unpacks to more than the limit of {_format_size(self.unpacked_bytes_max)}")
+        if unpacked_bytes > max(_UNPACKED_BYTES_OF_ANY_RATIO, packed_bytes * self.compression_ratio_max):
+            raise CopyError(
+                f"it unpacks to more than the limit of {self.compression_ratio_max} times its size. "
+                "If you trust the archive, unpack it and give the folder"
+            )
+
+
+DEFAULT_LIMITS = SourceLimits()
+
+
+def _format_size(size_bytes: int) -> str:
+    for unit, unit_bytes in (("GiB", _GIB), ("MiB", _MIB)):
+        if size_bytes >= unit_bytes:
+            return f"{size_bytes / unit_bytes:.4g} {unit}"
+    return f"{size_bytes:,} bytes"
