@@ -71,7 +71,9 @@ class DumpContentsBuilder:
             item_type, items = _typed_items(document, role)
             if item_type and not is_left_out(kind_of(item_type)):
                 kinds.add(kind_of(item_type))
-            for item in items:
+            items.reverse()
+            while items:  # Each item is freed as soon as the collection has its own copy.
+                item = items.pop()
                 if problem := item.problem or self._add_object(item.value, kinds):
                     problems.append(SkippedInput(f"{path}, line {item.line}", problem))
             if document.may_be_cut_off and not problems:

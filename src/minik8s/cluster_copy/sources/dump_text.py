@@ -13,8 +13,11 @@ from minik8s.cluster_copy.sources.yaml_documents import parse_yaml_documents
 from minik8s.kit.data.text_encoding import as_utf8, first_non_utf8_line
 
 _LOG_START = re.compile(rb"\n==== START (logs for container \S+ of pod \S+ ====)")
-# What `2>&1` or a copy from a terminal adds to the output of kubectl.
-_MESSAGE = re.compile(r"\n((?:Warning: |Error from server|error: |No resources found|[EWI]\d{4} \d|\$ |PS \S+> ).*)")
+# The lines that `2>&1`, or a copy from a terminal or a ticket, adds to the output of kubectl.
+_MESSAGE = re.compile(
+    r"\n((?:Warning: |Error from server|error: |No resources found|[EWI]\d{4} \d|\$ |PS \S+> |```|//|#).*)"
+)
+_COLOR_CODE = re.compile(r"\x1b\[[\d;]*m")
 _FORBIDDEN = re.compile(r'cannot list resource "(\w+)"')
 _JSON_START = re.compile(r'\s*(?:\{\s*(?:["}]|$)|\[\s*[{\]])')
 
@@ -37,6 +40,7 @@ def decode_dump_text(data: bytes) -> DumpText:
     data, ends_within_log = _remove_logs(as_utf8(data).replace(b"\r\n", b"\n"))
     # Files that were joined have a byte-order mark each.
     text = "\n" + data.decode(errors="replace").replace("\n\ufeff", "\n").rstrip("\0\x1a")
+    text = _COLOR_CODE.sub("", text)
     plurals = _FORBIDDEN.findall("\n".join(_MESSAGE.findall(text)))
     forbidden = [RESOURCES_BY_PLURAL[plural].kind for plural in plurals if plural in RESOURCES_BY_PLURAL]
     return DumpText(_MESSAGE.sub("\n", text)[1:], forbidden, first_non_utf8_line(data), ends_within_log)

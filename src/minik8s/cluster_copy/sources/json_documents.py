@@ -18,7 +18,8 @@ _SEPARATORS = re.compile(r"[\s,:]*")
 _NEXT_DOCUMENT = re.compile(r"\n(?=[{\[])")
 _LAST_TOKEN = re.compile(r"[\w\\.+-]*+\s*+\Z")
 _NOT_JSON = "it is not valid JSON"
-_decode = json.JSONDecoder(strict=False).raw_decode
+# `int` raises ValueError for NaN and Infinity, which JSON does not have.
+_decode = json.JSONDecoder(strict=False, parse_constant=int).raw_decode
 
 
 def parse_json_documents(text: str, limits: SourceLimits) -> Iterator[ParsedDocument]:

@@ -1,0 +1,1 @@
+"""Tests of reading live clusters and dumps."""
