@@ -14,8 +14,8 @@ from minik8s.install.manifest_rendering import Document, render
 from minik8s.rehearsal.events.catalog import check_event_kind
 from minik8s.rehearsal.rehearsal import Rehearsal
 from minik8s.rehearsal.setup.nodes import DEFAULT_CAPACITY, DEFAULT_ZONES, described_nodes, uniform_nodes
+from minik8s.rehearsal.setup.outside_servers import refuse_outside_servers
 from minik8s.rehearsal.setup.source import render_versions
-from minik8s.rehearsal.setup.versions import refuse_webhook_urls
 from minik8s.rehearsal.verdict.findings import EventName
 from minik8s.sweep.observation.secret_redaction import secrets_in
 from minik8s.sweep.setup.scenario import Scenario
@@ -48,10 +48,8 @@ class RehearsalFlags:
         if self.previous_values and not self.previous:
             raise click.UsageError("--from-values needs --from")
         nodes, operator = self._nodes(), self._operator()
-        present = [each for path in self.given for each in render(path, namespace=self.namespace)]
-        if not operator.programs:  # A program may serve such a webhook itself.
-            refuse_webhook_urls(present)
-        present += operator.installation.documents if operator.installation else ()
+        given = [each for path in self.given for each in render(path, namespace=self.namespace)]
+        present = [*given, *(operator.installation.documents if operator.installation else ())]
         release = HelmRelease(
             name=self.release,
             namespace=self.namespace,
@@ -61,8 +59,11 @@ class RehearsalFlags:
         )
         secrets = secrets_in(self.given)
         secrets.add(present)
+        source = render_versions(self.source, release, self.previous, self.previous_values)
+        others = [*present, *(each for version, _ in source.sources for each in version.objects)]
+        refuse_outside_servers(given, others, self.namespace, has_programs=bool(operator.programs))
         return Rehearsal(
-            render_versions(self.source, release, self.previous, self.previous_values),
+            source,
             nodes,
             operator,
             adds_nodes=not (self.nodes or self.node_file),

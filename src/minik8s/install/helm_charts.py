@@ -19,6 +19,7 @@ from minik8s.kubectl.connection.yaml_text import load_yaml
 _SOURCE = re.compile(rb"(?m)^---\n# Source: (.*)$")
 _CRDS_FOLDER = re.compile(rb"[^/]+(/charts/[^/]+)*/crds/")
 _RELEASE_NAME_MAX = 53
+_CONNECTION_FLAGS = ("apiserver", "context", "token", "as-user", "ca-file", "tls-server-name")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -48,16 +49,8 @@ class RenderedSource(NamedTuple):
 
 def render_chart(path: Path, release: HelmRelease) -> RenderedSource:
     """Return the objects of a chart's directory or archive. Raises InstallError, CommandError."""
-    helm = shutil.which("bin/helm") or shutil.which("helm")
-    if not helm:
-        raise InstallError(
-            f"{path} is a Helm chart, but helm is not in $PATH: install it, or give the output of `helm template`"
-        )
-    chart = str(path.absolute())
-    line = [helm, "template", release.name or default_release_name(path), chart, "--include-crds"]
-    line += [f"--namespace={release.namespace}", f"--kube-version={release.kubernetes_version}"]
-    line += [*(f"--values={file}" for file in release.values), *(f"--set={each}" for each in release.set_values)]
-    line += ["--is-upgrade"] if release.is_upgrade else []
+    helm, chart = _find_helm(path), str(path.absolute())
+    line = _template_command(path, release)
     served = {*_built_in_api_versions(), *release.api_versions}
 
     def render_with(own: set[str]) -> RenderedSource:
@@ -71,6 +64,27 @@ def render_chart(path: Path, release: HelmRelease) -> RenderedSource:
     rendered = render_with(expected)
     created = api_versions_of(rendered.crds)
     return rendered if created == expected else render_with(created)
+
+
+def render_chart_in_cluster(path: Path, release: HelmRelease, kubeconfig: Path) -> RenderedSource:
+    """Return the objects of a chart for a running cluster, which is not changed. Raises InstallError, CommandError.
+
+    Only then does `lookup` find objects, and `.Capabilities` lack the API versions that Kubernetes has removed. But
+    Helm fails if the cluster lacks one of the chart's kinds. It keeps its cache beside the kubeconfig.
+    """
+    line = [*_template_command(path, release), "--dry-run=server", "--take-ownership", "--disable-openapi-validation"]
+    line += ["--validate"] if is_helm_3(path) else []
+    # These flags prevail over variables such as HELM_KUBEAPISERVER, which name the user's own cluster.
+    line += [f"--kubeconfig={kubeconfig}", *(f"--kube-{name}=" for name in _CONNECTION_FLAGS)]
+    with_cache = ["/usr/bin/env", f"KUBECACHEDIR={kubeconfig.parent / 'helm-cache'}", *line]
+    return _split_by_folder(run_renderer(path, with_cache), path)
+
+
+def is_helm_3(path: Path) -> bool:
+    """Whether the helm that renders a chart is older than Helm 4."""
+    with suppress(InstallError):
+        return run_renderer(path, [_find_helm(path), "version", "--short"]).startswith(b"v3.")
+    return False
 
 
 def helm_hooks(document: Document) -> set[str]:
@@ -89,6 +103,21 @@ def api_versions_of(documents: Iterable[Document]) -> set[str]:
                     name = f"{spec['group']}/{version['name']}"
                     found |= {name, f"{name}/{spec['names']['kind']}"}
     return found
+
+
+def _find_helm(path: Path) -> str:
+    if helm := shutil.which("bin/helm") or shutil.which("helm"):
+        return helm
+    raise InstallError(
+        f"{path} is a Helm chart, but helm is not in $PATH: install it, or give the output of `helm template`"
+    )
+
+
+def _template_command(path: Path, release: HelmRelease) -> list[str]:
+    line = [_find_helm(path), "template", release.name or default_release_name(path), str(path.absolute())]
+    line += ["--include-crds", f"--namespace={release.namespace}", f"--kube-version={release.kubernetes_version}"]
+    line += [*(f"--values={file}" for file in release.values), *(f"--set={each}" for each in release.set_values)]
+    return [*line, "--is-upgrade"] if release.is_upgrade else line
 
 
 def _built_in_api_versions() -> set[str]:

@@ -44,6 +44,11 @@ def render_source(path: Path, release: HelmRelease) -> RenderedSource:
         raise InstallError(str(error).partition("; if you choose to ignore")[0]) from error
     if not any(rendered):
         raise InstallError(f"{path} contains no objects")
+    return with_names(rendered, path)
+
+
+def with_names(rendered: RenderedSource, path: Path) -> RenderedSource:
+    """Give a name to each object that only has a `generateName`. Raises InstallError if one has neither."""
     for number, document in enumerate([*rendered.crds, *rendered.objects]):
         metadata = document.get("metadata") or {}
         if metadata.get("generateName") and not metadata.get("name"):  # An object without a name cannot be applied.

@@ -8,6 +8,7 @@ from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from http.client import HTTPException
+from pathlib import Path
 from time import monotonic
 from typing import TypeVar
 
@@ -80,11 +81,31 @@ class Rehearsal:
         for source, _ in self.source.sources:
             self.secrets.add(secrets_to_hide(source.objects, self.source))
         self.report("starting the cluster")
-        with kill_at_exit() as mark, base_cluster(self.source, self.nodes, self.operator) as base, ExitStack() as stack:
+        with (
+            _bugs_as_errors(),
+            kill_at_exit() as mark,
+            base_cluster(self.source, self.nodes, self.operator) as base,
+            ExitStack() as stack,
+        ):
             result = _RehearsalRuns(self, base, mark).perform_all(stack)
         result.conclude(self.accepted, has_all_events=self.only is None)
         result.lasted_s = monotonic() - begun_s
         return result
+
+
+@contextmanager
+def _bugs_as_errors() -> Iterator[None]:
+    """Raise an unexpected exception as a RehearsalError that names its place, so that Secrets are hidden in it."""
+    try:
+        yield
+    except (RehearsalError, InstallError, KubectlError, *CLUSTER_FAILURES):
+        raise
+    except Exception as error:
+        frame = traceback.extract_tb(error.__traceback__)[-1]
+        raise RehearsalError(
+            f"the rehearsal has failed unexpectedly, so there is no verdict: {describe_error(error)} "
+            f"({Path(frame.filename).name}, line {frame.lineno}). Please report this bug of minik8s"
+        ) from error
 
 
 class _RehearsalRuns:
@@ -119,6 +140,7 @@ class _RehearsalRuns:
                 self._report_progress(runs)
             except KeyboardInterrupt:
                 result.is_interrupted = True
+                settings.report("interrupted: stopping the clusters")
             finally:
                 self._cancelled.set()
         order = {name: index for index, name in enumerate(self._events)}
@@ -187,7 +209,7 @@ class _RehearsalRuns:
     def _rehearsed(self, fork: ClusterHandle, *, is_empty: bool) -> Iterator[RehearsedCluster]:
         """Record what happens in a fork. An empty one gets the nodes that the first installation has added."""
         with observe_fork(fork, self._settings.operator, self._mark, self._cancelled) as observer:
-            writer = ObjectWriter(observer.api, self._base.served, self._schemas)
+            writer = ObjectWriter(observer.api, self._base.served, self._schemas, Path(fork.kubeconfig))
             cluster = RehearsedCluster(observer, writer, self._settings.recover_s)
             try:
                 if is_empty and self._added_nodes:

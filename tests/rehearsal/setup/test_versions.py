@@ -7,7 +7,7 @@ from minik8s.install.helm_charts import RenderedSource
 from minik8s.kubectl.connection.discovery import DiscoveredResource
 from minik8s.node.runtime.engines.fake.engine import FakeEngine
 from minik8s.rehearsal.errors import RehearsalError
-from minik8s.rehearsal.setup.versions import SourceVersion, definitions_of, prepare_version, refuse_webhook_urls
+from minik8s.rehearsal.setup.versions import Installer, SourceVersion, TargetOfSource, definitions_of, prepare_version
 from tests.rehearsal.objects import document
 
 WEBHOOKS = "admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration"
@@ -17,8 +17,9 @@ SERVED = {
 }
 
 
-def prepared(*objects: dict, is_chart: bool = False) -> SourceVersion:
-    return prepare_version(RenderedSource([], [*objects]), SERVED, "release", is_chart=is_chart)
+def prepared(*objects: dict, is_chart: bool = False, has_programs: bool = False) -> SourceVersion:
+    cluster, installer = TargetOfSource(SERVED, (), has_programs), Installer.HELM_4 if is_chart else Installer.KUBECTL
+    return prepare_version(RenderedSource([], [*objects]), cluster, "release", installer)
 
 
 def test_no_webhook_that_could_reach_a_real_server_is_kept() -> None:
@@ -37,10 +38,12 @@ def test_no_webhook_that_could_reach_a_real_server_is_kept() -> None:
     assert version.uncalled == {"url", "alias", "manual", "missing", "v1.example.com"}
 
 
-def test_a_given_webhook_is_refused_only_if_it_has_a_url() -> None:
-    refuse_webhook_urls([document(*WEBHOOKS, "guard", webhooks=[{"clientConfig": {"service": {"name": "guard"}}}])])
-    with pytest.raises(RehearsalError, match="guard has a webhook with a URL"):
-        refuse_webhook_urls([document(*WEBHOOKS, "guard", webhooks=[{"clientConfig": {"url": "https://a.invalid"}}])])
+def test_a_finalizer_that_only_an_operator_removes_is_left_out_unless_a_program_runs() -> None:
+    finalizers = ["example.com/cleanup", "kubernetes.io/pvc-protection"]
+    claim = document("v1", "PersistentVolumeClaim", "data", metadata={"finalizers": finalizers})
+    assert prepared(claim).objects[0]["metadata"]["finalizers"] == finalizers[1:]
+    assert prepared(claim).dropped_finalizers == {"example.com/cleanup"}
+    assert prepared(claim, has_programs=True).objects[0]["metadata"]["finalizers"] == finalizers
 
 
 def test_definitions_lose_their_conversion_webhook() -> None:
@@ -73,7 +76,7 @@ def test_only_a_chart_has_hooks(is_chart: bool) -> None:
 
 def test_the_tests_of_a_chart_cannot_prevent_its_installation() -> None:
     test = document("batch/v1beta1", "CronJob", "check", metadata={"annotations": {"helm.sh/hook": "test-success"}})
-    assert prepared(test, is_chart=True) == SourceVersion([], [])
+    assert prepared(test, is_chart=True) == SourceVersion([], [], installer=Installer.HELM_4)
 
 
 def test_neither_a_runtime_nor_the_deadline_of_a_job_prevents_an_installation() -> None:

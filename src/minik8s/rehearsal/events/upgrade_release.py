@@ -1,7 +1,8 @@
 """The event `upgrade`: the previous version is installed, upgraded to the current one, and rolled back."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import partial
+from pathlib import Path
 
 from minik8s.rehearsal.events.event import EventKind, InstalledSource, PlannedEvent
 from minik8s.rehearsal.runs.installation import install_until_ready
@@ -18,8 +19,9 @@ def _plan(installed: InstalledSource) -> Iterator[PlannedEvent]:
         yield PlannedEvent("", "the previous version is upgraded and rolled back", perform, is_source_installed=False)
 
 
-def _upgrade(previous: SourceVersion, upgraded: SourceVersion, cluster: RehearsedCluster) -> None:
+def _upgrade(previous: SourceVersion, render: Callable[[Path], SourceVersion], cluster: RehearsedCluster) -> None:
     install_until_ready(cluster, previous, "the previous version")
+    upgraded = render(cluster.writer.kubeconfig)
     if change_version(cluster, previous, upgraded, "upgrade", "it is upgraded") and cluster.is_complete:
         change_version(cluster, upgraded, previous, "rollback", "it is rolled back")
     add_nodes_while_they_help(cluster)

@@ -1,5 +1,6 @@
 """Creates, changes and deletes objects in a fork, and returns the API server's refusals instead of raising them."""
 
+from pathlib import Path
 from urllib.parse import quote
 
 from minik8s.cluster.clients.api import ApiClient
@@ -8,38 +9,50 @@ from minik8s.kubectl import apply_patch
 from minik8s.kubectl.connection.openapi import kind_schema, takes_strategic_patches
 from minik8s.rehearsal.errors import RehearsalError
 from minik8s.rehearsal.observation.cluster_state import Document, reference_to
-from minik8s.rehearsal.setup.versions import ServedKinds
+from minik8s.rehearsal.setup.versions import Installer, ServedKinds
 
 REQUEST_S = 60.0
-_STRICT = "?fieldValidation=Strict"
+_QUERIES = {
+    Installer.KUBECTL: "?fieldValidation=Strict",
+    Installer.HELM_3: "?fieldValidation=Ignore",
+    Installer.HELM_4: "?fieldValidation=Strict&fieldManager=helm",
+}
+_APPLY = "application/apply-patch+yaml"
 _STRATEGIC = "application/strategic-merge-patch+json"
 
 
 class ObjectWriter:
     """A client for the objects of a source. Its methods return the message of a refusal, and "" if there is none."""
 
-    def __init__(self, api: ApiClient, served: ServedKinds, schemas: dict[str, Document]) -> None:
+    def __init__(self, api: ApiClient, served: ServedKinds, schemas: dict[str, Document], kubeconfig: Path) -> None:
         """`schemas` is a cache of OpenAPI documents, which all forks of a rehearsal share."""
         self._api, self._served, self._schemas = api, served, schemas
+        self.kubeconfig = kubeconfig  # for Helm, which reads the same fork
 
     def read(self, document: Document) -> Document | None:
         """Return the current version of an object; None if it does not exist."""
         status, response = self._api.send("GET", self._path(document), None, REQUEST_S)
         return response if status == 200 else None
 
-    def create(self, document: Document) -> str:
-        """Create an object."""
-        path = self._path(document).rpartition("/")[0]
-        return self._send("POST", path + _STRICT, apply_patch.without_nulls(document))
+    def create(self, document: Document, installer: Installer = Installer.KUBECTL) -> str:
+        """Create an object. Helm 4 applies it, and so changes an object that exists."""
+        body, query = apply_patch.without_nulls(document), _QUERIES[installer]
+        if installer is Installer.HELM_4:
+            return self._send("PATCH", self._path(document) + query, body, _APPLY)
+        return self._send("POST", self._path(document).rpartition("/")[0] + query, body)
 
-    def update(self, applied: Document, wanted: Document, current: Document) -> str:
-        """Change an object as Helm 3 and `kubectl apply` do: by a patch from what was applied to what is wanted."""
+    def update(
+        self, applied: Document, wanted: Document, current: Document, installer: Installer = Installer.KUBECTL
+    ) -> str:
+        """Change an object. Helm 3 and `kubectl apply` send a patch from what was applied to what is wanted."""
+        if installer is Installer.HELM_4:
+            return self.create(wanted, installer)
         if not (patch := apply_patch.merge_patch(applied, wanted, current)):
             return ""
+        path = self._path(wanted) + _QUERIES[installer]
         if not is_built_in(wanted) or not (schema := self._merge_schema(wanted)):
-            return self._send("PATCH", self._path(wanted) + _STRICT, patch)
-        patch = apply_patch.strategic_patch(applied, wanted, current, schema)
-        return self._send("PATCH", self._path(wanted) + _STRICT, patch, _STRATEGIC)
+            return self._send("PATCH", path, patch)
+        return self._send("PATCH", path, apply_patch.strategic_patch(applied, wanted, current, schema), _STRATEGIC)
 
     def patch(self, document: Document, patch: Document) -> str:
         """Change an object by a JSON merge patch."""

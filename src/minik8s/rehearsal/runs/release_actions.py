@@ -3,14 +3,16 @@
 from collections.abc import Iterable, Sequence
 
 from minik8s.install.helm_charts import helm_hooks
-from minik8s.install.manifest_lookup import WEBHOOK_CONFIGURATIONS
-from minik8s.rehearsal.observation.cluster_state import Document, annotation_of, reference_to
+from minik8s.install.manifest_lookup import WEBHOOK_CONFIGURATIONS, is_built_in
+from minik8s.kubectl.apply_patch import without_nulls
+from minik8s.rehearsal.observation.cluster_state import Document, ObjectName, annotation_of, reference_to
 from minik8s.rehearsal.observation.recording import FailedAction, StepKind
 from minik8s.rehearsal.observation.workloads import is_terminating
 from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
-from minik8s.rehearsal.setup.versions import SourceVersion
+from minik8s.rehearsal.setup.versions import Installer, SourceVersion
 from minik8s.rehearsal.verdict.leftovers import RESOURCE_POLICY
 from minik8s.why.cluster_objects import is_condition_true
+from minik8s.why.missing_references import references_of
 
 _NOTHING = SourceVersion(())
 _NEVER_DELETED = ("default", "kube-system", "kube-public", "kube-node-lease")
@@ -68,15 +70,19 @@ def _apply(cluster: RehearsedCluster, old: SourceVersion, new: SourceVersion) ->
         reference = reference_to(document)
         if applied.get(reference, document) != document and _is_job_of_revision(document):
             failures += _delete(cluster, [document]) or _wait_until_gone(cluster, [document])
-        verb, refusal = "create", "" if reference in applied else cluster.writer.create(document)
-        if refusal or reference in applied:
-            if current := cluster.writer.read(document):
-                verb, refusal = "update", cluster.writer.update(applied.get(reference, {}), document, current)
-            elif not refusal:
-                refusal = cluster.writer.create(document)
-        if refusal:
-            failures.append(FailedAction(verb, reference, refusal))
+        failures += _write(cluster, applied.get(reference), document, new.installer)
     return failures
+
+
+def _write(
+    cluster: RehearsedCluster, applied: Document | None, wanted: Document, installer: Installer
+) -> list[FailedAction]:
+    """Create or change an object. `applied` is its form in the version before, if that had it."""
+    if current := cluster.writer.read(wanted):
+        verb, refusal = "update", cluster.writer.update(applied or {}, wanted, current, installer)
+    else:
+        verb, refusal = "create", cluster.writer.create(wanted, installer)
+    return [FailedAction(verb, reference_to(wanted), refusal)] if refusal else []
 
 
 def _is_job_of_revision(document: Document) -> bool:
@@ -127,18 +133,20 @@ def _run_hooks(cluster: RehearsedCluster, version: SourceVersion, event: str) ->
     hooks = sorted((each for each in version.hooks if event in helm_hooks(each)), key=_hook_order)
     _create_namespaces(cluster, hooks)
     for hook in hooks:
-        if failures := _run_hook(cluster, hook):
+        if failures := _run_hook(cluster, version, hook):
             return failures
     return _delete(cluster, (each for each in hooks if "hook-succeeded" in _deletion_policy(each)))
 
 
-def _run_hook(cluster: RehearsedCluster, hook: Document) -> list[FailedAction]:
+def _run_hook(cluster: RehearsedCluster, version: SourceVersion, hook: Document) -> list[FailedAction]:
     reference = reference_to(hook)
     is_replaced = "before-hook-creation" in _deletion_policy(hook) and cluster.writer.read(hook)
     if is_replaced and (failures := _delete(cluster, [hook]) or _wait_until_gone(cluster, [hook])):
         return failures
-    if refusal := cluster.writer.create(hook):
+    if refusal := cluster.writer.create(hook, version.installer):
         return [FailedAction("create", reference, refusal)]
+    if missing := next((each for each in _own_objects_needed_by(hook, version) if not cluster.writer.read(each)), None):
+        return [FailedAction("start", reference, str(reference_to(missing)))]
 
     def has_succeeded() -> bool:
         current = cluster.state.get(reference)  # A Job with ttlSecondsAfterFinished deletes itself.
@@ -147,6 +155,21 @@ def _run_hook(cluster: RehearsedCluster, hook: Document) -> list[FailedAction]:
     return (
         [FailedAction("wait", reference)] if hook["kind"] in ("Job", "Pod") and not cluster.wait(has_succeeded) else []
     )
+
+
+def _own_objects_needed_by(hook: Document, version: SourceVersion) -> list[Document]:
+    """Return the Secrets and ConfigMaps of a version without which the pod of an accepted hook does not start.
+
+    Simulated pods start without them. That is only right for others, which a user or a program may have created.
+    """
+    if not is_built_in(hook) or hook["kind"] not in ("Job", "Pod"):
+        return []
+    spec = hook["spec"]["template"]["spec"] if hook["kind"] == "Job" else hook["spec"]
+    needed = {
+        ObjectName("Secret" if each.resource == "secrets" else "ConfigMap", hook["metadata"]["namespace"], each.name)
+        for each in references_of(without_nulls(spec))
+    }
+    return [each for each in (*version.objects, *version.hooks) if reference_to(each) in needed]
 
 
 def _hook_order(hook: Document) -> tuple[int, str]:

@@ -2,16 +2,19 @@
 
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
+from pathlib import Path
 from typing import NamedTuple
 
+from minik8s.api.kinds import ALL
 from minik8s.api.nodes.simulation import DISKS
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.install import apply_objects
+from minik8s.install.helm_charts import api_versions_of
 from minik8s.kubectl.connection.discovery import DiscoveredResource
 from minik8s.rehearsal.errors import RehearsalError
 from minik8s.rehearsal.observation.cluster_state import Document
 from minik8s.rehearsal.setup.source import RenderedVersions, SourceVersions
-from minik8s.rehearsal.setup.versions import ServedKinds, definitions_of
+from minik8s.rehearsal.setup.versions import ServedKinds, TargetOfSource, definitions_of
 from minik8s.sweep.setup.preparation import prepare
 from minik8s.sweep.setup.scenario import Scenario
 from minik8s.testing.cluster import Cluster
@@ -60,10 +63,13 @@ def base_cluster(rendered: RenderedVersions, nodes: Sequence[Document], operator
                 message = str(error).partition("--filename=-: ")[2] or error
                 raise RehearsalError(f"the cluster refuses a CustomResourceDefinition: {message}") from error
             prepare(cluster, operator)
-            served = _discover(api, {each["apiVersion"] for source in sources for each in source.objects})
+            defined = {name for name in api_versions_of(definitions_of(sources)) if name.count("/") == 1}
+            served = _discover(api, {each["apiVersion"] for source in sources for each in source.objects} | defined)
             classes = api.get("/apis/storage.k8s.io/v1/storageclasses", apply_objects.REQUEST_S)["items"]
             given = [each["metadata"]["name"] for each in classes if each["provisioner"] != DISKS]
-            versions = rendered.prepared(served, given)
+            versions = rendered.prepared(
+                TargetOfSource(served, given, bool(operator.programs)), Path(cluster.kubeconfig)
+            )
             saved = stack.enter_context(cluster.snapshot().saved())
         yield BaseCluster(stack.enter_context(saved), served, versions)
 
@@ -76,9 +82,9 @@ def _create(api: ApiClient, path: str, document: Document) -> None:
 
 
 def _discover(api: ApiClient, api_versions: set[str]) -> ServedKinds:
-    """Return the kinds that the cluster serves in some API versions, and in those of the events."""
+    """Return the kinds that the cluster serves in some API versions, and in the built-in ones."""
     served = {}
-    for api_version in {*api_versions, "v1", "apps/v1", "autoscaling/v2"}:
+    for api_version in {*api_versions, *(version for version, _ in ALL)}:
         group, _, version = api_version.rpartition("/")
         path = f"/apis/{api_version}" if group else f"/api/{version}"
         status, response = api.send("GET", path, None, apply_objects.REQUEST_S)

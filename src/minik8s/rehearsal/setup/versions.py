@@ -1,25 +1,42 @@
-"""Prepares the rendered objects of a source for a cluster in which no program runs. Pure.
-
-Nothing in a rehearsal may call a server that an object names. So a webhook is only kept if its Service selects pods of
-the source: these are simulated, and the API server decides by their readiness.
-"""
+"""Prepares the rendered objects of a source for a cluster in which no program runs. Pure."""
 
 from collections.abc import Collection, Mapping, Sequence
-from contextlib import suppress
+from enum import Enum, auto
 from typing import NamedTuple
 
 from minik8s.api.kinds import ALL
 from minik8s.install.helm_charts import RenderedSource, helm_hooks
-from minik8s.install.manifest_lookup import CRD, WEBHOOK_CONFIGURATIONS, api_group_of, webhook_client_configs
+from minik8s.install.manifest_lookup import CRD, WEBHOOK_CONFIGURATIONS, api_group_of
 from minik8s.kubectl.connection.discovery import DiscoveredResource
 from minik8s.rehearsal.errors import RehearsalError
 from minik8s.rehearsal.observation.cluster_state import Document, reference_to
+from minik8s.rehearsal.setup.outside_servers import without_outside_servers
 
 ServedKinds = Mapping[tuple[str, str], DiscoveredResource]
 """(apiVersion, kind) → its resource."""
 _FIRST = ("Namespace", "PriorityClass", "StorageClass", "PersistentVolume")
 _SIMULATED_HANDLER = "fake"
+_OWN_FINALIZERS = ("kubernetes.io/", "foregroundDeletion", "orphan")
 _WITH_PODS = ("DaemonSet", "Pod", "ReplicationController", "ReplicaSet", "Deployment", "StatefulSet", "Job", "CronJob")
+
+
+class Installer(Enum):
+    """The program that would install a version. Each writes objects in its own way."""
+
+    KUBECTL = auto()
+    """It creates and patches objects, and the API server refuses unknown fields."""
+    HELM_3 = auto()
+    """It creates and patches objects, and the API server drops unknown fields."""
+    HELM_4 = auto()
+    """It uses server-side apply, which refuses unknown fields, repeated keys of lists, and conflicts."""
+
+
+class TargetOfSource(NamedTuple):
+    """What a version must know about the cluster in which it is installed."""
+
+    served: ServedKinds
+    classes: Collection[str] = ()  # the StorageClasses that the user has given
+    has_programs: bool = False
 
 
 class SourceVersion(NamedTuple):
@@ -31,6 +48,9 @@ class SourceVersion(NamedTuple):
     """The kinds whose objects are left out, as the cluster has no definition of them."""
     uncalled: frozenset[str] = frozenset()
     """The webhooks and APIServices that are left out."""
+    dropped_finalizers: frozenset[str] = frozenset()
+    """The finalizers that are left out, as only a program could remove them."""
+    installer: Installer = Installer.KUBECTL
 
 
 def definitions_of(sources: Sequence[RenderedSource]) -> list[Document]:
@@ -48,21 +68,31 @@ def definitions_of(sources: Sequence[RenderedSource]) -> list[Document]:
 
 
 def prepare_version(
-    source: RenderedSource, served: ServedKinds, namespace: str, *, is_chart: bool, given_classes: Collection[str] = ()
+    source: RenderedSource,
+    cluster: TargetOfSource,
+    namespace: str,
+    installer: Installer,
+    others: Sequence[Document] = (),
 ) -> SourceVersion:
-    """Return a version without its CustomResourceDefinitions and the tests of a chart. Raises RehearsalError."""
+    """Return a version without its CustomResourceDefinitions and the tests of a chart. Raises RehearsalError.
+
+    `others` are the objects of all versions.
+    """
+    served, is_chart = cluster.served, installer is not Installer.KUBECTL
     documents = [each for each in source.objects if each["kind"] != CRD and not (is_chart and _is_test(each))]
     unknown = [each for each in documents if (each["apiVersion"], each["kind"]) not in served]
-    for each in unknown:
-        _refuse_removed_version(each)
-    classes = {*given_classes, *(each["metadata"]["name"] for each in documents if each["kind"] == "StorageClass")}
+    if removed := next((each for each in unknown if has_removed_version(each, served)), None):
+        raise _removed_version_error(removed)
+    classes = {*cluster.classes, *(each["metadata"]["name"] for each in documents if each["kind"] == "StorageClass")}
     known = [
         _with_namespace(_with_shared_storage(_for_simulated_nodes(each), classes), namespace, resource)
         for each in documents
         if (resource := served.get((each["apiVersion"], each["kind"])))
     ]
+    finalizers = set() if cluster.has_programs else {name for each in known for name in _foreign_finalizers(each)}
+    known = [_without_finalizers(each, finalizers) for each in known]
     try:
-        kept, uncalled = _without_outside_servers(known)
+        kept, uncalled = without_outside_servers(known, others, namespace)
     except (AttributeError, KeyError, TypeError) as error:
         raise RehearsalError(f"a field of a Service or a webhook is missing or has the wrong type: {error}") from error
     kept.sort(key=_creation_rank)
@@ -71,18 +101,17 @@ def prepare_version(
         [each for each in kept if is_chart and helm_hooks(each)],
         frozenset(each["kind"] for each in unknown),
         frozenset(uncalled),
+        frozenset(finalizers),
+        installer,
     )
 
 
-def refuse_webhook_urls(given: Sequence[Document]) -> None:
-    """Raise RehearsalError if one of the objects of `--given`, which are applied unchanged, has a webhook's URL."""
-    for each in given:
-        with suppress(AttributeError, KeyError, TypeError):  # The API server will say what is wrong with it.
-            if any(config.get("url") for config in webhook_client_configs(each)):
-                raise RehearsalError(
-                    f"--given: {reference_to(each)} has a webhook with a URL, which the rehearsal would call: "
-                    "leave out this webhook"
-                )
+def has_removed_version(document: Document, served: ServedKinds) -> bool:
+    """Whether the cluster does not serve an object that only Kubernetes itself could have served."""
+    if document["kind"] == CRD or (document["apiVersion"], document["kind"]) in served:
+        return False
+    group = api_group_of(document)
+    return "." not in group or group in {version.rpartition("/")[0] for version, _ in ALL}
 
 
 def _is_test(document: Document) -> bool:
@@ -107,16 +136,27 @@ def _with_shared_storage(document: Document, classes: Collection[str]) -> Docume
     return document | {"spec": spec | {"storageClassName": ""}}
 
 
-def _refuse_removed_version(document: Document) -> None:
-    """Raise RehearsalError for an object that only Kubernetes itself could have served."""
-    group = api_group_of(document)
-    if "." not in group or group in {version.rpartition("/")[0] for version, _ in ALL}:
-        versions = sorted(version for version, kind in ALL if kind == document["kind"])
-        hint = f": use {' or '.join(versions)}" if versions else ""
-        raise RehearsalError(
-            f'the cluster refuses {reference_to(document)}: no matches for kind "{document["kind"]}" in version '
-            f'"{document["apiVersion"]}"{hint}'
-        )
+def _removed_version_error(document: Document) -> RehearsalError:
+    versions = sorted(version for version, kind in ALL if kind == document["kind"])
+    hint = f": use {' or '.join(versions)}" if versions else ""
+    return RehearsalError(
+        f'the cluster refuses {reference_to(document)}: no matches for kind "{document["kind"]}" in version '
+        f'"{document["apiVersion"]}"{hint}'
+    )
+
+
+def _foreign_finalizers(document: Document) -> list[str]:
+    """Return the finalizers of an object that no controller of Kubernetes removes."""
+    names = document["metadata"].get("finalizers")
+    names = names if isinstance(names, list) else []  # The API server will say what is wrong with it.
+    return [each for each in names if isinstance(each, str) and not each.startswith(_OWN_FINALIZERS)]
+
+
+def _without_finalizers(document: Document, names: Collection[str]) -> Document:
+    if not (names and _foreign_finalizers(document)):
+        return document
+    kept = [each for each in document["metadata"]["finalizers"] if str(each) not in names]
+    return document | {"metadata": document["metadata"] | {"finalizers": kept}}
 
 
 def _for_simulated_nodes(document: Document) -> Document:
@@ -133,31 +173,6 @@ def _with_namespace(document: Document, namespace: str, resource: DiscoveredReso
     metadata = {name: value for name, value in document["metadata"].items() if name != "namespace"}
     place = {"namespace": document["metadata"].get("namespace") or namespace} if resource.is_namespaced else {}
     return document | {"metadata": metadata | place}
-
-
-def _without_outside_servers(documents: Sequence[Document]) -> tuple[list[Document], list[str]]:
-    """Return the objects that stay, and the names of the webhooks and APIServices that do not."""
-    simulated = {
-        (each["metadata"]["namespace"], each["metadata"]["name"])
-        for each in documents
-        if each["kind"] == "Service" and each["spec"].get("selector") and each["spec"].get("type") != "ExternalName"
-    }
-    kept, uncalled = [], []
-    for each in documents:
-        if each["kind"] == "APIService":
-            uncalled.append(each["metadata"]["name"])
-        elif each["kind"] in WEBHOOK_CONFIGURATIONS:
-            webhooks = []
-            for webhook in each.get("webhooks") or ():
-                service = webhook["clientConfig"].get("service") or {}
-                if (service.get("namespace"), service.get("name")) in simulated:
-                    webhooks.append(webhook)
-                else:
-                    uncalled.append(webhook["name"])
-            kept.append(each | {"webhooks": webhooks})
-        else:
-            kept.append(each)
-    return kept, uncalled
 
 
 def _creation_rank(document: Document) -> int:

@@ -11,7 +11,15 @@ from minik8s.rehearsal.verdict.problems import Explanation, Problem, ProblemKind
 from minik8s.rehearsal.verdict.why_answers import as_sentence, explain
 
 _KEEP_THE_FIELD = "Give this field the same value in both versions. Often it has a label with the chart's version."
+_REMOVE_THE_FIELD = "Correct or remove this field. Helm 4 and kubectl refuse unknown fields, and Helm 3 drops them."
 _ADVICE = {
+    "unknown field": _REMOVE_THE_FIELD,
+    "field not declared in schema": _REMOVE_THE_FIELD,
+    "duplicate entries for key": "Remove one of these entries. Helm 4 refuses them, and Helm 3 accepts them.",
+    "Apply failed with": "Leave this field out of the chart, because another program sets it. Otherwise Helm 4 needs "
+    "`--force-conflicts`.",
+    "when `immutable` is set": "Give this object the same data in both versions, or another name. If the data is "
+    "random, keep it with `lookup`. Helm only runs `lookup` if --given defines all kinds that the chart lacks.",
     "field is immutable": _KEEP_THE_FIELD,
     "may not change once set": _KEEP_THE_FIELD,
     "updates to statefulset spec for fields other than": "Keep `spec.selector`, `spec.serviceName`, "
@@ -32,6 +40,9 @@ def check_failed_actions(moment: JudgedMoment) -> Iterator[Problem]:
             yield Problem(
                 ProblemKind.BLOCKED, subject, f"a drain never ends: a pod of {subject} {obstacle}", explanation
             )
+        elif failure.verb == "start":
+            effect = f"the hook {subject} never starts when {moment.step.text}"
+            yield Problem(ProblemKind.BLOCKED, subject, effect, explanation)
         elif failure.verb == "wait":
             yield Problem(ProblemKind.BLOCKED, subject, _endless_wait(subject, document, moment), explanation)
         else:
@@ -41,6 +52,11 @@ def check_failed_actions(moment: JudgedMoment) -> Iterator[Problem]:
 
 def explain_failure(failure: FailedAction, state: ClusterState) -> Explanation:
     """Return why an action has failed."""
+    if failure.verb == "start":
+        return Explanation(
+            f"Its pod needs the {failure.message}, which the chart creates later or has already deleted.",
+            f"Make the {failure.message} a hook of the same events, with a lower `helm.sh/hook-weight`.",
+        )
     document = _find_object(failure.object, state)
     if document and not failure.message:
         return explain([document], state)

@@ -17,7 +17,7 @@ def describe_not_modelled(
     """Yield a sentence for each thing that differs from a real cluster."""
     current = versions.current
     yield "No image runs. Each pod becomes ready after a fixed time, whatever it depends on."
-    yield "A pod starts even if a Secret or a ConfigMap that it needs is missing."
+    yield "A pod starts even if a Secret or a ConfigMap is missing, unless a hook lacks one of its own chart."
     yield "Nothing is known about data, quorums, open connections or load."
     yield "No autoscaler adds nodes. Each claim gets a disk in one zone, unless it is ReadWriteMany."
     if invented_nodes:
@@ -30,6 +30,8 @@ def describe_not_modelled(
         yield f"These webhooks and APIServices are left out: {format_names(current.uncalled)}."
     if current.unknown_kinds:
         yield f"Objects of these kinds are left out, as nothing defines them: {format_names(current.unknown_kinds)}."
+    if current.dropped_finalizers:
+        yield f"These finalizers are left out, as no program removes them: {format_names(current.dropped_finalizers)}."
     custom = {each["kind"] for each in current.objects if not is_built_in(each)}
     if custom and not has_programs:
         yield f"No operator acts on the objects of these kinds: {format_names(custom)}."
@@ -40,7 +42,7 @@ def describe_not_modelled(
     if idle := [str(name) for name, each in workloads_of(state).items() if name.kind != "Job" and not each.pods]:
         yield f"These workloads have no pod on these nodes, and are not judged: {format_names(idle)}."
     if versions.previous:
-        yield "Both versions use the newer CustomResourceDefinitions. The `lookup` of Helm finds nothing."
+        yield "Both versions use the newer CustomResourceDefinitions."
     else:
         yield "No upgrade was tried. Name the previous version with --from."
 

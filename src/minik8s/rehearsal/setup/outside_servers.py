@@ -1,0 +1,103 @@
+"""Keeps a rehearsal from calling a server that an object names. Pure.
+
+A webhook of the source is only kept if its Service selects pods: these are simulated, and the API server decides by
+their readiness. The objects of `--given` are applied unchanged, so they are refused instead.
+"""
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from ipaddress import ip_address
+from urllib.parse import urlsplit
+
+from minik8s.install.manifest_lookup import WEBHOOK_CONFIGURATIONS, namespace_and_name, webhook_client_configs
+from minik8s.rehearsal.errors import RehearsalError
+from minik8s.rehearsal.observation.cluster_state import Document, labels_of, reference_to
+
+_SERVICE_LABEL = "kubernetes.io/service-name"
+_MALFORMED = (AttributeError, KeyError, TypeError, ValueError)
+"""What reading an invalid object raises. The API server will say what is wrong with it."""
+
+
+def without_outside_servers(
+    documents: Sequence[Document], others: Sequence[Document], namespace: str
+) -> tuple[list[Document], list[str]]:
+    """Return the objects that stay, and the names of the webhooks and APIServices that do not.
+
+    A Service must also select pods in the `others`, because an upgrade changes it while its webhook is registered.
+    """
+    simulated = {namespace_and_name(each, namespace) for each in documents if _is_service(each)} - {
+        namespace_and_name(each, namespace)
+        for each in (*documents, *others)
+        if _is_service(each) and not _selects_pods(each)
+    }
+    kept, uncalled = [], []
+    for each in documents:
+        if each["kind"] == "APIService":
+            uncalled.append(each["metadata"]["name"])
+        elif each["kind"] in WEBHOOK_CONFIGURATIONS:
+            webhooks = []
+            for webhook in each.get("webhooks") or ():
+                service = webhook["clientConfig"].get("service") or {}
+                if (service.get("namespace"), service.get("name")) in simulated:
+                    webhooks.append(webhook)
+                else:
+                    uncalled.append(webhook["name"])
+            kept.append(each | {"webhooks": webhooks})
+        else:
+            kept.append(each)
+    return kept, uncalled
+
+
+def refuse_outside_servers(
+    given: Sequence[Document], others: Sequence[Document], namespace: str, *, has_programs: bool
+) -> None:
+    """Raise RehearsalError if a given webhook or APIService leads to a real server, also by way of the `others`.
+
+    An operator's program may serve a webhook itself, at a loopback address.
+    """
+    for each in given:
+        with suppress(*_MALFORMED):
+            configs = webhook_client_configs(each)
+            for host in (host for config in configs for host in _hosts(config, [*given, *others], namespace)):
+                if not (has_programs and _is_loopback(host)):
+                    raise RehearsalError(
+                        f"--given: {reference_to(each)} would make the rehearsal call the server {host}: "
+                        "leave out its webhook or this object"
+                    )
+
+
+def _hosts(config: Document, documents: Sequence[Document], namespace: str) -> Iterator[str]:
+    """Yield the real servers at which the API server could call a webhook."""
+    if url := config.get("url"):
+        yield urlsplit(url).hostname or ""
+    service = config.get("service") or {}
+    for each in documents:
+        with suppress(*_MALFORMED):
+            place, name = namespace_and_name(each, namespace)
+            name = labels_of(each).get(_SERVICE_LABEL, "") if each["kind"] == "EndpointSlice" else name
+            if (place, name) == (service["namespace"], service["name"]):
+                yield from _addresses(each)
+
+
+def _addresses(document: Document) -> list[str]:
+    if _is_service(document) and document["spec"].get("type") == "ExternalName":
+        return [document["spec"]["externalName"]]
+    if document["kind"] == "Endpoints":
+        return [each["ip"] for subset in document["subsets"] for each in subset.get("addresses") or ()]
+    if document["kind"] == "EndpointSlice":
+        return [each for endpoint in document["endpoints"] for each in endpoint["addresses"]]
+    return []
+
+
+def _is_service(document: Document) -> bool:
+    return (document["apiVersion"], document["kind"]) == ("v1", "Service")
+
+
+def _selects_pods(service: Document) -> bool:
+    return bool(service["spec"].get("selector")) and service["spec"].get("type") != "ExternalName"
+
+
+def _is_loopback(host: str) -> bool:
+    with suppress(ValueError):
+        return ip_address(host).is_loopback
+    return host == "localhost"
