@@ -2,13 +2,22 @@
 
 import json
 import os
+import signal
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 from typing import Any
 
 import pytest
 import yaml
+
+from minik8s.install.helm_charts import RenderedSource
+from minik8s.rehearsal.errors import RehearsalError
+from minik8s.rehearsal.rehearsal import Rehearsal
+from minik8s.rehearsal.setup.source import RenderedVersions
+from minik8s.testing.exit_guard import VARIABLE, processes_with_mark
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 ROOT = Path(__file__).parents[2]
@@ -139,3 +148,33 @@ def test_a_source_that_never_becomes_ready_gets_its_cause_and_no_verdict(tmp_pat
     assert (done.returncode, done.stdout) == (1, "")
     assert "the source does not become ready, so there is no verdict" in done.stderr
     assert "urgent" in done.stderr
+
+
+def test_a_bug_before_the_events_is_a_message_with_its_place() -> None:
+    source = RenderedVersions([(RenderedSource([], []), False)], "shop")
+    node_without_kind = {"metadata": {"name": "Invalid Name"}}
+    with pytest.raises(RehearsalError, match=r"failed unexpectedly.* KeyError: 'kind' \(\w+\.py, line \d+\)"):
+        Rehearsal(source, [node_without_kind]).run()
+
+
+@pytest.mark.parametrize(
+    ("line", "message"),
+    [("starting the cluster", "interrupted before the first event"), ("event runs tried", "events were not tried")],
+)
+def test_ctrl_c_leaves_no_process_and_no_cluster_even_if_it_is_repeated(line: str, message: str) -> None:
+    start = "import signal; signal.signal(2, signal.default_int_handler); from minik8s.cli.entry import run; run()"
+    command = [sys.executable, "-c", start, "rehearse", ROOT / "docs/examples/rehearse/shop/templates", "--runs=20"]
+    with tempfile.TemporaryDirectory() as home:  # The paths of sockets must be short.
+        environment = os.environ | {"TMPDIR": home, VARIABLE: home}
+        output = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+        with subprocess.Popen(command, env=environment, text=True, start_new_session=True, **output) as process:
+            assert any(line in each for each in process.stdout)
+            os.killpg(process.pid, signal.SIGINT)
+            printed = ""
+            for each in process.stdout:
+                printed += each
+                if "stopping the clusters" in each:
+                    os.killpg(process.pid, signal.SIGINT)
+        assert (process.returncode, message in printed, "Traceback" in printed) == (130, True, False)
+        wait_until(lambda: not processes_with_mark(home), "the processes end")
+        assert [each.name for each in Path(home).glob("*/*") if each.name != ".lock"] == []

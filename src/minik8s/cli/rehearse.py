@@ -1,7 +1,9 @@
 """`minik8s rehearse`: performs drains, losses and upgrades on a chart or manifests, and says what breaks."""
 
+import signal
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -168,13 +170,15 @@ def command(
 
     with exit_with_message_on_error(RehearsalError, InstallError, KubectlError, ValueError, *CLUSTER_FAILURES):
         check_verdict_flags(file, save, accept)
-        rehearsal = RehearsalFlags(**flags).rehearsal(parse_event(event), file.accepted, has_pages=report is not None)
-        if save:
-            file.save(click.get_current_context())
-            click.echo(f"wrote {file.path}", err=True)
         try:
-            with rehearsal.secrets.redact_errors(RehearsalError, InstallError, KubectlError):
-                result = rehearsal.run()
+            with _single_interrupt():
+                only = parse_event(event)
+                rehearsal = RehearsalFlags(**flags).rehearsal(only, file.accepted, has_pages=report is not None)
+                if save:
+                    file.save(click.get_current_context())
+                    click.echo(f"wrote {file.path}", err=True)
+                with rehearsal.secrets.redact_errors(RehearsalError, InstallError, KubectlError):
+                    result = rehearsal.run()
         except KeyboardInterrupt:
             click.echo("interrupted before the first event", err=True)
             sys.exit(INTERRUPTED)
@@ -184,3 +188,20 @@ def command(
         output.write_report_files(junit, report)
         output.accept_findings(file, accept)
     sys.exit(exit_code(result))
+
+
+@contextmanager
+def _single_interrupt() -> Iterator[None]:
+    """Let only the first Ctrl-C interrupt the block. A second one would interrupt the stopping of the clusters."""
+
+    def interrupt(*_: object) -> None:
+        signal.signal(signal.SIGINT, lambda *_: None)
+        raise KeyboardInterrupt
+
+    previous = signal.getsignal(signal.SIGINT)
+    if previous is signal.default_int_handler:
+        signal.signal(signal.SIGINT, interrupt)
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGINT, previous)
