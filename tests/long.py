@@ -35,7 +35,8 @@ LONG = (
     "tests/rehearsal/",
     "tests/install/",
     "tests/why/",
-    # Browsers, Java and benchmarks.
+    # Tutorials, browsers, Java and benchmarks.
+    "tests/e2e/test_tutorials.py",
     "tests/e2e/test_java.py",
     "tests/ui/",
     "tests/bench/",

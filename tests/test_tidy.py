@@ -17,6 +17,7 @@ PAGES = (
     ROOT / "CONTRIBUTING.md",
     ROOT / "SECURITY.md",
     *sorted((ROOT / "docs").glob("*.md")),
+    *sorted((ROOT / "docs/tutorials").glob("*.md")),
     *sorted(PACKAGE.rglob("*.md")),
 )
 
@@ -142,14 +143,14 @@ GRPC_ADAPTERS = {
 
 @functools.cache
 def modules() -> list[tuple[str, ast.Module]]:
-    """(path below the package, syntax tree) of every module that people write."""
+    """(path below the package, syntax tree) of every module that people write. The examples are users' programs."""
     places = {path.relative_to(PACKAGE).as_posix(): path for path in sorted(PACKAGE.rglob("*.py"))}
     gc.disable()  # What earlier tests left must not be finalized within the parser: CPython 3.11 then miscounts.
     try:
         return [
             (place, ast.parse(path.read_text(), str(path)))
             for place, path in places.items()
-            if not place.startswith("wire/")
+            if not place.startswith(("wire/", "examples/"))
         ]
     finally:
         gc.freeze()  # The trees live as long as the process. The collector need not visit them.

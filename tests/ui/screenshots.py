@@ -1,4 +1,4 @@
-"""Renders the screenshots of README.md and docs/history.md: `scripts/gen-screenshots`."""
+"""Renders the screenshots of README.md and of the manual: `scripts/gen-screenshots`."""
 
 import json
 import subprocess
@@ -7,6 +7,7 @@ import tempfile
 from pathlib import Path
 
 from minik8s.ui.render import render_page
+from tests import tutorials
 from tests.ui.browser import Browser, chromium
 from tests.ui.documents import failed_rollout
 
@@ -36,6 +37,16 @@ def take_demo(browser: Browser, page: Path, folder: Path) -> None:
     browser.picture(folder / "demo.png")
 
 
+def take_finding(browser: Browser, tutorial: str, page: str, picture: Path, height: int) -> None:
+    """Follow a tutorial, and save the top of a page that it writes."""
+    with tempfile.TemporaryDirectory(prefix="m8s-") as home:
+        browser.open((tutorials.follow(tutorial, Path(home)) / page).as_uri())
+        browser.prefer("light")
+        browser.resize(1180, height)
+        browser.wait_for("The cluster at", "#state")
+        browser.picture(picture)
+
+
 if __name__ == "__main__":
     target = Path(sys.argv[1])
     target.mkdir(exist_ok=True)
@@ -45,3 +56,5 @@ if __name__ == "__main__":
         opened.open(page.as_uri())
         take(opened, target)
         take_demo(opened, Path(scratch) / "demo.html", target)
+        take_finding(opened, "fix-an-operator", "finding.html", target / "sweep.png", 752)
+        take_finding(opened, "rehearse-a-chart", "finding-2.html", target / "rehearsal.png", 1044)

@@ -27,6 +27,7 @@ GROUPS = {
         "restore": "Restore a cluster from a backup.",
         "upgrade": "Upgrade a running cluster to the installed version.",
         "certs": "Show when a cluster's certificates expire, and renew them.",
+        "examples": "Write the files of the tutorials into a directory.",
         "completion": "Print the completion script for a shell.",
     },
     "Work with a cluster": {

@@ -1,0 +1,40 @@
+# Three small web servers, and a Service that spreads connections over them.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: web
+spec:
+  replicas: 3
+  selector:
+    matchLabels: {app: web}
+  template:
+    metadata:
+      labels: {app: web}
+    spec:
+      terminationGracePeriodSeconds: 1
+      containers:
+      - name: server
+        image: any  # No image is pulled: the command is a program of this machine.
+        command:
+        - sh
+        - -c
+        - |
+          mkdir -p www
+          echo "$GREETING from $HOSTNAME" >www/index.html
+          exec python3 -u -m http.server 8080 --bind "$POD_IP" --directory www
+        env:
+        - {name: GREETING, value: Hello}
+        ports:
+        - containerPort: 8080
+        readinessProbe:
+          tcpSocket: {port: 8080}
+          periodSeconds: 1
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: web
+spec:
+  selector: {app: web}
+  ports:
+  - port: 8080

@@ -1,0 +1,50 @@
+"""`minik8s examples` writes the files of the tutorials."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from minik8s.cli.examples import command
+from tests import tutorials
+
+
+def test_each_tutorial_gets_a_folder(tmp_path: Path) -> None:
+    result = CliRunner().invoke(command, [str(tmp_path / "new")])
+    assert result.exit_code == 0
+    assert {each.name for each in (tmp_path / "new").iterdir()} == {page.stem for page in tutorials.FOLDER.iterdir()}
+
+
+def test_a_changed_file_is_kept_and_a_deleted_one_is_written_again(tmp_path: Path) -> None:
+    CliRunner().invoke(command, [str(tmp_path)])
+    changed, deleted = tmp_path / "first-cluster/web.yaml", tmp_path / "fix-an-operator/crd.yaml"
+    changed.write_text("mine")
+    deleted.unlink()
+    output = CliRunner().invoke(command, [str(tmp_path)]).output
+    assert changed.read_text() == "mine"
+    assert deleted.exists()
+    assert output.count("kept your version") == 1
+    assert f"kept your version of {changed}" in output
+
+
+@pytest.mark.parametrize("folder", ["plain", "with space"])
+def test_programs_start_with_the_python_of_the_installation(
+    folder: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    python = tmp_path / folder / "python"
+    python.parent.mkdir()
+    python.write_text("#!/bin/sh\necho started\n")
+    python.chmod(0o755)
+    monkeypatch.setattr(sys, "executable", os.fspath(python))
+    CliRunner().invoke(command, [str(tmp_path)])
+    assert subprocess.check_output([tmp_path / "kill-a-leader/writer.py"], text=True) == "started\n"
+
+
+def test_a_directory_that_cannot_be_created_gets_a_message(tmp_path: Path) -> None:
+    (tmp_path / "file").touch()
+    result = CliRunner().invoke(command, [str(tmp_path / "file/below")])
+    assert result.exit_code == 1
+    assert "cannot write" in result.output

@@ -1,0 +1,50 @@
+"""The commands of docs/tutorials print what the pages show. MINIK8S_THOROUGH=1 runs them without shortcuts."""
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+from tests import tutorials
+from tests.e2e.harness import strays
+from tests.thorough import IS_THOROUGH
+
+
+def follow_with_cluster(name: str, cluster: str, home: Path, unchecked: tuple[str, ...] = ()) -> None:
+    try:
+        tutorials.follow(name, home, unchecked=unchecked)
+        assert not strays(home)
+    finally:
+        tutorials.run(f"minik8s down --name {cluster} --delete", home, home)
+
+
+@pytest.mark.slow
+def test_first_cluster_serves_pages_and_explains_a_stuck_rollout(directory: Path) -> None:
+    if not shutil.which("curl"):
+        pytest.skip("needs curl")
+    follow_with_cluster("first-cluster", "tutorial", directory)
+
+
+@pytest.mark.slow
+def test_killed_store_members_lose_no_acknowledged_write(directory: Path) -> None:
+    follow_with_cluster("kill-a-leader", "failover", directory, unchecked=("writer: write-",))
+    assert len((directory / "minik8s-examples/kill-a-leader/acknowledged.txt").read_text().splitlines()) == 200
+
+
+@pytest.mark.slow
+def test_sweep_finds_the_bug_of_the_operator_and_passes_its_correction(directory: Path) -> None:
+    shortcuts = {} if IS_THOROUGH else {"--kinds requests": "--only lost:create:configmaps:default/home:1"}
+    other_disturbances = ("Single runs", "     - ")
+    unchecked = other_disturbances if shortcuts else ()
+    tutorials.follow("fix-an-operator", directory, shortcuts=shortcuts, unchecked=unchecked)
+
+
+@pytest.mark.slow
+def test_rehearsal_finds_both_mistakes_of_the_chart_and_passes_their_corrections(directory: Path) -> None:
+    shortcuts = {} if IS_THOROUGH else {"rehearse shop/templates": "rehearse shop/templates --runs 1"}
+    tutorials.follow("rehearse-a-chart", directory, shortcuts=shortcuts)
+
+
+def test_output_may_differ_from_a_page_only_in_numbers_and_pod_names() -> None:
+    shown = ["…", "web-abc-de   1/1  Running  4s", "web-abc-de   0/1  Pending  4s"]
+    assert tutorials.missing_lines(shown, "NAME\nweb-x7-yz 1/1 Running 12s") == [shown[2]]
