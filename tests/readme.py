@@ -1,4 +1,4 @@
-"""Runs the commands of the README as a reader types them."""
+"""Runs the commands of the README and of the tour as a reader types them."""
 
 import re
 import subprocess
@@ -16,15 +16,15 @@ _ENDLESS = {
 """Commands that do not end by themselves, and the output that shows that they work."""
 
 
-def commands(heading: str) -> list[str]:
+def commands(heading: str, page: str = "README.md") -> list[str]:
     """The lines of the first block of code below a heading, without their comments."""
-    block = re.search(rf"^## {heading}$.*?```\n(.*?)```", (ROOT / "README.md").read_text(), re.S | re.M)
-    assert block, f"README.md has no section «{heading}» with commands"
+    block = re.search(rf"^## {heading}$.*?```\n(.*?)```", (ROOT / page).read_text(), re.S | re.M)
+    assert block, f"{page} has no section «{heading}» with commands"
     return [line.split("  #")[0].strip() for line in block[1].replace("\\\n", "").splitlines()]
 
 
 def run_tour(home: Path, path: str) -> None:
-    """Runs the section «Sixty seconds» with this HOME and PATH, which has `minik8s` and `kubectl`, and no clone."""
+    """Runs docs/tour.md with this HOME and PATH, which has `minik8s` and `kubectl`, and no clone."""
     environment = {"HOME": str(home), "PATH": path}
     outputs: list[str] = []
 
@@ -34,7 +34,7 @@ def run_tour(home: Path, path: str) -> None:
         return code == 0
 
     try:
-        for line in commands("Sixty seconds"):
+        for line in commands("Sixty seconds", "docs/tour.md"):
             if line.startswith(("curl", "minik8s status")):
                 # A reader tries again: an address is assigned after a moment, and a killed member restarts.
                 wait_until(lambda line=line: succeeds(line), lambda: "".join(outputs))

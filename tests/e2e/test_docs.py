@@ -1,4 +1,4 @@
-"""What the README promises: its tour, typed as it stands there; the demonstration; the figures that pages repeat."""
+"""What the manual promises: its tour, typed as it stands there; the demonstration; the figures that pages repeat."""
 
 import ast
 import os
