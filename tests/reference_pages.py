@@ -46,7 +46,7 @@ def python_api() -> str:
 
 
 def _declaration(target: object) -> str:
-    """The signature and docstring of a function; for a class, also those of its public methods, inherited or not."""
+    """The signature and docstring of a function; for a class, also its public fields and methods."""
     node = _parse(target)
     if not isinstance(node, ast.ClassDef):
         return _without_body(node, "")
@@ -62,7 +62,9 @@ def _declaration(target: object) -> str:
                     own.setdefault(name, []).append(_without_body(member, "    "))
             members |= {name: texts for name, texts in own.items() if name not in members}
     methods = (text for texts in members.values() for text in texts)
-    return "\n\n".join([f"class {node.name}:\n{_docstring(node, '    ')}", *methods])
+    fields = [f"    {ast.unparse(each)}" for each in node.body if isinstance(each, ast.AnnAssign)]
+    public_fields = "\n".join(field for field in fields if not field.startswith("    _"))
+    return "\n\n".join([f"class {node.name}:\n{_docstring(node, '    ')}", public_fields, *methods])
 
 
 def _parse(target: object) -> ast.stmt:

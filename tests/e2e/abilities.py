@@ -25,7 +25,7 @@ from tests.waiting import wait_until
 
 PAGE = ROOT / "docs/status.md"
 HEADING = "### What pods can do, by engine and user\n"
-COLUMNS = ("`--engine oci`, root", "`--engine oci`, others", "a plain `up`, others")
+COLUMNS = ("`--engine oci`, as root", "`--engine oci`, without root", "the default engine, without root")
 IF_DELEGATED = "if cgroups are delegated"
 
 IMAGE = "pods:1"
