@@ -42,7 +42,7 @@ def test_sweep_finds_the_bug_of_the_operator_and_passes_its_correction(directory
 @pytest.mark.slow
 def test_rehearsal_finds_both_mistakes_of_the_chart_and_passes_their_corrections(directory: Path) -> None:
     shortcuts = {} if IS_THOROUGH else {"rehearse shop/templates": "rehearse shop/templates --runs 1"}
-    tutorials.follow("rehearse-a-chart", directory, shortcuts=shortcuts)
+    tutorials.follow("rehearse-a-chart", directory, shortcuts=shortcuts, unchecked=("To repeat",) if shortcuts else ())
 
 
 def test_output_may_differ_from_a_page_only_in_numbers_and_pod_names() -> None:
