@@ -32,7 +32,7 @@ ALLOWED = {
     "node": {"client", "api", "kit", "wire"},
     "kubectl": {"client", "api", "kit", "wire"},
     "cluster": {"kubectl", "node", "client", "api", "kit", "wire"},
-    "cluster_copy": {"cluster", "kubectl", "store", "control", "node", "client", "api", "kit"},
+    "cluster_copy": {"cluster", "kubectl", "store", "control", "node", "client", "api", "kit", "wire"},
     "why": {"control", "kubectl", "client", "api", "kit"},
     "timeline": {"cluster", "api", "kit"},
     "ui": {"timeline", "cluster", "api", "kit"},
@@ -40,6 +40,7 @@ ALLOWED = {
     "sweep": {"why", "testing", "install", "timeline", "cluster", "kubectl", "api", "kit"},
     "rehearsal": {"sweep", "testing", "install", "why", "timeline", "cluster", "kubectl", "api", "kit"},
     "cli": {
+        "cluster_copy",
         "rehearsal",
         "sweep",
         "testing",
@@ -57,7 +58,7 @@ ALLOWED = {
         "kit",
         "wire",
     },
-    "testing": {"install", "ui", "timeline", "cluster", "kubectl", "api", "kit"},
+    "testing": {"cluster_copy", "install", "ui", "timeline", "cluster", "kubectl", "api", "kit"},
 }
 # Siblings that meet only at the API or at CRI, never by import.
 INDEPENDENT = {
@@ -74,7 +75,7 @@ ORDER = {
         processes directory clients loadbalancer plan addons startup teardown machines backups snapshots * faults
     """,
     "cluster/addons": "* gateway_api",
-    "cluster_copy": "errors sources *",
+    "cluster_copy": "errors sources copy_plan documents source_addresses stored_form draft repairs *",
     "cluster_copy/sources": "contents limits copied_kinds formats *",
     "control/apiserver": """
         table_columns resource metrics storage encryption bodies

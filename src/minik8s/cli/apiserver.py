@@ -209,6 +209,7 @@ def build_apiserver(
             has_running_pods=not flags.pop("pods_run_nothing"),
             webhooks_need_ready_pods=flags.pop("webhooks_need_ready_pods"),
         ),
+        proxies_to_pods=flags.pop("proxy_to_pods"),
         **server_config_from_flags(flags),
     )
     rng = ids.system_random()

@@ -71,6 +71,14 @@ Example:
     "end, by default after 5 minutes.",
 )
 @click.option(
+    "--trust-simulated-nodes",
+    type=bool,
+    default=False,
+    show_default=True,
+    help="Expect no heartbeats of Nodes with the annotation fake.minik8s.io/simulated. Their "
+    "--node-monitor-grace-period begins when they get the annotation fake.minik8s.io/lost.",
+)
+@click.option(
     "--node-eviction-rate",
     type=click.FloatRange(min=0),
     default=0.1,
@@ -189,6 +197,7 @@ def command(
     node_cidr_mask_size: int,
     node_cidr_mask_size_ipv6: int,
     node_monitor_grace_period: float,
+    trust_simulated_nodes: bool,
     node_eviction_rate: float,
     secondary_node_eviction_rate: float,
     large_cluster_size_threshold: int,
@@ -235,6 +244,7 @@ def command(
         node_cidr_mask_size=node_cidr_mask_size,
         node_cidr_mask_size_ipv6=node_cidr_mask_size_ipv6,
         node_monitor_grace_s=node_monitor_grace_period,
+        trusts_simulated_nodes=trust_simulated_nodes,
         node_eviction=NodeEvictionSettings(
             rate=node_eviction_rate,
             secondary_rate=secondary_node_eviction_rate,

@@ -227,6 +227,14 @@ Example:
     help="Seconds that a container needs to end after its preStop hook, within the grace period of its pod. The "
     "annotation fake.minik8s.io/shutdown-seconds of a pod takes precedence. Only used with --simulation realistic.",
 )
+@click.option(
+    "--imitate-machines",
+    type=bool,
+    default=False,
+    show_default=True,
+    help="For the copy of a cluster: start pods whatever they require of their machine or image, such as an operating "
+    "system, sysctls or a runtime class, and ignore their readiness gates.",
+)
 @as_component_command
 def command(
     instances: str,
@@ -254,6 +262,7 @@ def command(
     node_cidr: str,
     startup_seconds: int,
     shutdown_seconds: int,
+    imitate_machines: bool,
 ) -> Component:
     """Run simulated nodes, for tests of software that only uses the API: operators, controllers, schedulers.
 
@@ -328,6 +337,7 @@ def command(
             status_report_s=node_status_report_frequency,
             loads_certificate_lazily=is_realistic or len(addresses_of_nodes) > _MANY_NODES,
             realistic_delays=PodDelays(startup_seconds, shutdown_seconds) if is_realistic else None,
+            is_in_copy=imitate_machines,
         )
         # Stopping simulated containers would only take time. Pods are unchanged when the nodes start again.
         beneath = runtime.Config(listen=home / "cri.sock", root=home / "runtime", engine="fake", stop_grace_s=None)

@@ -72,6 +72,14 @@ Example:
     "--config instead, with a leaderElection.resourceName of its own: otherwise both share a Lease, and one of them "
     "only stands by. Cannot be used with --config, whose profiles have names.",
 )
+@click.option(
+    "--replace-other-schedulers",
+    type=bool,
+    default=False,
+    show_default=True,
+    help="For the copy of a cluster: also schedule pods with any other spec.schedulerName, by the first profile. "
+    "Copied pods that were waiting for their scheduler keep waiting.",
+)
 @as_component_command
 def command(
     leader_elect: bool,
@@ -79,6 +87,7 @@ def command(
     identity: str,
     settings: "Configuration | None",
     scheduler_name: str,
+    replace_other_schedulers: bool,
     **server: Any,
 ) -> Component:
     """Run the scheduler, which assigns pods to nodes.
@@ -98,7 +107,13 @@ def command(
         raise click.UsageError("--scheduler-name cannot be used with --config: the file names the profiles")
     try:
         return Scheduler(
-            Config(settings, leader_elect=leader_elect, timing=timing, proxies=settings_from_environment(os.environ)),
+            Config(
+                settings,
+                leader_elect=leader_elect,
+                timing=timing,
+                proxies=settings_from_environment(os.environ),
+                replaces_other_schedulers=replace_other_schedulers,
+            ),
             Client(transport, field_manager="kube-scheduler"),
             clock=SystemClock(),
             rng=ids.system_random(),

@@ -1,5 +1,6 @@
 """`minik8s up`: creates a cluster or starts an existing one, and waits until it is ready."""
 
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -32,8 +33,10 @@ if TYPE_CHECKING:
     from minik8s.cluster.force_new_cluster import ForceNewClusterResult
     from minik8s.install.installation_plan import InstallationPlan
 
+_COPY_STARTUP_S = 300.0
 _GROUPS = {
     "Name and files": ("--name", "--kubeconfig", "--data-dir"),
+    "The copy of another cluster": ("--from", "--context"),
     "Size": ("--stores", "--apiservers", "--schedulers", "--controllers", "--nodes"),
     "Pods": ("--engine", "--simulation", "--pod-lifecycle", "--ip-families"),
     "APIs and controllers": ("--kubernetes-version", "--gateway-api", "--no-cloud"),
@@ -52,6 +55,24 @@ _GROUPS = {
     show_default=True,
     help="Name of the cluster to create, or to start if it exists: up to 40 lower-case letters, digits and "
     "inner hyphens. Its context in the kubeconfig is `minik8s-NAME`.",
+)
+@click.option(
+    "--from",
+    "dump",
+    type=click.Path(path_type=Path, exists=True),
+    metavar="DUMP",
+    help="Create the cluster as the copy of a dump: the output of `kubectl get -A -o yaml` or `kubectl cluster-info "
+    "dump`, a support bundle, or a must-gather, as a file, folder or archive. Its nodes and pods are simulated. "
+    "Refused for existing clusters, and with flags for size, engine, addresses and stores.  "
+    "[default: an empty cluster]",
+)
+@click.option(
+    "--context",
+    "source_context",
+    metavar="NAME",
+    help="As --from, but copy the live cluster of this context, which only gets `get` and `list` requests. The context "
+    "is taken from --kubeconfig if that file has it, and otherwise from your usual kubeconfig.  [default: an empty "
+    "cluster]",
 )
 @click.option(
     "--stores",
@@ -212,7 +233,7 @@ _GROUPS = {
     "wait_s",
     type=float,
     help="Seconds to wait until the cluster is ready. After that, the command fails, and stops the cluster if "
-    "it has started it. The data remains.  [default: 60; more if the cluster has over 100 nodes]",
+    "it has started it. The data remains.  [default: 60; more for a copy, or with over 100 nodes]",
 )
 @click.option(
     "--foreground",
@@ -224,6 +245,8 @@ _GROUPS = {
 @click.argument("program", nargs=-1, type=click.UNPROCESSED)
 def command(
     name: str,
+    dump: Path | None,
+    source_context: str | None,
     stores: int | None,
     apiservers: int | None,
     schedulers: int | None,
@@ -258,6 +281,7 @@ def command(
     minik8s up --name b --kubeconfig ./b.yaml   a second cluster with its own kubeconfig
     minik8s up --name c --engine oci            nodes with their own networks that run images
     minik8s up --name d --engine fake --nodes 100   simulated pods of any image
+    minik8s up --name e --from must-gather.tar.gz   the copy of another cluster
     minik8s up --engine fake --install config/default -- bin/manager   with your operator, without an image
     """
     if program and not install.paths:
@@ -290,9 +314,18 @@ def command(
     )
     with exit_with_message_on_error(ClusterError, kubeconfig.KubeconfigError, StartupError, StartError):
         directory = (data_dir or default_data_directory()).absolute() / name
+        existing = load_cluster(directory)
+        if gateway_api and existing and existing.is_copy:
+            raise ClusterError(f"--gateway-api: cluster {name} is a copy, and so has no ingress controller")
+        if wait_s is None and (dump or source_context or (existing and existing.is_copy)):
+            wait_s = _COPY_STARTUP_S
         if wait_s is None:
-            existing = load_cluster(directory)
             wait_s = _startup_timeout_s(nodes if nodes is not None or existing is None else existing.nodes)
+        start = start_cluster
+        if dump or source_context:
+            from minik8s.cli import up_copy
+
+            start = partial(up_copy.start_copy, up_copy.read_plan(dump, source_context, kubeconfig_file, directory))
         if is_running(directory) and not force_new_cluster:
             progress.print_line(f"cluster {name} is already running{', in the background' if foreground else ''}")
             launch = ClusterLauncher(resolve_settings(directory, settings), directory, progress, stores=stores)
@@ -303,7 +336,7 @@ def command(
             return
         lost = _restart_store(directory, progress) if force_new_cluster else None
         try:
-            launch, supervisor = start_cluster(directory, settings, progress, wait_s, follow_parent=foreground)
+            launch, supervisor = start(directory, settings, progress, wait_s, follow_parent=foreground)
             if lost:
                 _remove_lost_machines(lost, launch.cluster, directory, progress)
             if gateway_api:

@@ -47,11 +47,14 @@ def start_cluster(
     *,
     follow_parent: bool,
     keep_supervisor: bool = False,
+    fill_store: Callable[[Cluster, Path], None] | None = None,
 ) -> tuple["ClusterLauncher", "subprocess.Popen[bytes]"]:
     """Start a cluster with the requested settings (see Launch.start).
 
     Another program may take a port of a new cluster between its choice and its use. Then the start is repeated with
     other ports. The ports of an existing cluster do not change, as its users know them.
+
+    `fill_store` writes the data with which a new cluster starts.
     """
     is_new = load_cluster(directory) is None
     with ExitStack() as promises:
@@ -61,6 +64,13 @@ def start_cluster(
                 with lock_data_directory(directory.parent):
                     deletion.delete(directory)  # Otherwise the cluster would keep that address.
                 raise StartupError(f"--advertise-address {cluster.advertise_address}: this machine does not have it")
+            if is_new and fill_store:
+                try:
+                    fill_store(cluster, directory)
+                except BaseException:
+                    with lock_data_directory(directory.parent):
+                        deletion.delete(directory)  # Otherwise the next start would find an empty cluster.
+                    raise
             launch = ClusterLauncher(cluster, directory, progress, stores=settings.stores)
             try:
                 return launch, launch.start(wait_s, follow_parent=follow_parent, keep_supervisor=keep_supervisor)
@@ -141,7 +151,7 @@ class ClusterLauncher:
         if cluster.has_networks and (error := doctor.engine_unavailable_reason("oci", doctor.collect_machine_facts())):
             raise StartupError(f"--engine oci cannot run here: {error}")
         size = f"{len(cluster.store_names)} stores" if not cluster.store else f"store {','.join(cluster.store_urls)}"
-        size += f", {cluster.apiservers} API servers, {cluster.nodes} nodes"
+        size += f", {cluster.apiservers} API servers, {'copied' if cluster.is_copy else cluster.nodes} nodes"
         self._progress.print_line(f"starting cluster {cluster.name} ({size}) in {directory}")
         stop_cluster(directory)  # processes that a killed supervisor may have left
         if error := full_disk_message(directory):
@@ -211,7 +221,8 @@ class ClusterLauncher:
             StartupWaiter(self.cluster, self._directory, api, self._progress, is_supervised, wait_s, authority).wait()
         for member in self.cluster.initial_store_members:
             store_data_loss_guard.mark_member_has_data(self._directory, member)
-        self._wait_for_dns_and_proxies(certificates, is_supervised, wait_s, deadline_s)
+        if not self.cluster.is_copy:
+            self._wait_for_dns_and_proxies(certificates, is_supervised, wait_s, deadline_s)
         for warning in degraded_components.degraded_component_warnings(
             self.cluster, self._directory, certificates, SystemClock()
         ):

@@ -1,5 +1,7 @@
 """The error with which copying a cluster ends without a copy."""
 
+from minik8s.cluster.directory.cluster import ClusterError
 
-class CopyError(Exception):
+
+class CopyError(ClusterError):
     """The source cannot be read or copied. The message names the cause, for the user."""

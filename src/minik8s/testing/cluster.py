@@ -1,12 +1,14 @@
 """Starts and stops clusters for tests: the context manager `Cluster`, and access to clusters that already run."""
 
 import io
+import subprocess
 import threading
 import warnings
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
-from typing import Self
+from typing import TYPE_CHECKING, Self
 
 import msgspec
 
@@ -25,7 +27,10 @@ from minik8s.testing.cluster_directories import directory_for
 from minik8s.testing.cluster_handle import KubectlError as KubectlError
 from minik8s.testing.fault_injection import FaultInjection
 
-_START_S = 120.0
+if TYPE_CHECKING:
+    from minik8s.cluster_copy.copy_plan import CopyNote, CopyPlan
+
+_START_S, _COPY_START_S = 120.0, 300.0
 _TEMPORARY = {
     "store.unsafe-no-fsync": "true",  # The data is deleted with the cluster.
     "kubelet.cluster-dir": "",  # No pods for components: a cluster starts faster, and tests can count all pods.
@@ -48,6 +53,9 @@ class Cluster(FaultInjection):
     Faults take a target: a component (`store-1`), all components of a kind (`apiserver`), a node with its pods
     (`node-1`), or `leader` (the store's leader). A fault ends with its block; then the cluster is healthy again.
     """
+
+    differences: "Sequence[CopyNote]" = ()
+    """For a copy: the nodes, pods and budgets that its controllers changed before it came to rest."""
 
     def __init__(
         self,
@@ -89,6 +97,21 @@ class Cluster(FaultInjection):
         self._stores, self._apiservers, self._nodes, self._engine = stores, apiservers, nodes, engine
         self._entered = ExitStack()
         self._is_started = False
+        self._plan: CopyPlan | None = None
+
+    @classmethod
+    def copy_of(cls, source: "str | Path | CopyPlan", *, extra_config: Mapping[str, str] | None = None) -> Self:
+        """Return a cluster that starts as the copy of a dump, as `minik8s up --from` does. Its pods are simulated.
+
+        with Cluster.copy_of("must-gather.tar.gz") as copy:
+            copy.kubectl("drain", "worker-1", "--ignore-daemonsets")
+        """
+        from minik8s.cluster_copy.planning import plan_copy  # It loads the API server, which other tests do not need.
+        from minik8s.cluster_copy.sources.dumps import read_dump
+
+        cluster = cls(extra_config=extra_config)
+        cluster._plan = plan_copy(read_dump(Path(source))) if isinstance(source, str | Path) else source
+        return cluster
 
     def __enter__(self) -> Self:
         if self._is_started:  # A second start would lose track of the first cluster, which would keep running.
@@ -102,17 +125,13 @@ class Cluster(FaultInjection):
                 warn_of_crashes, directory
             )  # Runs after the cluster has stopped, before its logs are deleted.
             kubectl_fork_server.prepare()  # A start leaves one core idle at first.
-            progress = StartupProgress(io.StringIO())
-            launch, supervisor = start_cluster(
-                directory,
-                msgspec.structs.replace(self._requested_settings(name, directory), extra_config=self._extra_config),
-                progress,
-                _START_S,
-                follow_parent=True,
-                keep_supervisor=True,
+            settings = self._requested_settings(name, directory)
+            launch, supervisor = self._start(
+                directory, msgspec.structs.replace(settings, extra_config=self._extra_config), is_temporary=True
             )
             entered.callback(supervisor_pool.release_supervisor, supervisor, directory, threading.current_thread())
             self.attach(launch.cluster, directory, str(directory / "kubeconfig"))
+            self._wait_until_copy_is_at_rest()
             self._entered, self._is_started = entered.pop_all(), True
         return self
 
@@ -124,19 +143,39 @@ class Cluster(FaultInjection):
         """Start the cluster as `minik8s up --name NAME` does, and leave it running; or use it if it already runs."""
         directory = default_data_directory().absolute() / name
         settings, progress = self._requested_settings(name, directory), StartupProgress(io.StringIO())
+        is_new = load_cluster(directory) is None
         if is_running(directory):
             ClusterLauncher(resolve_settings(directory, settings), directory, progress).ensure_ready(_START_S)
         else:
-            _, supervisor = start_cluster(directory, settings, progress, _START_S, follow_parent=False)
+            _, supervisor = self._start(directory, settings, is_temporary=False)
             supervisor.returncode = 0  # Python would warn that this process still runs. It is meant to.
         record = load_cluster(directory)
         assert record
         self.attach(record, directory, settings.kubeconfig)
+        if is_new:
+            self._wait_until_copy_is_at_rest()
         self._is_started = True
         return self
 
+    def _start(
+        self, directory: Path, settings: RequestedSettings, *, is_temporary: bool
+    ) -> tuple[ClusterLauncher, "subprocess.Popen[bytes]"]:
+        progress = StartupProgress(io.StringIO())
+        start = partial(start_cluster, follow_parent=is_temporary, keep_supervisor=is_temporary)
+        if self._plan is None:
+            return start(directory, settings, progress, _START_S)
+        from minik8s.cluster_copy import loading
+
+        return start(directory, settings, progress, _COPY_START_S, fill_store=partial(loading.fill_store, self._plan))
+
+    def _wait_until_copy_is_at_rest(self) -> None:
+        if self._plan:
+            from minik8s.cluster_copy.starting import wait_until_at_rest
+
+            self.differences = wait_until_at_rest(self._plan, self.record, self.directory)
+
     def _requested_settings(self, name: str, directory: Path) -> RequestedSettings:
-        return RequestedSettings(
+        settings = RequestedSettings(
             name=name,
             stores=self._stores,
             apiservers=self._apiservers,
@@ -149,6 +188,11 @@ class Cluster(FaultInjection):
             links=True,
             is_compact=self._compact,
         )
+        if self._plan is None:
+            return settings
+        from minik8s.cluster_copy.starting import copy_settings
+
+        return copy_settings(self._plan, settings)
 
 
 def warn_of_crashes(directory: Path) -> None:

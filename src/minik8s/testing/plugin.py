@@ -37,6 +37,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         default="",
     )
     parser.addini(
+        "minik8s_from",
+        "The path of a dump, relative to the root directory. The fixture is then a copy of that cluster (none).",
+        default="",
+    )
+    parser.addini(
         "minik8s_compact",
         "Run scheduler, controllers and DNS in one process until a fault hits one (default: up to three nodes).",
         type="bool",
@@ -197,6 +202,8 @@ def _session_cluster(config: pytest.Config, stack: ExitStack) -> "FaultInjection
 def _new_cluster(config: pytest.Config) -> "Cluster":
     from minik8s.testing.cluster import Cluster
 
+    if dump := config.getini("minik8s_from"):
+        return Cluster.copy_of(config.rootpath / dump)
     stores, apiservers, nodes = (_int_setting(config, f"minik8s_{what}") for what in _SIZES)
     return Cluster(
         stores=stores,

@@ -1,6 +1,8 @@
 """The names by which clients control the nodes of a realistic simulation, and recognize its disks."""
 
-from minik8s.api.core_v1 import Node
+from enum import StrEnum
+
+from minik8s.api.core_v1 import Node, PersistentVolumeClaim, Pod
 
 SIMULATED = "fake.minik8s.io/simulated"
 """With the value `true`, the Node has a simulated kubelet."""
@@ -10,6 +12,23 @@ DISKS = "disks.fake.minik8s.io"
 """The provisioner and CSI driver of simulated disks."""
 INVENTED = "fake.minik8s.io/invented"
 """An annotation of the StorageClasses and PersistentVolumes that the simulation creates for claims that lack them."""
+COPIED = "fake.minik8s.io/copied"
+"""An annotation with a `CopiedState`: the Node, pod or claim is from another cluster, and keeps the state it had."""
+READY_IN_SOURCE = "fake.minik8s.io/ready-in-source"
+"""A readiness gate that nothing opens, for the templates of a copy whose pods were all unready."""
+
+
+class CopiedState(StrEnum):
+    """The state that an object had in the cluster that was copied."""
+
+    READY = "ready"
+    UNREADY = "unready"
+    PENDING = "pending"  # a pod without a node, or a claim for which no volume was provisioned
+
+
+def copied_state(obj: Node | Pod | PersistentVolumeClaim) -> str:
+    """Returns the `CopiedState` of an object; "" if it is not copied."""
+    return ((obj.metadata and obj.metadata.annotations) or {}).get(COPIED, "")
 
 
 def is_simulated(node: Node) -> bool:

@@ -59,6 +59,14 @@ aggregation_flags = option_group(
         help="With --pods-run-nothing: skip a webhook only if its Service has a ready endpoint. Otherwise the call "
         "fails, as in any cluster, and the failurePolicy applies.",
     ),
+    click.option(
+        "--proxy-to-pods",
+        type=bool,
+        default=True,
+        show_default=True,
+        help="Serve pods/proxy and services/proxy, which connect to the addresses and ports in these objects. false: "
+        "refuse such requests, as the copy of a cluster does.",
+    ),
 )
 """Decorator that adds the flags to a command."""
 _METRICS = "v1beta1.metrics.k8s.io"

@@ -18,7 +18,7 @@ from minik8s.kit.process import format_versions
 
 RECORD = "cluster.json"
 JOINED_RECORD = "node.json"  # the record of a machine that is a node of another machine's cluster (node_record.py)
-FORMAT = 3  # the newest of both records; increased if an earlier release would misinterpret a new record
+FORMAT = 4  # the newest of both records; increased if an earlier release would misinterpret a new record
 CONTEXT_PREFIX = "minik8s-"
 STORES_MAX, APISERVERS_MAX, ELECTED_MAX, NODES_MAX = 7, 9, 9, 250
 SIMULATED_NODES_MAX = 10_000  # with the engine `fake`
@@ -67,7 +67,7 @@ class Cluster(msgspec.Struct, frozen=True, kw_only=True):
     `ports` maps listeners (`store-0/client`) to ports; `network` is N in addresses.py.
     """
 
-    format: int = 1  # 2 if there are several pod networks, or IPv6 addresses; 3 with a realistic simulation
+    format: int = 1  # 2 if there are several pod networks, or IPv6 addresses; 3 if realistic; 4 for a copy
     name: str
     stores: int  # the number of stores at the creation; `members` contains the current ones
     first: int = 0  # the number of the first store; above 0 after force_new_cluster.py
@@ -99,6 +99,7 @@ class Cluster(msgspec.Struct, frozen=True, kw_only=True):
     history_bytes: int | None = None  # disk space for old versions of objects; None: the default
     pod_lifecycle: str = "full"  # of simulated pods; or "short"
     simulation: str = "instant"  # of the engine `fake`; or "realistic"
+    is_copy: bool = False  # whether its objects are from another cluster, whose addresses it must never use
     advertise_address: str = ""  # the address for other machines that join; "": none can join
     control_plane_endpoint: str = ""  # HOST[:PORT] of the user that leads to any machine of the control plane
     store_ip: str = "127.0.0.1"  # the address where stores listen; advertise_address if other machines can have members

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.cluster.directory.cluster import FORMAT, JOINED_RECORD, ClusterError, read_versioned_record
+from minik8s.cluster.directory.cluster import JOINED_RECORD, ClusterError, read_versioned_record
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.kit.crypto.tls import Identity, write_private_file
 
@@ -24,7 +24,7 @@ class JoinConfig(msgspec.Struct, frozen=True, kw_only=True):
 class NodeRecord(msgspec.Struct, frozen=True, kw_only=True):
     """The record of a node that has joined a cluster."""
 
-    format: int = FORMAT
+    format: int = 3
     url: str  # the URL of the API with which the node joined
     node: str
     ip: str

@@ -75,6 +75,7 @@ class RequestedSettings(msgspec.Struct, frozen=True, kw_only=True):
     is_compact: bool = False
     advertise_address: str | None = None
     control_plane_endpoint: str | None = None
+    copied_nodes: int | None = None  # for a new cluster that is a copy: how many Nodes it has
 
 
 def resolve_settings(
@@ -193,7 +194,7 @@ def _assign_addresses(
                 for cluster in neighbours
                 for pair in occupied_network_numbers(cluster.network, cluster.pod_networks)
             }
-            network = find_free_network_number(taken_pairs, rng, routed, promises, count_pod_networks(size["nodes"]))
+            network = find_free_network_number(taken_pairs, rng, routed, promises, _pod_networks(settings, size))
             cluster = _new_cluster_record(settings, size, network)
         else:
             # The directory may have been renamed, or be a copy of another cluster's. Then the name is new.
@@ -240,11 +241,16 @@ def _settings_needing_restart(cluster: Cluster) -> tuple[object, ...]:
     return *counts, cluster.store, cluster.extra_config, endpoint, version, cluster.history_bytes, cluster.pod_lifecycle
 
 
+def _pod_networks(settings: RequestedSettings, size: dict[str, int]) -> int:
+    """Return how many pod networks a new cluster gets. A copy has room for a fifth more nodes than it begins with."""
+    return count_pod_networks(size["nodes"] + (settings.copied_nodes or 0) * 6 // 5)
+
+
 def _new_cluster_record(settings: RequestedSettings, size: dict[str, int], network: int) -> Cluster:
-    networks = count_pod_networks(size["nodes"])
+    networks, is_copy = _pod_networks(settings, size), settings.copied_nodes is not None
     has_further_networks = networks > 1 or settings.ip_families == "ipv4,ipv6"
     return Cluster(
-        format=3 if settings.simulation == "realistic" else 2 if has_further_networks else 1,
+        format=4 if is_copy else 3 if settings.simulation == "realistic" else 2 if has_further_networks else 1,
         name=settings.name,
         stores=size["stores"],
         apiservers=size["apiservers"],
@@ -258,6 +264,7 @@ def _new_cluster_record(settings: RequestedSettings, size: dict[str, int], netwo
         store=settings.store,
         engine=settings.engine or "process",
         simulation=settings.simulation or "instant",
+        is_copy=is_copy,
         is_rootless=settings.engine == "oci" and os.getuid() != 0,
         has_cloud=not settings.no_cloud,
         links=settings.links,

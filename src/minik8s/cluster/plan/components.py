@@ -14,7 +14,7 @@ from minik8s.cluster.directory.addresses import network_lock_names
 from minik8s.cluster.directory.certificates import FRONT_PROXY, ClusterCertificates
 from minik8s.cluster.directory.cluster import ADVERTISED_NODES_MAX, NODES_PER_PROCESS, Cluster
 from minik8s.cluster.directory.kubelet_directories import kubelet_directory
-from minik8s.cluster.plan import network_components, nodes, servers
+from minik8s.cluster.plan import copies, network_components, nodes, servers
 from minik8s.cluster.plan.network import egress_link_addresses, plan_network_namespaces
 from minik8s.cluster.plan.network_components import egress_socket_path
 from minik8s.cluster.plan.shared_flags import SharedFlagBuilder
@@ -28,6 +28,7 @@ from minik8s.cluster.plan.tasks import (
     build_task,
     merge_into_shared_process,
     share_module_imports,
+    task_subcommand,
 )
 from minik8s.cluster.processes.component_locks import clock_offset_directory
 from minik8s.cluster.processes.pod_cgroups import cgroup_root
@@ -66,8 +67,10 @@ def build_cluster_plan(
     )
     tasks = apply_extra_config(
         _add_cluster_time_flag(layout.build_tasks(keeps_fork_server=follow_parent), cluster, directory),
-        cluster.extra_config,
+        (copies.FLAGS if cluster.is_copy else {}) | cluster.extra_config,
     )
+    if cluster.is_copy:
+        tasks = [task for task in tasks if task_subcommand(task) not in copies.OMITTED_COMMANDS]
     if cluster.is_compact:
         tasks = merge_into_shared_process(tasks, _SHARED)
     return SupervisorPlan(

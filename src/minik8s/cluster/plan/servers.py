@@ -92,8 +92,9 @@ def apiserver_task(site: SharedFlagBuilder, name: str) -> SupervisedTask:
     }
     if not site.cluster.has_networks:
         flags["allow-loopback-endpoints"] = None  # Pods of the process engine have addresses in 127.0.0.0/8.
-    flags |= {"metrics-server": f"{site.cluster.host_ip}:{site.listener_port('metrics/https')}"}
-    flags |= {"metrics-server-ca-file": certificates.ca_certificate_and_key()[0]}
+    if not site.cluster.is_copy:
+        flags |= {"metrics-server": f"{site.cluster.host_ip}:{site.listener_port('metrics/https')}"}
+        flags |= {"metrics-server-ca-file": certificates.ca_certificate_and_key()[0]}
     if site.cluster.links:
         flags["faults-dir"] = api_faults_directory(site.directory)
     if site.cluster.logs_requests:

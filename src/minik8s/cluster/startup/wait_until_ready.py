@@ -70,6 +70,9 @@ class StartupWaiter:
         self.progress.report_phase_done("first process")
         self._wait_until(self.api.is_ready, deadline_s, "the API")
         self.progress.report_phase_done("API ready", self.cluster.api_url)
+        if self.cluster.is_copy:  # It gets none of our add-ons, and its nodes may be in any state.
+            self._wait_until(lambda: self._have_pool_nodes_started(set()), deadline_s, "the simulated nodes")
+            return
         # Create these objects while nodes start, so that it takes no additional time.
         self._wait_until(lambda: ensure_metrics_server_rbac(self.api), deadline_s, "the metrics server's rights")
         classes = functools.partial(ensure_default_classes, self.api, self.cluster, self._disks_unavailable_reason)

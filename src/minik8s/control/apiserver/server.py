@@ -80,6 +80,7 @@ class ApiServerConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     flags: Mapping[str, str] = msgspec.field(default_factory=dict)  # command-line flags, for /flagz
     faults_dir: Path | None = None  # files that inject faults for tests; None: disabled
     shutdown_delay_s: float = 0.0  # between reporting "not ready" and closing the listener
+    proxies_to_pods: bool = True  # otherwise pods/proxy and services/proxy are refused
 
 
 class ApiServer:
@@ -115,7 +116,10 @@ class ApiServer:
         self._calls = RequestLifecycle(config.calls, self._metrics, clock=clock, audit=self._audit, fairness=fairness)
         self._kubelets = KubeletTls(config.kubelet_identity)
         self._proxies = ProxyBackends(
-            self._kubelets, allows_loopback=config.core.admission.allow_loopback_endpoints, rng=rng
+            self._kubelets,
+            allows_loopback=config.core.admission.allow_loopback_endpoints,
+            rng=rng,
+            allows_pods=config.proxies_to_pods,
         )
         self._started_s = clock.now_s()
         self._is_stopping = False

@@ -22,6 +22,7 @@ from prometheus_client import CollectorRegistry
 from minik8s.api.core_v1 import NAMESPACES, NODES, PODS, SERVICES, Namespace, Node, Pod, Service
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import key_of
+from minik8s.api.nodes.simulation import copied_state
 from minik8s.api.policy_v1 import PODDISRUPTIONBUDGETS
 from minik8s.client.client import Client
 from minik8s.client.compact_nodes import COMPACT_NODES
@@ -41,7 +42,7 @@ from minik8s.control.scheduler.nominations import PodNominator
 from minik8s.control.scheduler.plugins import interpodaffinity, podtopologyspread
 from minik8s.control.scheduler.pod_info import pod_info, priority_of
 from minik8s.control.scheduler.pod_writes import SchedulingDecisionWriter
-from minik8s.control.scheduler.profile import build_profiles
+from minik8s.control.scheduler.profile import Profile, build_profiles
 from minik8s.control.scheduler.queue import SchedulingQueue
 from minik8s.control.scheduler.scheduling_attempts import SchedulingAttemptRunner
 from minik8s.control.scheduler.scheduling_cycle import SchedulingError
@@ -67,6 +68,7 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     leader_elect: bool = True
     timing: LeaderElectionTiming = msgspec.field(default_factory=LeaderElectionTiming)  # of the leader election Lease
     proxies: ProxySettings = NO_PROXIES  # HTTP proxies for requests to extenders
+    replaces_other_schedulers: bool = False  # the first profile also takes the new pods of unknown schedulers
 
 
 class Scheduler:
@@ -198,7 +200,7 @@ class Scheduler:
                 if pod is None or _queue_key(pod) != key or not self._needs_scheduling(pod):
                     self._queue.delete(key)
                     continue
-                tasks.create_task(await attempts.run(key, pod, self._profiles[_scheduler_name(pod)]))
+                tasks.create_task(await attempts.run(key, pod, self._profile_of(pod)))
                 # Let informers and bindings run between cycles.
                 await asyncio.sleep(0)
 
@@ -280,7 +282,7 @@ class Scheduler:
 
     def _queue_sort_key(self, pod: Pod) -> Any:
         """Returns the sort key of a waiting pod; the lowest comes first."""
-        user_plugins = self._profiles[_scheduler_name(pod)].user_plugins
+        user_plugins = self._profile_of(pod).user_plugins
         if user_plugins:
             try:
                 if (order := user_plugins.queue_sort_key(pod_info(pod))) is not None:
@@ -289,17 +291,20 @@ class Scheduler:
                 log.warning("cannot compute a pod's place in the queue", pod=key_of(pod), error=str(error))
         return -priority_of(pod)
 
+    def _profile_of(self, pod: Pod) -> Profile:
+        return self._profiles.get(_scheduler_name(pod)) or next(iter(self._profiles.values()))
+
     def _needs_scheduling(self, pod: Pod) -> bool:
         """Whether this scheduler has to schedule the pod now."""
         spec, meta = pod.spec, pod.metadata
         assert spec is not None and meta is not None
-        profile = self._profiles.get(_scheduler_name(pod))
+        replaces = self._config.replaces_other_schedulers and not copied_state(pod)
         return (
             not spec.nodeName
             and meta.deletionTimestamp is None
             and not is_finished(pod)
-            and profile is not None
-            and not (spec.schedulingGates and _GATES in profile.enabled["preEnqueue"])
+            and (replaces or _scheduler_name(pod) in self._profiles)
+            and not (spec.schedulingGates and _GATES in self._profile_of(pod).enabled["preEnqueue"])
             and not self._snapshot.is_assumed(meta.uid or "")
         )
 

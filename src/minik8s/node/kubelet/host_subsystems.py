@@ -1,7 +1,7 @@
 """The parts of a kubelet whose containers run programs: volumes, devices, logs, images, cgroups and eviction."""
 
 import asyncio
-from collections.abc import Collection
+from collections.abc import Collection, Container
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
@@ -52,6 +52,7 @@ _DATA_DIRECTORIES = ("pods", "plugins", "plugins_registry")
 class HostSubsystems:
     """The KubeletSubsystems of a real node."""
 
+    copied_pod_uids: Container[str] = ()
     pod_kind: Kind[Any] = PODS
     reports = StatusReportPolicy()
     check_s = CHECK_S
@@ -102,6 +103,9 @@ class HostSubsystems:
             clock=clock,
         )
         self._prepared: set[str] = set()  # UIDs of pods that got devices from an earlier kubelet
+
+    def take_copied_pod(self, type_: str, pod: Pod) -> bool:
+        return False
 
     def has_supplemental_groups_policy(self) -> bool:
         return bool(self._context.runtime().has_group_policies)

@@ -127,7 +127,9 @@ class Kubelet:
         self._statics = StaticPodSource(config.manifests, name, on_change=self._on_static_pod_changed, clock=clock)
         self._components = ComponentStaticPods(config.components, node=name, ips=machine.ips)
         statics = ChainMap(self._statics.pods, self._components.pods)
-        self._mirrors = MirrorPodManager(client, statics=statics, listed=self._pods.items, node=node, rng=rng)
+        self._mirrors = MirrorPodManager(
+            client, statics=statics, listed=self._pods.items, node=node, rng=rng, kept=parts.copied_pod_uids
+        )
         self._rotations = [
             CertificateRotation(file, wish, client, clock=clock, rng=rng) for file, wish in config.rotated.items()
         ]
@@ -178,6 +180,7 @@ class Kubelet:
             find=lambda namespace, name: self._find_pod(f"{namespace}/{name}"),
             pods=self._managed_pods,
             component_logs=self._components.logs,
+            copied_pods=self._parts.copied_pod_uids,
             serves_system_logs=not self._config.has_fake_runtime,
             access=KubeletAuthorizer(DelegatingAuthorizer(self._client, clock=self._clock), machine.name),
             stats=KubeletStatsHandler(
@@ -274,6 +277,8 @@ class Kubelet:
     def _on_pod_changed(self, type_: str, old: Pod | None, new: Pod) -> None:
         assert new.metadata is not None and new.metadata.uid is not None
         uid = new.metadata.uid
+        if self._parts.take_copied_pod(type_, new):
+            return
         if mirrored_pod_uid(new):
             self._statics.adopt_mirror_status(new)
             self._mirrors.wake()
@@ -293,7 +298,7 @@ class Kubelet:
 
     def _on_runtime_event(self, uid: str, at_s: float = math.inf) -> None:
         # A pod that should not be here gets a worker, too, which ends it.
-        if uid in self._workers or self._knows_pods:
+        if uid in self._workers or (self._knows_pods and uid not in self._parts.copied_pod_uids):
             self._ensure_worker(uid).wake(at_s)
 
     def _on_runtime_ready(self) -> None:

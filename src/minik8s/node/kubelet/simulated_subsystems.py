@@ -3,8 +3,9 @@
 Such a node has no drivers, logs, stored images or cgroups, and is never under pressure.
 """
 
+import asyncio
 import math
-from collections.abc import Collection
+from collections.abc import Collection, Container
 from typing import Any
 
 from minik8s.api.core_v1 import Pod
@@ -12,6 +13,7 @@ from minik8s.api.kind import Kind
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.events import EventRecorder
 from minik8s.node.kubelet.node.heartbeat import IMAGES_S, STATUS_S
+from minik8s.node.kubelet.pods.copied_pods import CopiedPods
 from minik8s.node.kubelet.pods.hosts_files import EtcHostsWriter
 from minik8s.node.kubelet.pods.launcher import PodLauncher
 from minik8s.node.kubelet.pods.report_policy import StatusReportPolicy
@@ -19,7 +21,7 @@ from minik8s.node.kubelet.pods.simulated_attachments import SimulatedAttachments
 from minik8s.node.kubelet.pods.simulated_delays import with_delays
 from minik8s.node.kubelet.pods.simulated_events import RoutineEventFilter
 from minik8s.node.kubelet.pods.simulated_launcher import SimulatedLauncher
-from minik8s.node.kubelet.pods.simulated_pods import simulated_pod
+from minik8s.node.kubelet.pods.simulated_pods import simulated_pod, without_machine_requirements
 from minik8s.node.kubelet.spec.resources import HostResources
 from minik8s.node.kubelet.subsystems import SubsystemContext
 from minik8s.node.kubelet.volumes.tokens import TokenManager
@@ -47,7 +49,7 @@ class SimulatedSubsystems:
                 client, machine.name, config.root, clock=context.clock, wake=context.wake
             )
             context.own_node.add_handler(self._attachments.on_node_changed)
-        self.launcher: PodLauncher = SimulatedLauncher(
+        launcher = SimulatedLauncher(
             cri=context.cri,
             client=client,
             events=self.events,
@@ -63,6 +65,13 @@ class SimulatedSubsystems:
             attachments=self._attachments,
             runtime=context.runtime,
         )
+        self.launcher: PodLauncher = launcher
+        delays = config.realistic_delays
+        self._copied = CopiedPods(client, launcher, delays, clock=context.clock, rng=context.rng) if delays else None
+        self.copied_pod_uids: Container[str] = self._copied.pods if self._copied else ()
+
+    def take_copied_pod(self, type_: str, pod: Pod) -> bool:
+        return self._copied is not None and self._copied.take(type_, pod)
 
     def has_supplemental_groups_policy(self) -> bool:
         return True
@@ -73,6 +82,7 @@ class SimulatedSubsystems:
     def effective_pod(self, pod: Pod) -> Pod:
         config = self._config
         is_short = config.has_short_lifecycle
+        pod = without_machine_requirements(pod) if config.is_in_copy else pod
         simulated = simulated_pod(pod, missing=config.missing, completion=config.completion, is_short=is_short)
         return with_delays(simulated, pod, config.realistic_delays) if config.realistic_delays else simulated
 
@@ -87,4 +97,7 @@ class SimulatedSubsystems:
         pass
 
     async def run(self) -> None:
-        await self.events.run()
+        async with asyncio.TaskGroup() as group:
+            if self._copied:
+                group.create_task(self._copied.run())
+            await self.events.run()

@@ -4,7 +4,7 @@ kubelet.py chooses host_subsystems.py or simulated_subsystems.py once. No other 
 """
 
 import random
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Mapping, Sequence
 from typing import Any, Protocol
 
 import msgspec
@@ -56,6 +56,11 @@ class KubeletSubsystems(Protocol):
     has_apparmor: bool
     check_s: float
     """The interval between checks of the runtime, while the node is ready."""
+    copied_pod_uids: Container[str]
+    """The pods that `take_copied_pod` has taken."""
+
+    def take_copied_pod(self, type_: str, pod: Pod) -> bool:
+        """Takes a change of a pod that the node had in a copied cluster. Returns False for all other pods."""
 
     def has_supplemental_groups_policy(self) -> bool:
         """Returns whether pods can set supplementalGroupsPolicy."""

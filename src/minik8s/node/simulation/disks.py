@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from minik8s.api.core_v1 import Node, PersistentVolume, PersistentVolumeClaim
-from minik8s.api.nodes.simulation import DISKS, INVENTED
+from minik8s.api.nodes.simulation import DISKS, INVENTED, copied_state
 from minik8s.api.storage_v1 import StorageClass
 from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.api.volumes import provisioning, volume_matching
@@ -20,8 +20,11 @@ def is_simulated_provisioner(name: str) -> bool:
 
 
 def is_waiting_for_volume(claim: PersistentVolumeClaim) -> bool:
-    """Returns whether a claim has no volume yet, and takes any. A selector asks for a volume that exists."""
-    return not (claim.spec.volumeName or claim.spec.selector or claim.metadata.deletionTimestamp)
+    """Returns whether a claim has no volume yet, and takes any. A selector asks for a volume that exists.
+
+    A copied claim that its provisioner has left without a volume stays so.
+    """
+    return not (claim.spec.volumeName or claim.spec.selector or claim.metadata.deletionTimestamp or copied_state(claim))
 
 
 def invented_class(name: str) -> dict[str, Any]:

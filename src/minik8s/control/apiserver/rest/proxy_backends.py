@@ -72,7 +72,10 @@ class ProxyBackends:
     Opens no connection before the first request.
     """
 
-    def __init__(self, kubelets: KubeletTls, *, allows_loopback: bool, rng: random.Random) -> None:
+    def __init__(
+        self, kubelets: KubeletTls, *, allows_loopback: bool, rng: random.Random, allows_pods: bool = True
+    ) -> None:
+        self._allows_pods = allows_pods
         self._kubelets = kubelets
         self._allows_loopback = allows_loopback
         self._rng = rng
@@ -88,6 +91,8 @@ class ProxyBackends:
         target = parse_target(request.name, request.resource.removesuffix("s"))
         scheme, context = target.scheme, unverified_context() if target.scheme == "https" else None
         match request.resource:
+            case "pods" | "services" if not self._allows_pods:
+                raise errors.bad_request("this API server connects to no pod or Service: it has --proxy-to-pods=false")
             case "pods":
                 host, port = await self._pod_address(handler, request.namespace, target)
             case "services":

@@ -12,6 +12,7 @@ from minik8s.api.coordination_v1 import LEASES, Lease
 from minik8s.api.core_v1 import NODES, PODS, Node, Pod, Taint
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import key_of
+from minik8s.api.nodes import simulation
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.compact_pods import COMPACT_PODS
@@ -123,7 +124,17 @@ class NodeLifecycleController:
         # Check again when the grace period ends. The return of a silent node is a change of the Node.
         check_s = max(left_s, 0.05) if left_s > 0 else self._grace_s
         due = [wait for wait in waits if wait is not None] + ([taint_in_s] if 0 < taint_in_s < math.inf else [])
-        return min(check_s, *due) if due else RoutineDelay(check_s)
+        if due:
+            return min(check_s, *due)
+        return None if self._is_trusted(node) else RoutineDelay(check_s)
+
+    def _is_trusted(self, node: Node) -> bool:
+        """Returns whether a node is alive without heartbeats, which would make each skip of the time expensive."""
+        return (
+            self._context.config.trusts_simulated_nodes
+            and simulation.is_simulated(node)
+            and not simulation.is_lost(node)
+        )
 
     def _seconds_until_eviction_taint(self, node: Node) -> float:
         """Returns when a node should have the NoExecute taint of unhealthy nodes; infinity if it should not."""
@@ -155,6 +166,9 @@ class NodeLifecycleController:
 
     def _grace_left_s(self, node: Node, lease: Lease | None) -> float:
         """Returns how long the node may stay silent before it becomes Unknown."""
+        if self._is_trusted(node):
+            self._pulses.pop(key_of(node), None)
+            return math.inf
         clock = self._context.clock
         now_s = clock.monotonic_s()
         pulse = self._pulses.setdefault(key_of(node), NodeHeartbeat())

@@ -73,6 +73,7 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     leader_elect: bool = True
     timing: LeaderElectionTiming = msgspec.field(default_factory=LeaderElectionTiming)  # of the leader election Lease
     node_eviction: NodeEvictionSettings = NodeEvictionSettings()
+    trusts_simulated_nodes: bool = False  # they need no heartbeats until they are annotated as lost
 
 
 Context = context.Context[Config]

@@ -15,6 +15,7 @@ from typing import Any
 from minik8s.api.coordination_v1 import LEASES
 from minik8s.api.core_v1 import NODES, Node
 from minik8s.api.errors import StatusError
+from minik8s.api.nodes.simulation import copied_state
 from minik8s.client.client import Client
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
@@ -168,7 +169,7 @@ class NodeHeartbeatSender:
         while (node := self._node()) is None:
             self._node_changed.clear()
             await self._node_changed.wait()
-        if metadata := missing_metadata(node, self._machine):
+        if not copied_state(node) and (metadata := missing_metadata(node, self._machine)):
             await self._client.patch(NODES, self._machine.name, {"metadata": metadata})
 
     def on_node_changed(self, type_: str, old: Node | None, new: Node) -> None:
@@ -265,6 +266,8 @@ class NodeHeartbeatSender:
         return any(shown.get(ours["type"], ours["status"]) != ours["status"] for ours in self._sent["conditions"])
 
     async def _send_node_status(self) -> None:
+        if self._machine.adopts_node and self._sent is None and _has_copied_status(self._node()):
+            return
         if self._were_conditions_overwritten():
             self._sent = None
         status = self._build_node_status()
@@ -381,6 +384,13 @@ def not_ready_recheck_delay_s(waited_s: float) -> float:
     It grows, as a thousand nodes may be waiting for a busy control plane.
     """
     return min(max(CHECK_UNREADY_S, waited_s / 20), CHECK_UNREADY_S_MAX)
+
+
+def _has_copied_status(node: Node | None) -> bool:
+    """Returns whether a Node still has the status of the one that it is a copy of. It loses that when it is lost."""
+    if node is None or node.status is None or not copied_state(node):
+        return False
+    return any(each.type == "Ready" and each.status != "Unknown" for each in node.status.conditions or ())
 
 
 def _ready_condition_status(conditions: Sequence[Mapping[str, Any]]) -> str:

@@ -6,7 +6,7 @@ workers report their status. Everything is sent as soon as an API server respond
 
 import asyncio
 import random
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Container, Mapping
 from typing import Any
 
 import msgspec
@@ -32,6 +32,7 @@ class MirrorPodManager:
     """Keeps the mirror pods of a node up to date in the API.
 
     `statics` are the static pods by uid, `listed` the API's pods on this node by key, and `node` returns the Node.
+    `kept` has the UIDs of mirror pods that stay without a static pod.
     """
 
     def __init__(
@@ -42,7 +43,9 @@ class MirrorPodManager:
         listed: Mapping[str, Pod],
         node: Callable[[], Node | None],
         rng: random.Random,
+        kept: Container[str] = (),
     ) -> None:
+        self._kept = kept
         self._client = client
         self._statics = statics
         self._listed = listed
@@ -105,7 +108,7 @@ class MirrorPodManager:
     async def _delete_if_stale(self, pod: Pod) -> None:
         assert pod.metadata is not None
         meta, uid = pod.metadata, mirrored_pod_uid(pod)
-        if uid is None or (uid in self._statics and meta.deletionTimestamp is None):
+        if uid is None or meta.uid in self._kept or (uid in self._statics and meta.deletionTimestamp is None):
             return
         try:
             await self._client.delete(

@@ -58,6 +58,13 @@ class SimulatedAttachments:
         except StatusError as error:
             raise LaunchError("ContainerCreating", error.message) from error
 
+    async def adopt(self, uid: str, volumes: Iterable[PersistentVolume]) -> None:
+        """Notes the volumes of a copied pod, which its Node already has as in use. Raises StatusError."""
+        uses = [use for volume in volumes if (use := await self._use_if_attachable(uid, volume))]
+        if uses != self._uses.get(uid, []):
+            self._uses[uid] = uses
+            self._save()
+
     async def release(self, uid: str) -> None:
         """Reports that a pod no longer uses its volumes. Raises LaunchError."""
         if self._uses.pop(uid, None):

@@ -30,8 +30,7 @@ class PodDelays(msgspec.Struct, frozen=True):
 def with_delays(simulated: Pod, original: Pod, delays: PodDelays) -> Pod:
     """Returns a pod of `simulated_pod` with the delays that the `original` and the node's settings demand."""
     assert simulated.metadata and simulated.spec and original.spec
-    defaults = {STARTUP: str(delays.startup_s), SHUTDOWN: str(delays.shutdown_s)}
-    annotations = defaults | (simulated.metadata.annotations or {})
+    annotations = _annotations_with_delays(simulated, delays)
     originals = {each.name: each for each in (*(original.spec.initContainers or ()), *original.spec.containers)}
     sidecars = {each.name for each in original.spec.initContainers or () if is_sidecar(each)}
     endings_s = _ending_seconds(original, annotations)
@@ -57,6 +56,19 @@ def with_delays(simulated: Pod, original: Pod, delays: PodDelays) -> Pod:
         containers=[delayed(each) for each in simulated.spec.containers],
     )
     return replace(simulated, metadata=replace(simulated.metadata, annotations=annotations), spec=spec)
+
+
+def pod_ending_seconds(pod: Pod, delays: PodDelays) -> int:
+    """Returns how long a running pod takes to end after its deletion."""
+    assert pod.spec
+    seconds = _ending_seconds(pod, _annotations_with_delays(pod, delays))
+    sidecars_s = sum(seconds[each.name] for each in pod.spec.initContainers or () if is_sidecar(each))
+    return max(seconds[each.name] for each in pod.spec.containers) + sidecars_s
+
+
+def _annotations_with_delays(pod: Pod, delays: PodDelays) -> dict[str, str]:
+    assert pod.metadata
+    return {STARTUP: str(delays.startup_s), SHUTDOWN: str(delays.shutdown_s)} | (pod.metadata.annotations or {})
 
 
 def _with_start_delay(container: Container, original: Container, annotations: Mapping[str, str]) -> Container:

@@ -48,6 +48,11 @@ class SimulatedLauncher(PodLauncher, frozen=True):
                 message = f'MountVolume.SetUp failed for volume "{volume.name}": {error}'
                 raise self._report_mount_failure(pod, volumes.VolumeError(message)) from error
 
+    async def adopt_volumes(self, pod: Pod) -> None:
+        """Keeps the volumes of a copied pod attached until they are released. Raises LaunchError and StatusError."""
+        if self.attachments and (claimed := await self._read_claimed_volumes(pod)):
+            await self.attachments.adopt(pod.metadata.uid, [claim.volume for claim in claimed.values()])
+
     async def release_volumes(self, uid: str) -> None:
         """Lets the pod's volumes be detached. Raises LaunchError."""
         if self.attachments:

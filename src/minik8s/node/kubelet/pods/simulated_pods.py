@@ -23,6 +23,7 @@ from minik8s.api.core_v1 import (
     Probe,
     Volume,
 )
+from minik8s.api.nodes.simulation import READY_IN_SOURCE
 
 READY_AFTER = "fake.minik8s.io/ready-after-seconds"  # the runtime rejects values that are not numbers
 MISSING = "fake.minik8s.io/missing"
@@ -60,6 +61,21 @@ def simulated_pod(pod: Pod, *, missing: str = "", completion: str = "", is_short
     )
     pod = replace(pod, spec=_with_optional_references(spec) if ignores_missing_references(pod) else spec)
     return without_api_access_volumes(pod) if is_short else pod
+
+
+def without_machine_requirements(pod: Pod) -> Pod:
+    """Returns the pod without what only the machines, images and controllers of a copied cluster could provide."""
+    assert pod.spec is not None
+    spec = replace(
+        pod.spec,
+        os=None,
+        runtimeClassName=None,
+        securityContext=None,
+        readinessGates=[gate for gate in pod.spec.readinessGates or () if gate.conditionType == READY_IN_SOURCE],
+        containers=[replace(each, securityContext=None) for each in pod.spec.containers],
+        initContainers=[replace(each, securityContext=None) for each in pod.spec.initContainers or ()],
+    )
+    return replace(pod, spec=spec)
 
 
 def container_annotation(annotations: Mapping[str, str], container: str, name: str) -> str:

@@ -5,7 +5,7 @@ Logs are served here, streams by streams.py, metrics by stats.py. authorization.
 
 import os
 import ssl
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Container, Mapping, Sequence
 from contextlib import aclosing
 from datetime import datetime
 from pathlib import Path
@@ -45,7 +45,7 @@ class KubeletHttpServer:
     """The HTTPS server of one node's kubelet.
 
     `find` returns a pod of this node by namespace and name, `pods` all of them. `component_logs` contains the logs of
-    component pods by uid.
+    component pods by uid. `copied_pods` has the UIDs of pods that are copied from another cluster.
     """
 
     def __init__(
@@ -59,7 +59,9 @@ class KubeletHttpServer:
         clock: Clock,
         component_logs: Mapping[str, Path] = MappingProxyType({}),
         serves_system_logs: bool = True,
+        copied_pods: Container[str] = (),
     ) -> None:
+        self._copied_pods = copied_pods
         self._cri = cri
         self._find = find
         self._pods = pods
@@ -68,7 +70,7 @@ class KubeletHttpServer:
         self._stats = stats
         self._component_logs = component_logs
         self._has_system_logs = serves_system_logs and SYSTEM_LOGS.is_dir()
-        self._streams = KubeletStreamHandler(cri, find, component_logs)
+        self._streams = KubeletStreamHandler(cri, find, component_logs, copied_pods)
 
     async def start(
         self, host: str, port: int, context: ssl.SSLContext, router: KubeletRouter | None = None
@@ -135,6 +137,12 @@ class KubeletHttpServer:
                 return uid in self._component_logs
 
             return await _send_log(request, stream_log(component_log, replace(selection, is_plain=True), exists))
+        if uid in self._copied_pods:
+
+            async def is_copied() -> bool:
+                return uid in self._copied_pods
+
+            return await _send_log(request, stream_simulated_log(self._clock.now_s(), selection, is_copied))
         view = await self._find_container_attempt(pod, container_name, previous=_query_flag(request, "previous"))
 
         async def is_running() -> bool:

@@ -30,12 +30,18 @@ Locate = Callable[[web.Request], Awaitable[str]]
 class KubeletStreamHandler:
     """Serves the streaming requests of one node.
 
-    `find` returns a pod of this node by namespace and name. `component_pods` contains the uids of component pods.
+    `find` returns a pod of this node by namespace and name. `component_pods` contains the uids of component pods,
+    and `copied_pods` those of pods that are copied from another cluster.
     """
 
     def __init__(
-        self, cri: CriClient, find: Callable[[str, str], Pod | None], component_pods: Container[str] = ()
+        self,
+        cri: CriClient,
+        find: Callable[[str, str], Pod | None],
+        component_pods: Container[str] = (),
+        copied_pods: Container[str] = (),
     ) -> None:
+        self._copied_pods = copied_pods
         self._cri = cri
         self._find = find
         self._component_pods = component_pods
@@ -87,6 +93,9 @@ class KubeletStreamHandler:
         if pod.metadata.uid in self._component_pods:
             # Without a colon and a space: kubectl would read the text as YAML, and print nothing.
             why = f"{pod.metadata.name} is a process of this machine and not a container, so it has no streams"
+            raise CriError("FAILED_PRECONDITION", why)
+        if pod.metadata.uid in self._copied_pods:
+            why = f"{pod.metadata.name} is copied from another cluster and runs no program, so it has no streams"
             raise CriError("FAILED_PRECONDITION", why)
         return pod
 

@@ -1,0 +1,84 @@
+"""Gives the nodes, pods and Services of a plan their addresses in a cluster, and computes the EndpointSlices. Pure.
+
+The slices have to exist from the start. Without them every webhook fails, and one may refuse the first slice.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator
+from ipaddress import IPv4Address, IPv4Network
+
+import msgspec
+
+from minik8s.api.core_v1 import Pod, Service
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster_copy.copy_plan import CopyPlan
+from minik8s.cluster_copy.documents import labels_of, name_of, namespace_of, node_of, selects
+from minik8s.cluster_copy.errors import CopyError
+from minik8s.cluster_copy.sources.contents import Document
+from minik8s.control.controllers.network.endpoint_hints import ZONE
+from minik8s.control.controllers.network.endpointslice import plan_slices
+
+_FIRST_POD = IPv4Address("240.0.0.1")  # reserved, and outside of the ranges from which new pods get theirs
+_RESERVED_SERVICE_ADDRESSES = 256
+_KUBELET_PORT = 10250
+
+
+def addressed_objects(plan: CopyPlan, cluster: Cluster) -> list[Document]:
+    """Return the objects of a plan with addresses. The plan is not changed. Raises CopyError."""
+    nodes, pods, services = (plan.of_kind(kind) for kind in ("Node", "Pod", "Service"))
+    replaced = {id(each) for each in (*nodes, *pods, *services)}
+    node_addresses = dict(zip(map(name_of, nodes), map(str, IPv4Network(cluster.node_cidrs).hosts()), strict=False))
+    pod_ranges = IPv4Network(cluster.pod_cidr).subnets(new_prefix=cluster.node_cidr_mask_size)
+    service_range = IPv4Network(cluster.service_cidr)
+    if len(services) > (most := service_range.num_addresses - 2 * _RESERVED_SERVICE_ADDRESSES):
+        raise CopyError(f"the source has {len(services)} Services, and a copy can have {most}")
+    nodes = [_node_with(node, node_addresses[name_of(node)], str(next(pod_ranges))) for node in nodes]
+    pods = [_pod_with(pod, node_addresses.get(node_of(pod)), str(_FIRST_POD + i)) for i, pod in enumerate(pods)]
+    services = [
+        _service_with(each, str(service_range[_RESERVED_SERVICE_ADDRESSES + i])) for i, each in enumerate(services)
+    ]
+    others = [each for each in plan.objects if id(each) not in replaced]
+    return [*others, *nodes, *pods, *services, *_endpoint_slices(services, pods, nodes)]
+
+
+def _node_with(node: Document, address: str, pod_range: str) -> Document:
+    addresses = [{"type": "InternalIP", "address": address}, {"type": "Hostname", "address": name_of(node)}]
+    status = {"addresses": addresses, "daemonEndpoints": {"kubeletEndpoint": {"Port": _KUBELET_PORT}}}
+    return node | {
+        "spec": node["spec"] | {"podCIDR": pod_range, "podCIDRs": [pod_range]},
+        "status": node["status"] | status,
+    }
+
+
+def _pod_with(pod: Document, node_address: str | None, address: str) -> Document:
+    status = {name: value for name, value in pod["status"].items() if name != "podIP"}
+    if node_address:
+        status |= {"hostIP": node_address, "hostIPs": [{"ip": node_address}]}
+        address = node_address if pod["spec"].get("hostNetwork") else address
+        status |= {"podIP": address, "podIPs": [{"ip": address}]} if "podIP" in pod["status"] else {}
+    return pod | {"status": status}
+
+
+def _service_with(service: Document, address: str) -> Document:
+    spec = service["spec"]
+    if spec["type"] == "ExternalName":
+        return service
+    address = spec.get("clusterIP", address)  # It stays headless.
+    addresses = {"clusterIP": address, "clusterIPs": [address], "ipFamilies": ["IPv4"], "ipFamilyPolicy": "SingleStack"}
+    return service | {"spec": spec | addresses}
+
+
+def _endpoint_slices(services: list[Document], pods: list[Document], nodes: list[Document]) -> Iterator[Document]:
+    zones = {name_of(node): labels_of(node).get(ZONE, "") for node in nodes}
+    by_label: defaultdict[tuple[str, str, str], list[Document]] = defaultdict(list)
+    for pod in pods:
+        for key, value in labels_of(pod).items():
+            by_label[namespace_of(pod), key, value].append(pod)
+    for service in services:
+        selector = service["spec"].get("selector")
+        if not selector or service["spec"]["type"] == "ExternalName":
+            continue
+        candidates = min((by_label[namespace_of(service), key, value] for key, value in selector.items()), key=len)
+        selected = [msgspec.convert(pod, Pod) for pod in candidates if selects(selector, pod)]
+        for document in plan_slices(msgspec.convert(service, Service), selected, (), zones).create:
+            yield {"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice"} | document

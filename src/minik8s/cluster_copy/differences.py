@@ -1,0 +1,48 @@
+"""Compares a running copy with its plan: its nodes, its pods and its budgets. Pure."""
+
+from collections.abc import Callable, Iterable, Iterator
+
+from minik8s.cluster_copy.copy_plan import CopyNote, CopyPlan, note_on
+from minik8s.cluster_copy.documents import is_ready, is_terminating, node_of
+from minik8s.cluster_copy.sources.contents import Document
+
+
+def differences(plan: CopyPlan, kind: str, objects: Iterable[Document]) -> Iterator[CopyNote]:
+    """Yield a note for each object of a kind in `COMPARED_KINDS` that is not as in the source."""
+    planned = {each["metadata"]["uid"]: each for each in plan.of_kind(kind)}
+    for document in objects:
+        before = planned.pop(document["metadata"]["uid"], None)
+        reason = "it is new" if before is None else _COMPARISONS[kind](before, document)
+        if reason:
+            yield note_on(document | {"kind": kind}, reason)
+    yield from (note_on(each, "it was deleted") for each in planned.values())
+
+
+def _readiness_difference(before: Document, after: Document) -> str:
+    if is_ready(before) == is_ready(after):
+        return ""
+    return "it has become ready" if is_ready(after) else "it is no longer ready"
+
+
+def _pod_difference(before: Document, after: Document) -> str:
+    if node_of(before) != node_of(after):
+        return "it was scheduled"
+    return "it was deleted" if is_terminating(after) != is_terminating(before) else _readiness_difference(before, after)
+
+
+def _budget_difference(before: Document, after: Document) -> str:
+    was, now = (each["status"].get("disruptionsAllowed", 0) for each in (before, after))
+    return f"it allows {now} evictions instead of {was}" if was != now else ""
+
+
+_COMPARISONS: dict[str, Callable[[Document, Document], str]] = {
+    "Node": _readiness_difference,
+    "Pod": _pod_difference,
+    "PodDisruptionBudget": _budget_difference,
+}
+COMPARED_KINDS = {
+    "Node": "/api/v1/nodes",
+    "Pod": "/api/v1/pods",
+    "PodDisruptionBudget": "/apis/policy/v1/poddisruptionbudgets",
+}
+"""The kinds that are compared, each with the path of its list."""

@@ -1,0 +1,16 @@
+"""Removes the references to owners that a copy does not have. The garbage collector would delete their dependents."""
+
+from minik8s.cluster_copy.draft import BUILT_IN_KINDS, CopyDraft
+from minik8s.cluster_copy.sources.contents import kind_of
+
+
+def remove_dangling_owner_references(draft: CopyDraft) -> None:
+    """Remove them. References to unknown kinds stay, as the garbage collector assumes that such owners exist."""
+    known_kinds = {*BUILT_IN_KINDS.values(), *draft.definitions()}
+    for document in draft:
+        references = document["metadata"].get("ownerReferences", ())
+        kept = [each for each in references if kind_of(each) not in known_kinds or draft.owner(document, each)]
+        if len(kept) < len(references):
+            del document["metadata"]["ownerReferences"]
+            document["metadata"] |= {"ownerReferences": kept} if kept else {}
+            draft.note_change(document, "the reference to an owner is removed that the copy does not have")

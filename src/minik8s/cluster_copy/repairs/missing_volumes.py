@@ -1,0 +1,71 @@
+"""Invents the claims that started pods use, and the volumes of bound claims, if the source does not have them."""
+
+from minik8s.api.nodes.simulation import DISKS
+from minik8s.api.volumes.volume_matching import BIND_COMPLETED
+from minik8s.cluster_copy.documents import claim_names_of, has_ended, name_of, namespace_of, node_of, phase_of
+from minik8s.cluster_copy.draft import CopyDraft
+from minik8s.cluster_copy.sources.contents import Document
+
+_UNKNOWN_VOLUME: Document = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteMany"]}
+
+
+def invent_missing_volumes(draft: CopyDraft) -> None:
+    """Invent claims and volumes. An invented volume can be used on every node, so it causes no finding."""
+    volumes = {_claim_key(each): each for each in draft.of_kind("PersistentVolume")}
+    for pod in draft.of_kind("Pod"):
+        namespace = namespace_of(pod)
+        for name in claim_names_of(pod) if node_of(pod) and not has_ended(pod) else ():
+            if not draft.get("PersistentVolumeClaim", name, namespace):
+                draft.invent(_claim_for(pod, name, volumes.get((namespace, name))), "a pod uses it")
+    for claim in draft.of_kind("PersistentVolumeClaim"):
+        if phase_of(claim) == "Bound" and not draft.get("PersistentVolume", claim["spec"].get("volumeName", "")):
+            draft.invent(_volume_for(claim), "a claim is bound to it. Its zone is not known, so any node can use it")
+
+
+def _claim_key(volume: Document) -> tuple[str, str]:
+    reference = volume["spec"].get("claimRef", {})
+    return reference.get("namespace", ""), reference.get("name", "")
+
+
+def _claim_for(pod: Document, name: str, volume: Document | None) -> Document:
+    namespace, of_volume = namespace_of(pod), volume["spec"] if volume else _UNKNOWN_VOLUME
+    is_device = any(
+        each.get("persistentVolumeClaim", {}).get("claimName") == name and device["name"] == each["name"]
+        for each in pod["spec"]["volumes"]
+        for container in pod["spec"]["containers"]
+        for device in container.get("volumeDevices", ())
+    )
+    spec = {
+        "accessModes": of_volume["accessModes"],
+        "resources": {"requests": of_volume["capacity"]},
+        "storageClassName": of_volume.get("storageClassName", ""),
+        "volumeMode": "Block" if is_device else "Filesystem",
+        "volumeName": name_of(volume) if volume else f"{namespace}.{name}"[:253].rstrip("-."),
+    }
+    uid = of_volume.get("claimRef", {}).get("uid") if volume else None
+    return {
+        "apiVersion": "v1",
+        "kind": "PersistentVolumeClaim",
+        "metadata": {"name": name, "namespace": namespace, "uid": uid, "annotations": {BIND_COMPLETED: "yes"}},
+        "spec": spec,
+        "status": {"phase": "Bound", "accessModes": of_volume["accessModes"], "capacity": of_volume["capacity"]},
+    }
+
+
+def _volume_for(claim: Document) -> Document:
+    spec, name = claim["spec"], claim["spec"].get("volumeName", "")
+    identity = {field: claim["metadata"][field] for field in ("namespace", "name", "uid")}
+    return {
+        "apiVersion": "v1",
+        "kind": "PersistentVolume",
+        "metadata": {"name": name},
+        "spec": {
+            "capacity": claim["status"].get("capacity") or spec["resources"]["requests"],
+            "accessModes": spec["accessModes"],
+            "storageClassName": spec.get("storageClassName"),
+            "volumeMode": spec.get("volumeMode"),
+            "claimRef": {"apiVersion": "v1", "kind": "PersistentVolumeClaim"} | identity,
+            "csi": {"driver": DISKS, "volumeHandle": name},
+        },
+        "status": {"phase": "Bound"},
+    }

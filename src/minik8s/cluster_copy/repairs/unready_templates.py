@@ -1,0 +1,37 @@
+"""Keeps a broken workload broken: if no pod of a template was ready, its new pods do not become ready either.
+
+Otherwise an eviction would heal a pod that crashes, and a stuck rollout would continue.
+"""
+
+from minik8s.api.nodes.simulation import READY_IN_SOURCE
+from minik8s.cluster_copy.documents import controller_of, is_active, is_ready, labels_of, node_of
+from minik8s.cluster_copy.draft import CopyDraft
+from minik8s.cluster_copy.sources.contents import Document
+
+
+def keep_templates_unready(draft: CopyDraft) -> None:
+    """Add a readiness gate to such templates."""
+    pods_by_owner = draft.by_controller("Pod")
+    for kind in ("ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet"):
+        for workload in draft.of_kind(kind):
+            pods = [pod for pod in pods_by_owner[workload["metadata"]["uid"]] if is_active(pod)]
+            if any(map(is_ready, pods)) or not any(_is_on_ready_node(draft, pod) for pod in pods):
+                continue
+            reference = controller_of(workload)
+            owner = draft.owner(workload, reference) if reference and reference["kind"] == "Deployment" else None
+            is_current = owner is not None and _has_same_template(owner, workload)
+            for each in (workload, owner) if owner and is_current else (workload,):
+                gates = each["spec"]["template"]["spec"].setdefault("readinessGates", [])
+                gates.append({"conditionType": READY_IN_SOURCE})
+            draft.note_change(owner or workload, "no pod of its template was ready, so new ones do not become ready")
+
+
+def _is_on_ready_node(draft: CopyDraft, pod: Document) -> bool:
+    node = draft.get("Node", node_of(pod))
+    return node is not None and is_ready(node)
+
+
+def _has_same_template(deployment: Document, replicaset: Document) -> bool:
+    first, second = deployment["spec"].get("template", {}), replicaset["spec"]["template"]
+    labels = {key: value for key, value in labels_of(second).items() if key != "pod-template-hash"}
+    return first == second | {"metadata": second["metadata"] | {"labels": labels}}

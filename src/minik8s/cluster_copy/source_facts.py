@@ -1,0 +1,51 @@
+"""Finds out what a copy cannot imitate, or does not know, so that a verdict can say what it depends on. Pure."""
+
+from minik8s.cluster_copy.documents import annotations_of, controller_of, is_active, labels_of, name_of, namespace_of
+from minik8s.cluster_copy.draft import BUILT_IN_KINDS, CopyDraft
+from minik8s.cluster_copy.sources.contents import SourceKind, kind_of
+
+_DECIDING_KINDS = (
+    *("Node", "Pod", "Deployment", "StatefulSet", "DaemonSet", "PodDisruptionBudget", "Service", "ResourceQuota"),
+    *("PersistentVolumeClaim", "PersistentVolume", "MutatingWebhookConfiguration", "ValidatingWebhookConfiguration"),
+)
+_KARPENTER, _CLUSTER_AUTOSCALER = "Karpenter", "Cluster Autoscaler"
+
+
+def missing_kinds(draft: CopyDraft) -> tuple[SourceKind, ...]:
+    """Return the deciding kinds that could not be read, or that the source neither has nor is known to lack."""
+    return tuple(
+        BUILT_IN_KINDS[kind]
+        for kind in _DECIDING_KINDS
+        if BUILT_IN_KINDS[kind] in draft.source.unreadable_kinds or not (draft.of_kind(kind) or draft.is_complete(kind))
+    )
+
+
+def node_autoscaler(draft: CopyDraft) -> str:
+    """Return the name of the program that adds nodes; "" if there is no sign of one.
+
+    In managed clusters it has no pod. Then only its status, or its marks on nodes, show it.
+    """
+    nodes = draft.of_kind("Node")
+    keys = {key for node in nodes for key in (*labels_of(node), *annotations_of(node))}
+    keys |= {taint["key"] for node in nodes for taint in node["spec"].get("taints", ())}
+    pods = filter(is_active, draft.of_kind("Pod"))
+    images = {each.get("image", "").split(":")[0] for pod in pods for each in pod["spec"]["containers"]}
+    if any(key.startswith("karpenter.sh/") for key in keys) or any("karpenter" in image for image in images):
+        return _KARPENTER
+    signs = (
+        any(key.startswith("cluster-autoscaler.kubernetes.io/") or key.endswith("ClusterAutoscaler") for key in keys),
+        any(image.endswith("/cluster-autoscaler") for image in images),
+        any(name_of(each) == "cluster-autoscaler-status" for each in draft.of_kind("ConfigMap")),
+        bool(draft.of_kind(SourceKind("autoscaling.openshift.io", "ClusterAutoscaler"))),
+    )
+    return _CLUSTER_AUTOSCALER if any(signs) else ""
+
+
+def operator_pods(draft: CopyDraft) -> dict[tuple[str, str], str]:
+    """Return the pods that only an operator would replace, each with the kind of its owner."""
+    built_in = set(BUILT_IN_KINDS.values())
+    return {
+        (namespace_of(pod), name_of(pod)): owner["kind"]
+        for pod in filter(is_active, draft.of_kind("Pod"))
+        if (owner := controller_of(pod)) and kind_of(owner) not in built_in
+    }

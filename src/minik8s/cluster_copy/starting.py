@@ -1,0 +1,90 @@
+"""Starts the cluster of a plan, and waits until it is at rest. `minik8s up --from` and `Cluster.copy_of` call it."""
+
+from collections.abc import Iterable
+from contextlib import closing, suppress
+from pathlib import Path
+from time import monotonic, sleep
+
+from msgspec.structs import replace
+
+from minik8s.cluster.clients.api import ApiClient
+from minik8s.cluster.clients.health import check_readyz
+from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.cluster.directory.cluster import NODES_PER_PROCESS, Cluster
+from minik8s.cluster.directory.requested_settings import RequestedSettings
+from minik8s.cluster.faults.clock_skip import ClusterClock
+from minik8s.cluster.processes.supervisor_state import read_state
+from minik8s.cluster_copy.copy_plan import CopyNote, CopyPlan
+from minik8s.cluster_copy.differences import COMPARED_KINDS, differences
+from minik8s.cluster_copy.errors import CopyError
+
+_REQUEST_S, _BUSY_S_MAX = 120.0, 180.0
+_LOOK_EVERY_S, _IDLE_LOOKS = 0.03, 12
+_SKIP_S, _SKIPS_MAX = 35.0, 20  # In each step, the pods that were created in the last one become ready.
+
+
+def copy_settings(plan: CopyPlan, settings: RequestedSettings) -> RequestedSettings:
+    """Return the settings of the cluster for a plan. Raises CopyError."""
+    nodes = len(plan.of_kind("Node"))
+    if nodes > NODES_PER_PROCESS:
+        raise CopyError(f"the source has {nodes} nodes, and a copy can have {NODES_PER_PROCESS}")
+    return replace(
+        settings,
+        stores=1,
+        apiservers=1,
+        nodes=0,
+        copied_nodes=nodes,
+        engine="fake",
+        simulation="realistic",
+        pod_lifecycle=settings.pod_lifecycle or "short",
+        no_cloud=True,
+        links=True,
+        is_compact=True,
+    )
+
+
+def wait_until_at_rest(plan: CopyPlan, cluster: Cluster, directory: Path) -> list[CopyNote]:
+    """Let the controllers of a new copy finish, and return how it then differs from its source. Raises CopyError."""
+    identity = ClusterCertificates(cluster, directory / "pki").admin_identity()
+    with closing(ApiClient(cluster.api_url, identity, keep_alive=True)) as api:
+        found: list[CopyNote] = []
+        revision = _wait_until_idle(api, cluster, directory)
+        for _ in range(_SKIPS_MAX):
+            before, found = found, _current_differences(plan, api)
+            if found == before:
+                break
+            ClusterClock(cluster, directory).skip(_SKIP_S)
+            revision_before, revision = revision, _wait_until_idle(api, cluster, directory)
+            if revision == revision_before:
+                break
+        return found
+
+
+def _current_differences(plan: CopyPlan, api: ApiClient) -> list[CopyNote]:
+    lists = ((kind, api.get(path, _REQUEST_S)["items"]) for kind, path in COMPARED_KINDS.items())
+    return [note for kind, objects in lists for note in differences(plan, kind, objects)]
+
+
+def _wait_until_idle(api: ApiClient, cluster: Cluster, directory: Path) -> str:
+    """Wait until no component works or waits for a CPU, and nothing is written. Returns the store's revision."""
+    deadline_s, revision = monotonic() + _BUSY_S_MAX, ""
+    while monotonic() < deadline_s:
+        state = read_state(directory)
+        pids = {task.process.pid for task in state.tasks if task.process} if state else set()
+        busy_looks = 0
+        for _ in range(_IDLE_LOOKS):
+            sleep(_LOOK_EVERY_S)
+            busy_looks += _is_any_runnable(pids)
+        before, revision = revision, api.get("/api/v1/namespaces?limit=1", _REQUEST_S)["metadata"]["resourceVersion"]
+        ports = (cluster.ports[f"{name}/health"] for name in ("controllers", "scheduler"))
+        if before == revision and busy_looks <= _IDLE_LOOKS // 3 and all(check_readyz(port) == "ok" for port in ports):
+            return revision
+    raise CopyError(f"the copy does not come to rest: its controllers still work after {_BUSY_S_MAX:g} s")
+
+
+def _is_any_runnable(pids: Iterable[int]) -> bool:
+    for pid in pids:
+        with suppress(OSError):
+            if Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].startswith("R"):
+                return True
+    return False

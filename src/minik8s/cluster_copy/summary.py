@@ -1,0 +1,82 @@
+"""Describes a copy for its user: what was copied, invented, changed and left out, and what was broken. Pure."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+
+from minik8s.cluster_copy.copy_plan import OWN_OBJECT, CopyNote, CopyPlan
+
+_EXAMPLES, _GROUPS_MAX = 2, 12
+_KINDS_MAX = 3  # If more kinds have the same reason, they share a line.
+
+
+def summary_lines(plan: CopyPlan, differences: Sequence[CopyNote]) -> Iterator[str]:
+    """Yield the lines that `minik8s up --from` prints. `differences` are those of the copy at rest."""
+    source = plan.source
+    nodes, pods = (_count(len(plan.of_kind(kind)), kind.lower()) for kind in ("Node", "Pod"))
+    facts = [f"Kubernetes {source.kubernetes_version}"] if source.kubernetes_version else []
+    facts += [f"{source.taken_at:%Y-%m-%d %H:%M} UTC"] if source.taken_at else []
+    yield f"Copied {nodes} and {pods} from {source.description}{f' ({_join(facts)})' if facts else ''}."
+    if not differences:
+        yield "The copy is at rest. Its controllers have changed no node, no pod and no budget."
+    yield from source.notes
+    if plan.missing_kinds:
+        yield f"The source does not tell about these kinds: {_join([kind.name for kind in plan.missing_kinds])}."
+    for kind, reason in source.unreadable_kinds.items():
+        yield f"{kind} could not be read: {reason}."
+    if plan.node_autoscaler:
+        yield f"The source has {plan.node_autoscaler}, which adds nodes. The copy does not."
+    if plan.operator_pods:
+        yield f"Operators control {_count(len(plan.operator_pods), 'pod')}, which the copy does not replace."
+    yield from _section("Different from the source", differences)
+    yield from _section("Already broken in the source", plan.already_broken)
+    yield from _section("Invented", plan.invented)
+    yield from _section("Changed", plan.changed)
+    yield from _section("Left out", [note for note in plan.left_out if note.reason != OWN_OBJECT])
+    yield from _section("Skipped", [CopyNote("place", "", each.place, each.reason) for each in source.skipped])
+
+
+def grouped_lines(notes: Sequence[CopyNote]) -> list[str]:
+    """Return a line for the objects that have the same reason. The largest groups come first."""
+    by_reason: defaultdict[str, list[CopyNote]] = defaultdict(list)
+    for note in notes:
+        by_reason[note.reason].append(note)
+    groups = [group for each in by_reason.values() for group in _split_by_kind(each)]
+    return [_group_line(group) for group in sorted(groups, key=len, reverse=True)]
+
+
+def _split_by_kind(notes: list[CopyNote]) -> list[list[CopyNote]]:
+    kinds = dict.fromkeys(note.kind for note in notes)
+    return [notes] if len(kinds) > _KINDS_MAX else [[note for note in notes if note.kind == kind] for kind in kinds]
+
+
+def _section(title: str, notes: Sequence[CopyNote]) -> Iterator[str]:
+    if lines := grouped_lines(notes):
+        yield from ("", f"{title}:", *(f"  {line}" for line in lines[:_GROUPS_MAX]))
+        if lines[_GROUPS_MAX:]:
+            yield f"  There are {len(lines) - _GROUPS_MAX} further reasons."
+
+
+def _group_line(notes: list[CopyNote]) -> str:
+    kinds = list(dict.fromkeys(note.kind for note in notes))
+    if len(notes) == 1:
+        return _printable(f"{kinds[0]} {notes[0].qualified_name}: {notes[0].reason}")
+    names = [note.qualified_name if len(kinds) == 1 else f"{note.kind} {note.qualified_name}" for note in notes]
+    examples = _join(names[:_EXAMPLES] + ["…"] * bool(names[_EXAMPLES:]))
+    subject = _count(len(notes), kinds[0] if len(kinds) == 1 else "object")
+    return _printable(f"{subject} ({examples}): {notes[0].reason}")
+
+
+def _printable(text: str) -> str:
+    return "".join(each if each.isprintable() else "?" for each in text)
+
+
+def _join(words: Sequence[str]) -> str:
+    return ", ".join(words)
+
+
+def _count(number: int, noun: str) -> str:
+    if number == 1 or noun == "Endpoints":
+        return f"{number} {noun}"
+    if noun.endswith("cy"):
+        return f"{number} {noun[:-1]}ies"
+    return f"{number} {noun}{'es' if noun.endswith('s') else 's'}"
