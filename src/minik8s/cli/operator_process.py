@@ -46,9 +46,8 @@ def install_operator(directory: Path, installation: InstallationPlan, report: Ca
         if installation.containers:
             with suppress(KubectlError):  # Without a program, they would refuse requests.
                 apply_objects.delete_webhooks(cluster, installation)
-        redactor = build_cluster_secret_redactor(
-            cluster.record, directory
-        )  # The error quotes the program's log, or a manifest.
+        # The error quotes the program's log, or a manifest.
+        redactor = build_cluster_secret_redactor(cluster.record, directory)
         redactor.remember_secret_values(installation.documents)
         text = redactor.redact_text(str(error))
         raise click.ClickException(f"the cluster runs, but the operator does not: {text}") from error

@@ -277,9 +277,8 @@ def command(
             file.save(click.get_current_context())
             click.echo(f"wrote {file.path}", err=True)
         try:
-            with sweep.secrets.redact_errors(
-                InstallError, KubectlError
-            ):  # They quote the program's log, or a manifest.
+            # These errors quote the program's log, or a manifest.
+            with sweep.secrets.redact_errors(InstallError, KubectlError):
                 result = sweep.run()
         except KeyboardInterrupt:
             click.echo("interrupted before the first disturbance", err=True)

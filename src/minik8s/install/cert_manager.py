@@ -89,9 +89,8 @@ def _issue_all(documents: Sequence[Document], namespace: str, issue: Issue) -> d
     def issue_once(certificate: Document, depth: int) -> IssuedCertificate:
         place = namespace_and_name(certificate, namespace)
         if place not in issued:
-            authority = (
-                _signing_certificate(certificate, own, namespace) if depth else None
-            )  # Issuers may form a cycle.
+            # Issuers may form a cycle.
+            authority = _signing_certificate(certificate, own, namespace) if depth else None
             signer = issue_once(authority, depth - 1) if authority else None
             issued[place] = issue(".".join(place), certificate["spec"], signer)
         return issued[place]

@@ -250,9 +250,8 @@ class Sweep:
             self._selected_disturbances(undisturbed) if self.only else self._possible_disturbances(undisturbed, learned)
         )
         if self._is_full_sweep:
-            planned += [
-                each for each in self.first if self.has_changes and each.kind in SPEC_KINDS
-            ]  # These are shrunk.
+            # These are shrunk.
+            planned += [each for each in self.first if self.has_changes and each.kind in SPEC_KINDS]
             self.result.judged = {*self.first} - {*planned}  # The programs do not make these requests any more.
         if self.budget_s < inf:
             specs = [each for each in planned if each.kind in SPEC_KINDS]  # They are in this order already.

@@ -121,9 +121,8 @@ class Cluster(FaultInjection):
         name = f"test-{ids.random_name_suffix(ids.system_random(), 8)}"
         with ExitStack() as entered:
             directory = entered.enter_context(directory_for(name))
-            entered.callback(
-                warn_of_crashes, directory
-            )  # Runs after the cluster has stopped, before its logs are deleted.
+            # Runs after the cluster has stopped, before its logs are deleted.
+            entered.callback(warn_of_crashes, directory)
             kubectl_fork_server.prepare()  # A start leaves one core idle at first.
             settings = self._requested_settings(name, directory)
             launch, supervisor = self._start(

@@ -26,9 +26,8 @@ def directory_for(name: str) -> Iterator[Path]:
     with contextlib.ExitStack() as held:
         with lock_data_directory(home):
             _delete_abandoned_in(home)
-            held.callback(
-                _delete_owner_file, owner
-            )  # Also after an interruption before the cluster has begun to start.
+            # Also after an interruption before the cluster has begun to start.
+            held.callback(_delete_owner_file, owner)
             held.enter_context(hold_shared_lock(owner))
         with delete_at_exit(home / name):
             try:

@@ -10,13 +10,14 @@ from minik8s.api.encoding.duplicate_keys import ObjectWithDuplicateKeys
 from minik8s.kit.data.json_tree import count_keys_and_values
 
 _SURROGATE = re.compile(rb"\\u[dD]")
+# Escapes, and keys not directly followed by a colon.
 _ODD = (
     b"\\u",
     b" :",
     b"\t:",
     b"\n:",
     b"\r:",
-)  # escapes, and keys not directly followed by a colon
+)
 _decode = msgspec.json.Decoder().decode
 _EXPECTED = {  # Error messages of Python's decoder → those of Go's.
     "Expecting value": "looking for beginning of value",
@@ -39,9 +40,8 @@ def decode_json(body: bytes) -> tuple[Any, bool]:
     if not any(map(body.__contains__, _ODD)):
         try:
             tree = _decode(body)
-            if count_keys_and_values(tree)[0] == body.count(
-                b'":'
-            ):  # Otherwise a key is repeated, or a string looks like a key.
+            # If the counts differ, a key is repeated, or a string looks like a key.
+            if count_keys_and_values(tree)[0] == body.count(b'":'):
                 return tree, False
         except (msgspec.DecodeError, UnicodeDecodeError):
             pass  # The error messages are derived from those of Python's decoder.

@@ -55,9 +55,8 @@ class LoadBalancerConfig(DataclassCompatible, msgspec.Struct, frozen=True, kw_on
     backends: tuple[Address, ...]
     advertised: Address | None = None  # another address to listen on, for other machines
     grpc_listen: Address | None = None  # for gRPC clients of the API servers
-    grpc_backends: Mapping[Address, Address | None] = msgspec.field(
-        default_factory=dict
-    )  # gRPC addresses by REST address
+    # The gRPC address of each API server, by its REST address.
+    grpc_backends: Mapping[Address, Address | None] = msgspec.field(default_factory=dict)
     identity: Identity | None = None  # for health checks, and to read the addresses of all API servers
     follows: bool = True  # whether to read these addresses. Without it, or without identity: use only `backends`
     endpoint: Address | None = None  # the user's endpoint for the API servers

@@ -39,9 +39,8 @@ def release_mounts_and_cgroups(directory: Path) -> None:
     """Release mounts and disks below `directory`, and delete the cgroups of its containers. Raises OSError."""
     kernel.unmount_below(directory)  # The directory itself may be a mount of the user, and stays.
     loop_devices.detach_all(directory)
-    for name in _container_cgroup_names(
-        directory
-    ):  # Containers of kubelets without pod cgroups are directly below /minik8s.
+    # Containers of kubelets without pod cgroups are directly below /minik8s.
+    for name in _container_cgroup_names(directory):
         for cgroup in (*CGROUPS.glob(f"minik8s/{name}"), *CGROUPS.glob(f"*/minik8s/{name}")):
             with contextlib.suppress(OSError):
                 cgroup.rmdir()

@@ -268,9 +268,8 @@ class ApiServerCore:
             objects += initial_objects.default_flow_control_objects(now)
         if self.config.has_api_services and not self.cache.kind_cache(APISERVICES).entries:
             objects += initial_objects.local_api_service_objects(self.served, now)
-        await initial_objects.create_in_batches(
-            self.registry, objects, now, self._rng
-        )  # Another API server may be faster.
+        # Another API server may be faster.
+        await initial_objects.create_in_batches(self.registry, objects, now, self._rng)
 
     def _advertised_address(self) -> str:
         """The endpoint address for the Service `kubernetes`. Empty for a loopback address, unless these are allowed."""

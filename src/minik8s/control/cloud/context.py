@@ -17,9 +17,8 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
 
     provider: str = "local"
     cloud_config: str = ""  # the content of the provider's configuration file
-    instances: Mapping[str, str] = msgspec.field(
-        default_factory=dict
-    )  # provider local: node name → address, or two with a comma
+    # For the provider `local`: the address of each node by its name, or two addresses with a comma between them.
+    instances: Mapping[str, str] = msgspec.field(default_factory=dict)
     load_balancer_cidr: str = ""  # provider local: range of addresses; "": no load balancers
     has_local_routes: bool = False  # provider local: creates routes in this machine's kernel
     node_status_update_s: float = 300.0  # interval between updates of a node's addresses

@@ -336,9 +336,8 @@ class SchedulingAttemptRunner:
         if node:
             self._snapshot.unassume(info.uid)
             self._devices.release(info)
-            self._queue.on_cluster_change(
-                queueing_hints.ROOM
-            )  # Other pods may have been rejected for lack of these resources.
+            # Other pods may have been rejected for lack of these resources.
+            self._queue.on_cluster_change(queueing_hints.ROOM)
         self._meters.record_attempt("error", profile.name)
         message = f"binding rejected: {error.message}" if isinstance(error, StatusError) else str(error)
         self._emit_event(profile, info, WARNING, "FailedScheduling", message)

@@ -48,11 +48,12 @@ _FIRST = (
     *("CronJob", "PodDisruptionBudget"),
 )
 _LAST = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
+# Kinds whose names must not change.
 _FIXED = (
     "Namespace",
     "CustomResourceDefinition",
     "apiregistration.k8s.io/APIService",
-)  # kinds whose names must not change
+)
 
 
 def build(directory: str) -> list[Document]:

@@ -108,9 +108,8 @@ def mount(device: str, place: Path, options: Iterable[str] = ()) -> None:
         _run_program("e2fsck", "-f", "-p", device, good=(0, 1))
         _run_program("resize2fs", device, timeout_s=None)
     _run_program("mount", "-t", "ext4", "-o", ",".join([_OPTIONS, *options]), device, str(place))
-    _run_program(
-        "losetup", "--detach", device
-    )  # The kernel detaches it after the last unmount, whichever process does that.
+    # The kernel detaches it after the last unmount, whichever process does that.
+    _run_program("losetup", "--detach", device)
     if not was_mounted:
         place.chmod(0o777)
     with suppress(OSError):  # e2fsck creates it again when needed.

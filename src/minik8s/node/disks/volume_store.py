@@ -136,9 +136,8 @@ def consistent_disk_copy(file: Path) -> Iterator[Path]:
     with tempfile.TemporaryFile(dir=file.parent.parent) as target:
         copy = Path(f"/proc/{os.getpid()}/fd/{target.fileno()}")
         is_used = None
-        while is_used != (
-            is_used := bool(loop_devices.find_device(file))
-        ):  # A pod may have started to write during the first copy.
+        # A pod may have started to write during the first copy.
+        while is_used != (is_used := bool(loop_devices.find_device(file))):
             try:
                 loop_devices.snapshot_disk(file, copy)
             except OSError:

@@ -50,9 +50,8 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     has_pod_cgroups: bool = False  # create a cgroup for each pod below `kubepods`; needs root
     cgroup_parents: tuple[str, ...] = ()  # names of the cgroups that contain `kubepods`, the outermost first
     cgroup_driver: Driver = "cgroupfs"  # used if the runtime does not report its driver
-    rotated: Mapping[Path, CertificateSpec] = msgspec.field(
-        default_factory=dict
-    )  # certificates to renew: PEM files that also contain the key
+    # Certificates to renew: PEM files that also contain the key.
+    rotated: Mapping[Path, CertificateSpec] = msgspec.field(default_factory=dict)
     lease_duration_s: int = LEASE_DURATION_S  # of the node's Lease
     status_report_s: float = STATUS_S  # interval at which the node's status is sent if it does not change
     loads_certificate_lazily: bool = False  # the HTTPS server reads `identity` at its first connection

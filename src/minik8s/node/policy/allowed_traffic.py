@@ -63,9 +63,8 @@ class PolicyPeerResolver:
             pods, networks = self._resolve_peer_addresses(policy.metadata.namespace or "", peer_rules or ())
             peers = networks if peer_rules else None
             if not (is_ingress or peer_rules) and any(isinstance(port.port, str) for port in rule.ports or ()):
-                self._record_peer_selectors(
-                    ParsedLabelSelector(), ParsedLabelSelector()
-                )  # Any pod can have a port of that name.
+                # Any pod can have a port of that name.
+                self._record_peer_selectors(ParsedLabelSelector(), ParsedLabelSelector())
             servers = self.selected_pods(policy) if is_ingress else pods if peer_rules else self._pods
             if peers != ():
                 yield from _allowed_traffic_by_port(peers, rule.ports or (), servers)

@@ -61,9 +61,8 @@ class NftRuleset(msgspec.Struct, frozen=True):
     """The parts of the nftables table that depend on the Services."""
 
     chains: Mapping[str, Sequence[str]] = msgspec.field(default_factory=dict)
-    affinities: Mapping[str, int] = msgspec.field(
-        default_factory=dict
-    )  # sets of clients for session affinity, with their timeout in seconds
+    # Sets of clients for session affinity, with their timeout in seconds.
+    affinities: Mapping[str, int] = msgspec.field(default_factory=dict)
     elements: Mapping[str, Elements] = msgspec.field(default_factory=dict)  # of the fixed sets and maps
     table: str = TABLE
     ipv6: "NftRuleset | None" = None  # the other table; None: the cluster has no IPv6

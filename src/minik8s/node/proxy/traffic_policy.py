@@ -25,9 +25,8 @@ class ProxyNodeSets(msgspec.Struct, frozen=True):
     """The nodes that a proxy serves, and those that do not respond."""
 
     all: LocalNodesAndZones = msgspec.field(default_factory=LocalNodesAndZones)
-    node_ports: Mapping[str, LocalNodesAndZones] = msgspec.field(
-        default_factory=dict
-    )  # by address at which node ports are served
+    # The keys are the addresses at which node ports are served.
+    node_ports: Mapping[str, LocalNodesAndZones] = msgspec.field(default_factory=dict)
     silent: frozenset[str] = frozenset()
     """Other nodes that do not respond, or whose kubelets do not."""
     returning: frozenset[str] = frozenset()

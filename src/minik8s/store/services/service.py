@@ -74,9 +74,8 @@ class ServiceConfig(DataclassCompatible, msgspec.Struct, frozen=True):
 
     member_id: int
     cluster_id: int
-    members: Mapping[str, rpc_pb2.Member] = msgspec.field(
-        default_factory=dict
-    )  # the first ones: id and peerURLs by name
+    # The id and peerURLs of the initial members, by name.
+    members: Mapping[str, rpc_pb2.Member] = msgspec.field(default_factory=dict)
     token: str = ""  # of the cluster, for the ids of members to come
     request_bytes_max: int = 3 * 512 * 1024
     operations_max: int = 128  # in one list of a transaction

@@ -98,9 +98,8 @@ class Mvcc:
         self._batches: list[tuple[KeyVersion, ...]] = []
         self._first_batch = 2  # the revision of _batches[0]
         self._pending: list[KeyVersion] = []
-        self._unswept: deque[tuple[KeyVersion, ...]] = (
-            deque()
-        )  # compacted batches whose keys may have versions to delete
+        # Compacted batches whose keys may have versions to delete.
+        self._unswept: deque[tuple[KeyVersion, ...]] = deque()
         # The last count of a range at a past revision, for its next page: (end, revision) → (key, count).
         self._counts: BoundedCache[tuple[bytes, int], tuple[bytes, int]] = BoundedCache(_COUNTS_MAX)
 

@@ -242,9 +242,8 @@ def plan_disturbances(
         found += values_in_most_runs(
             [[*writes_as_disturbance_targets(run[0 if at_start else 1], names, is_at_start=at_start)] for run in runs]
         )
-    found.sort(
-        key=lambda moment: moment.verb != "create"
-    )  # An object that is late or missing explains more than a patch.
+    # An object that is late or missing explains more than a patch.
+    found.sort(key=lambda moment: moment.verb != "create")
     cached = {each.resource for run in runs for requests in run for each in requests if each.may_be_stale}
 
     def matters(kind: str, moment: DisturbanceTarget) -> bool:

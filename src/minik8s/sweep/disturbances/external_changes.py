@@ -124,9 +124,8 @@ class ObjectDeletionInjection(ExternalChangeInjection):
 
     def _provoke_reconciliation(self) -> str:
         """Make the programs reconcile all resources, and return a clause that says how."""
-        if self.run.undisturbed.is_kind_in_informer_cache(
-            self.target.kind
-        ):  # Such programs often filter changes of annotations.
+        # Such programs often filter changes of annotations.
+        if self.run.undisturbed.is_kind_in_informer_cache(self.target.kind):
             self.run.restart_programs()
             return "the program restarts"
         for each in self.run.undisturbed.primary_objects:

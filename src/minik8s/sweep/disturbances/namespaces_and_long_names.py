@@ -169,9 +169,8 @@ class LongResourceNameInjection(ExternalChangeInjection):
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
-        if (
-            len(undisturbed.primary_objects) == 1 and undisturbed.created_objects
-        ):  # Several may refer to each other by name.
+        # Several may refer to each other by name.
+        if len(undisturbed.primary_objects) == 1 and undisturbed.created_objects:
             yield Disturbance("long-name")
 
     def run_step(self, phase: int, step: Callable[[], None]) -> None:

@@ -153,9 +153,8 @@ def parse(document: Any, load: Callable[[str], Any], is_read: Callable[[str], bo
             configuration = plugin.configuration
             if configuration is None and plugin.path:
                 configuration = load(plugin.path)
-                if (
-                    configuration is None and plugin.name != "PodSecurity"
-                ):  # Only PodSecurity treats an empty file as no file.
+                # Only PodSecurity treats an empty file as no file.
+                if configuration is None and plugin.name != "PodSecurity":
                     configuration = {}
             configurations[plugin.name] = configuration
     return configurations

@@ -206,9 +206,8 @@ class FairQueueing:
 
     def _dispatch_if_loop_free(self) -> None:
         """Starts the next queued request if the event loop has time."""
-        if (
-            self.queued_count and not self._pace.has_spare_capacity()
-        ):  # A busy server comes here several times for each request.
+        # A busy server comes here several times for each request.
+        if self.queued_count and not self._pace.has_spare_capacity():
             asyncio.get_running_loop().call_soon(self._dispatch_if_loop_free)
             return
         self._is_turning = False

@@ -186,9 +186,8 @@ def _fields_owned_by_creator(new: Document, terms: FieldTrackingRules) -> FieldS
     return recursive_difference(fields, terms.ignored)
 
 
-_known: DocumentResultCache[FieldSet] = (
-    DocumentResultCache()
-)  # the fields of new objects, by their content without name and uid
+# The fields of new objects, by their content without name and uid.
+_known: DocumentResultCache[FieldSet] = DocumentResultCache()
 
 
 def _diff_against_empty_object(new: Document, terms: FieldTrackingRules) -> FieldSet:

@@ -248,6 +248,7 @@ def _compare_child(result: FieldDiff, element: str, node: Node, old: Any, new: A
 
 # Metadata fields that identify an object, and have no owner. As upstream's stripMeta.
 _ROOT_HIDDEN = ("apiVersion", "kind")
+# These are fields of metadata.
 IDENTITY = frozenset(
     (
         "clusterName",
@@ -260,7 +261,7 @@ IDENTITY = frozenset(
         "selfLink",
         "uid",
     )
-)  # of metadata
+)
 
 
 def root_topology(names: Callable[[], Mapping[str, Node]], metadata: Node, rest: Node | None = None) -> ObjectTopology:

@@ -84,9 +84,8 @@ def _change_from_event(resource: Resource, prefix: bytes, event, after: int, to:
     is_put = event.type == event.PUT
     is_new = is_put and kv.create_revision == revision
     if not is_new and not event.prev_kv.value:
-        raise revision_too_old_error(
-            after, to
-        )  # The previous value has been compacted, so it is unknown which selectors matched it.
+        # The previous value has been compacted, so it is unknown which selectors matched it.
+        raise revision_too_old_error(after, to)
     before = (
         None
         if is_new

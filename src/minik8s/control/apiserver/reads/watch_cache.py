@@ -311,9 +311,8 @@ class WatchCache:
             try:
                 await self._stream.request_progress()
             except StoreError as error:
-                log.debug(
-                    "progress request failed", error=str(error)
-                )  # `_apply_store_watch_events` sees the same failure.
+                # `_apply_store_watch_events` sees the same failure.
+                log.debug("progress request failed", error=str(error))
 
     async def _send_periodic_bookmarks(self) -> None:
         """Sends every watch a bookmark once a minute, so that clients can resume from a recent revision."""

@@ -68,10 +68,11 @@ def _table_cells(address: Document, now_s: float) -> list[Any]:
     steps = (parent.get(field, "") for field in ("resource", "namespace", "name"))
     resource, *rest = steps
     shown = f"{resource}.{parent['group']}" if parent.get("group") else resource
+    # As upstream, one cell is missing.
     return [
         "/".join(filter(None, (shown, *rest))),
         format_object_age(address, now_s),
-    ]  # As upstream, one cell is missing.
+    ]
 
 
 IPADDRESSES = Resource(

@@ -38,9 +38,8 @@ class ChangedObject(msgspec.Struct, frozen=True):
     is_applied: bool = False
 
 
-Change = Callable[
-    [Document, list[Entry]], ChangedObject
-]  # (object, managedFields entries) → changed object; the arguments are not modified
+# Computes the changed object from an object and its managedFields entries, without modifying them.
+Change = Callable[[Document, list[Entry]], ChangedObject]
 
 
 def object_to_create(call: WriteCall, view: SubresourceView, *, is_replacement: bool = False) -> ChangedObject:

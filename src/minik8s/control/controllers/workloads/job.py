@@ -186,9 +186,8 @@ def _plan_pod_changes(
         uids = {pod.metadata.uid for pod in repeated}
         other_pods = [pod for pod in counts.active if pod.metadata.uid not in uids]
         ranked = pod_rules.in_job_deletion_order(other_pods)
-        ranked.sort(
-            key=lambda pod: pod.metadata.uid not in pending_deletions
-        )  # a stable sort: otherwise keeps the ranking
+        # The sort is stable, so the other pods keep their ranking.
+        ranked.sort(key=lambda pod: pod.metadata.uid not in pending_deletions)
         actions.delete = [*repeated, *ranked[: max(0, surplus - len(repeated))]][:BURST]
         return
     missing = min(-surplus - (len(counts.terminating) if job_pods.replaces_only_failed_pods(job) else 0), BURST)

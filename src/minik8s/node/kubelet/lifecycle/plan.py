@@ -109,9 +109,8 @@ class PodSyncInputs(msgspec.Struct, frozen=True):
     ready: Mapping[str, bool] = msgspec.field(default_factory=dict)
     failed_hooks: Mapping[str, str] = msgspec.field(default_factory=dict)  # container id → why its postStart failed
     replaced: Collection[str] = ()  # ids of containers that were stopped to be replaced
-    removed: Mapping[str, ContainerView] = msgspec.field(
-        default_factory=dict
-    )  # by name: see ContainerStartHistory.removed
+    # Removed containers by name: see ContainerStartHistory.removed.
+    removed: Mapping[str, ContainerView] = msgspec.field(default_factory=dict)
     having: Mapping[str, ActuatedResources] = msgspec.field(default_factory=dict)  # container id → resources it has
     resizes: Collection[ResizeProgress] = ()  # conditions that are true
     # fields of the pod's status about all containers together

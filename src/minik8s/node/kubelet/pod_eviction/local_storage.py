@@ -23,9 +23,8 @@ class PodStorageUsage(msgspec.Struct, frozen=True):
     """The disk space that a pod uses, in bytes."""
 
     volumes: Mapping[str, int] = msgspec.field(default_factory=dict)  # of emptyDirs, by the volume's name
-    containers: Mapping[str, int] = msgspec.field(
-        default_factory=dict
-    )  # written by each container outside of volumes, with its logs
+    # What each container has written outside of volumes, including its logs.
+    containers: Mapping[str, int] = msgspec.field(default_factory=dict)
 
 
 def has_storage_limit(pod: Pod) -> bool:

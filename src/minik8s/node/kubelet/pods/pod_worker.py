@@ -327,9 +327,8 @@ class PodWorker:
                         await self._cri.stop_sandbox(action.id)
                     case RemoveContainer():
                         await self._remove_container(action, view)
-                    case _ if (
-                        pod is None or self._is_deleted_or_ending
-                    ):  # Changed since the plan was made: a new plan follows.
+                    # The pod has changed since the plan was made, so a new plan follows.
+                    case _ if pod is None or self._is_deleted_or_ending:
                         return True
                     case RunSandbox():
                         if not self._is_network_ready_for_pod():

@@ -66,9 +66,8 @@ class ContentStore:
             if store != self.root:
                 link = self.root / "stores" / hashlib.sha256(bytes(store)).hexdigest()
                 with contextlib.suppress(FileExistsError):
-                    link.symlink_to(
-                        relative_link_target(store, link.parent)
-                    )  # relative, so that both can be moved together
+                    # The link is relative, so that it can be moved together with its target.
+                    link.symlink_to(relative_link_target(store, link.parent))
             yield
 
     @contextlib.asynccontextmanager

@@ -348,9 +348,8 @@ class CsiVolumeMounter:
                 )
             await asyncio.to_thread(places.remove_staging_path, self._root, use)
         except (CsiDriverError, DriverNotRegistered, OSError) as error:
-            tell = (
-                log.debug if isinstance(error, DriverNotRegistered) else log.warning
-            )  # A driver that is absent may be starting.
+            # A driver that is absent may be starting.
+            tell = log.debug if isinstance(error, DriverNotRegistered) else log.warning
             tell("cannot unstage the volume; retrying", volume=use.unique_name, error=str(error))
             self._may_be_staged.add(use.unique_name)
         else:
