@@ -169,11 +169,13 @@ class KubeletHttpServer:
                 text = f'previous terminated container "{container_name}" in pod "{pod_name}" not found\n'
                 raise web.HTTPBadRequest(text=text)
             return attempts[1]
-        if not attempts or attempts[0].state == "created":
+        # As upstream, a container that is about to restart shows the log of its last run.
+        started = [attempt for attempt in attempts if attempt.state != "created"]
+        if not started:
             reason = waiting_reason(pod, container_name)
             text = f'container "{container_name}" in pod "{pod_name}" is waiting to start: {reason}\n'
             raise web.HTTPBadRequest(text=text)
-        return attempts[0]
+        return started[0]
 
 
 async def _send_log(request: web.Request, chunks: AsyncIterator[bytes]) -> web.StreamResponse:
