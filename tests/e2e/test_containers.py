@@ -5,12 +5,14 @@ import os
 import re
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
+from minik8s import testing
 from tests.chaos.pods import VICTIMS, Trouble
 from tests.e2e import abilities
 from tests.e2e.harness import MINIK8S, ROOT, Cluster, below, find_kubectl, run, strays
@@ -89,6 +91,27 @@ def test_documented_container_commands_work(directory: Path) -> None:
     assert "deleted" in last, printed + last
     assert left_by(cluster) == []
     assert link not in run(["ip", "link"]).stdout
+
+
+def test_pods_are_cut_off_with_their_node_only_on_request(directory: Path) -> None:
+    with testing.Cluster(engine="oci", stores=1, apiservers=1, nodes=1) as cluster:
+        run([MINIK8S, "image", "build", "busybox:1", "busybox", "--output", str(directory / "busybox.tar")])
+        cluster.load_image(directory / "busybox.tar")
+        cluster.kubectl("run", "web", "--image=busybox:1", "--", "httpd", "-f", "-p", "8080")
+        cluster.wait("pod/web", "Ready")
+        address = (cluster.kubectl("get", "pod/web", "--output=jsonpath={.status.podIP}"), 8080)
+
+        def is_reached() -> bool:
+            with socket.socket() as connection:
+                connection.settimeout(0.5)
+                return connection.connect_ex(address) == 0
+
+        with cluster.cut("node-0"):
+            wait_until(is_reached)
+        for direction in ("both", "incoming", "outgoing"):
+            with cluster.cut("node-0", pods=True, direction=direction):
+                assert not is_reached()
+            wait_until(is_reached)
 
 
 def test_killed_cluster_is_cleaned_up_and_other_clusters_continue(directory: Path) -> None:

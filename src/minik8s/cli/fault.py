@@ -2,8 +2,9 @@
 
 import functools
 import os
+import signal
 from collections.abc import Callable
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, suppress
 from pathlib import Path
 from threading import Event
 from typing import TYPE_CHECKING, Any
@@ -12,9 +13,10 @@ import click
 
 from minik8s.cli.fault_api import command as api
 from minik8s.cli.options.cluster_selection import cluster_flags, running_components, select_cluster_directory
-from minik8s.cli.options.option_types import DURATION, exit_with_message_on_error
+from minik8s.cli.options.option_types import DURATION, POSITIVE_DURATION, exit_with_message_on_error, option_group
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.cluster.faults import schedule as fault_schedule
+from minik8s.cluster.faults.connection_faults import DIRECTIONS
 from minik8s.kit.time.clock import SystemClock
 
 if TYPE_CHECKING:
@@ -42,6 +44,24 @@ _for = click.option(
     help="How long the fault lasts, such as 30s or 1m. Then the component works again, and the command ends "
     "when it is healthy.",
 )
+_connections = option_group(
+    click.option(
+        "--from",
+        "peers",
+        default="",
+        metavar="TARGET",
+        shell_complete=_complete_target,
+        help="The other end of the connections: another target, or `all`.  [default: `store` for store members and API "
+        "servers, so that clients still reach them; `all` for other targets]",
+    ),
+    click.option(
+        "--direction",
+        type=click.Choice(DIRECTIONS),
+        default="both",
+        show_default=True,
+        help="Which data is affected: what TARGET sends (`outgoing`), what it receives (`incoming`), or both.",
+    ),
+)
 
 
 @click.group()
@@ -54,6 +74,7 @@ def command() -> None:
     \b
     minik8s fault kill leader
     minik8s fault pause apiserver-0 --for 5s
+    minik8s fault cut node-1 --for 1m
     minik8s fault schedule --seed 7 --for 60s
     minik8s fault api conflict --resources configmaps --times 2
     """
@@ -167,17 +188,113 @@ def restart(faults: "ClusterFaultInjector", cluster: Cluster, target: str) -> No
 @command.command()
 @_target
 @_for
+@_connections
+@click.option(
+    "--pods",
+    is_flag=True,
+    help="Drop all packets of the node TARGET, so that its pods are cut off with it. Needs `minik8s up --engine oci`, "
+    "and no other --from than `all`.  [default: the pods stay connected]",
+)
 @_with_cluster_flags
-def cut(faults: "ClusterFaultInjector", cluster: Cluster, target: str, lasts_s: float) -> None:
-    """Partition a store member from the other members, or an API server from the store.
+def cut(
+    faults: "ClusterFaultInjector",
+    cluster: Cluster,
+    target: str,
+    lasts_s: float,
+    peers: str,
+    direction: str,
+    pods: bool,
+) -> None:
+    """Cut the connections of a component, node or client. They stay open, and transfer nothing until the fault ends.
 
-    TARGET is a store member (store-1), `leader` for the store's leader, or an API server (apiserver-0). Clients can
-    still reach it. The cluster must have been made with `minik8s up --fault-injection`.
+    TARGET is a component as `minik8s status` lists it (store-1), all components of a kind (apiserver), a node (node-1),
+    the store's `leader` or a `follower`, or the name of a `minik8s fault client`. The cluster must have been made with
+    `minik8s up --fault-injection`.
 
     \b
     minik8s fault cut leader --for 10s
+    minik8s fault cut follower --from leader
+    minik8s fault cut node-1 --direction outgoing --for 1m
     """
-    _hold_fault_and_report(faults.keep_partitioned(target), lasts_s)
+    _hold_fault_and_report(faults.keep_partitioned(target, peers=peers, direction=direction, pods=pods), lasts_s)
+
+
+@command.command()
+@_target
+@click.option(
+    "--by",
+    "delay_s",
+    type=POSITIVE_DURATION,
+    default="200ms",
+    show_default=True,
+    help="How much later data arrives, in each direction. A request and its response together take twice this time.",
+)
+@_for
+@_connections
+@_with_cluster_flags
+def delay(
+    faults: "ClusterFaultInjector",
+    cluster: Cluster,
+    target: str,
+    delay_s: float,
+    lasts_s: float,
+    peers: str,
+    direction: str,
+) -> None:
+    """Delay the data on the connections of a component, node or client.
+
+    TARGET is a component as `minik8s status` lists it (store-1), all components of a kind (apiserver), a node (node-1),
+    the store's `leader` or a `follower`, or the name of a `minik8s fault client`. The cluster must have been made with
+    `minik8s up --fault-injection`.
+
+    \b
+    minik8s fault delay scheduler --by 500ms --for 1m
+    """
+    _hold_fault_and_report(faults.keep_delayed(target, delay_s, peers=peers, direction=direction), lasts_s)
+
+
+@command.command(name="slow-disk")
+@_target
+@click.option(
+    "--by",
+    "delay_s",
+    type=POSITIVE_DURATION,
+    default="1s",
+    show_default=True,
+    help="How much longer each write to the member's log takes. Entries that arrive meanwhile share the next write.",
+)
+@_for
+@_with_cluster_flags
+def slow_disk(faults: "ClusterFaultInjector", cluster: Cluster, target: str, delay_s: float, lasts_s: float) -> None:
+    """Slow down the disk of a store member.
+
+    TARGET is a store member (store-1), `leader`, `follower`, or `store` for all members. The cluster must have been
+    made with `minik8s up --fault-injection`.
+
+    \b
+    minik8s fault slow-disk leader --by 2s --for 30s
+    """
+    _hold_fault_and_report(faults.keep_disk_slow(target, delay_s), lasts_s)
+
+
+@command.command()
+@click.argument("target")
+@_with_cluster_flags
+def client(faults: "ClusterFaultInjector", cluster: Cluster, target: str) -> None:
+    """Print the path of a kubeconfig whose connections you can cut and delay, and relay them until Ctrl-C.
+
+    TARGET is a name of your choice. Start your program with this kubeconfig. Then use the name as the target of
+    `minik8s fault cut` or `minik8s fault delay` in another terminal.
+
+    \b
+    minik8s fault client operator
+    """
+    from minik8s.cluster.faults.client_relay import named_client
+
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # The kubeconfig is deleted after either signal.
+    with named_client(cluster, faults.directory, target) as kubeconfig, suppress(KeyboardInterrupt):
+        click.echo(kubeconfig)
+        Event().wait()
 
 
 @command.command()
@@ -197,21 +314,30 @@ def cut(faults: "ClusterFaultInjector", cluster: Cluster, target: str, lasts_s: 
     help="How long the whole schedule lasts, such as 10m. It ends before the first fault that would last beyond this "
     "time. The command may end later, when the last target is healthy again.",
 )
+@click.option(
+    "--all-kinds",
+    is_flag=True,
+    help="Also inject delays, slow disks, and cuts of every component and direction. A seed then gives another "
+    "schedule. The cluster must have been made with `minik8s up --fault-injection`.  [default: kills, pauses, "
+    "restarts, and cuts of the leader and of API servers]",
+)
 @click.option("--dry-run", is_flag=True, help="Print the schedule, and inject no faults.  [default: inject them]")
 @_with_cluster_flags
-def schedule(faults: "ClusterFaultInjector", cluster: Cluster, seed: int, lasts_s: float, dry_run: bool) -> None:
+def schedule(
+    faults: "ClusterFaultInjector", cluster: Cluster, seed: int, lasts_s: float, all_kinds: bool, dry_run: bool
+) -> None:
     """Inject random faults, one after the other, and print how long writes failed for each.
 
     \b
     minik8s fault schedule --seed 7 --for 60s
     """
     if dry_run:
-        for step in fault_schedule.generate_schedule(cluster, seed):
+        for step in fault_schedule.generate_schedule(cluster, seed, all_kinds=all_kinds):
             if step.at_s + step.lasts_s > lasts_s:
                 break
             click.echo(step)
         return
-    for line in faults.run_schedule(seed, Event(), lasts_s):
+    for line in faults.run_schedule(seed, Event(), lasts_s, all_kinds=all_kinds):
         click.echo(line)
 
 

@@ -17,7 +17,7 @@ from minik8s.api.syntax import quantity
 from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.cli import kubelet as kubelets_command
 from minik8s.cli.options.client import build_grpc_transport
-from minik8s.cli.options.component import as_component_command, raise_open_files_limit
+from minik8s.cli.options.component import as_component_command, current_faults, raise_open_files_limit
 from minik8s.cli.options.node import (
     allowed_unsafe_sysctls_flag,
     cloud_provider_flag,
@@ -269,6 +269,7 @@ def command(
     Pods of any image are reported as running and ready. docs/fake.md describes annotations that make them fail.
     """
     from minik8s.client.client import Client
+    from minik8s.client.injected_cuts import CuttableTransport
     from minik8s.node.kubelet.config import Config
     from minik8s.node.kubelet.devices.simulated_devices import SimulatedDevicePublisher
     from minik8s.node.kubelet.kubelet import Kubelet
@@ -310,9 +311,12 @@ def command(
         has_cloud=cloud_provider == "external",
     )
 
+    faults = current_faults()
+
     def client_of(name: str) -> Client:
         if shared:
-            return Client(shared.acting_as(f"system:node:{name}", ("system:nodes",)), field_manager="kubelet")
+            own = shared.acting_as(f"system:node:{name}", ("system:nodes",))
+            return Client(CuttableTransport(own, faults, name, server) if faults else own, field_manager="kubelet")
         certificate, key = (_certificate_path(certificates_dir, f"{name}.{kind}") for kind in ("crt", "key"))
         transport = build_grpc_transport(
             server=server, certificate_authority=authority, client_certificate=certificate, client_key=key

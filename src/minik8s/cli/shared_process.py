@@ -21,4 +21,4 @@ def command(components: tuple[str, ...]) -> None:
     for each in components:
         module, *args = json.loads(each)
         importlib.import_module(module).command.main(args=args, obj=together, standalone_mode=False)
-    raise SystemExit(run.serve_all(together.parts, time_dir=together.time_dir))
+    raise SystemExit(run.serve_all(together.parts, time_dir=together.time_dir, faults=together.faults))

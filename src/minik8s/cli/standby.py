@@ -5,12 +5,15 @@ no response to health checks ──▶ runs the component's command in this proc
 
 import importlib
 from collections.abc import Sequence
+from pathlib import Path
 
 import click
 
 from minik8s.cli.options.option_types import DURATION, PORT
 from minik8s.cluster.processes.standby import wait_until_unresponsive
+from minik8s.kit.net.delayed_connection import CUT
 from minik8s.kit.process import log
+from minik8s.kit.process.network_fault_files import connection_delays, read_injected_faults
 
 
 @click.command(
@@ -40,7 +43,12 @@ Example, for the scheduler whose health page is at port 20251:
 def command(port: int, silence_s: float, component: str, arguments: tuple[str, ...]) -> None:
     """Watch a COMPONENT on this machine, and start a second instance with ARGUMENTS when it does not respond."""
     log.configure("info")
-    wait_until_unresponsive(port, own_port=_health_port_argument(arguments), silence_s=silence_s)
+    wait_until_unresponsive(
+        port,
+        own_port=_health_port_argument(arguments),
+        silence_s=silence_s,
+        is_cut=lambda: _is_cut_off_from(port, arguments),
+    )
     log.get_logger(__name__).warning(
         "active instance does not respond; starting this one", component=component, port=port
     )
@@ -49,6 +57,14 @@ def command(port: int, silence_s: float, component: str, arguments: tuple[str, .
         if not context.params["leader_elect"]:
             raise click.UsageError("--leader-elect=false: both instances would be active")
     component_command.main(args=list(arguments), prog_name=f"minik8s {component}")
+
+
+def _is_cut_off_from(port: int, arguments: Sequence[str]) -> bool:
+    """Whether `minik8s fault cut` separates this instance from the active one."""
+    if "--injected-faults" not in arguments:
+        return False
+    path = Path(arguments[arguments.index("--injected-faults") + 1])
+    return CUT in connection_delays(read_injected_faults(path.parent), [path.name], ("127.0.0.1", port))
 
 
 def _health_port_argument(arguments: Sequence[str]) -> int:

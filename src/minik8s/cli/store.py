@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from minik8s.cli.options.component import as_component_command
+from minik8s.cli.options.component import as_component_command, current_faults
 from minik8s.cli.options.option_types import DURATION, POSITIVE_DURATION
 from minik8s.kit.crypto import tls
 from minik8s.kit.data import ids
@@ -342,7 +342,10 @@ def command(
         retention=_parse_retention(auto_compaction_mode, auto_compaction_retention),
         unsafe_no_fsync=unsafe_no_fsync,
     )
-    member = Member(config, clock=SystemClock(), rng=ids.system_random())
+    faults = current_faults()
+    member = Member(
+        config, clock=SystemClock(), rng=ids.system_random(), slow_disk=faults.wait_for_disk if faults else None
+    )
     # Keys never form cycles, but the garbage collector would visit all of them, and block the process meanwhile.
     gc.freeze()
     gc.set_threshold(*_COLLECTIONS)

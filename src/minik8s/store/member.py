@@ -16,6 +16,7 @@ from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.store.initial_cluster import InitialCluster, parse_url
 from minik8s.store.raft.config import RaftConfig
+from minik8s.store.raft.disk import FileRaftStorage, SlowDisk
 from minik8s.store.raft.node import RaftNode
 from minik8s.store.servers import http_endpoints, json_gateway
 from minik8s.store.servers.grpc_server import Server, ServerConfig
@@ -62,15 +63,16 @@ class Member:
 
     name = "store"
 
-    def __init__(self, config: Config, *, clock: Clock, rng: random.Random) -> None:
+    def __init__(self, config: Config, *, clock: Clock, rng: random.Random, slow_disk: SlowDisk | None = None) -> None:
         self._config = config
         self.registry = CollectorRegistry()
-        machine = StoreStateMachine()
+        machine, raft_config = StoreStateMachine(), _raft_config(config)
         self._raft = RaftNode(
-            _raft_config(config),
+            raft_config,
             machine,
             clock=clock,
             rng=rng,
+            disk=FileRaftStorage(raft_config, slow_disk),
             has_run=machine.was_in_cluster,
             state_bytes=lambda: machine.space.mvcc.size_bytes,
         )

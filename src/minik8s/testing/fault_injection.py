@@ -67,9 +67,46 @@ class FaultInjection(ClusterHandle):
         """Freeze the target during the block (SIGSTOP): it does not respond, but its connections stay open."""
         return self._cluster_faults.keep_paused(target)
 
-    def cut(self, target: str) -> "AbstractContextManager[Outage]":
-        """Cut a store off from the other stores, or an API server from all stores. Clients still reach both."""
-        return self._cluster_faults.keep_partitioned(target)
+    def cut(
+        self, target: str, *, from_: str = "", direction: str = "both", pods: bool = False
+    ) -> "AbstractContextManager[Outage]":
+        """Cut the connections of the target during the block: they stay open, and transfer nothing until its end.
+
+        with cluster.cut("node-1"), cluster.cut("follower", from_="leader"):
+            ...
+
+        `from_` is another target, or `all`. By default, store members and API servers are cut off from the store, and
+        clients still reach them; other targets are cut off from everything. `direction` is `both`, `outgoing` or
+        `incoming`. With the engine `oci`, `pods=True` also cuts off the pods of a node.
+        """
+        return self._cluster_faults.keep_partitioned(target, peers=from_, direction=direction, pods=pods)
+
+    def delayed(
+        self, target: str, by: str, *, from_: str = "", direction: str = "both"
+    ) -> "AbstractContextManager[Outage]":
+        """Delay the data of the target in each direction during the block: `cluster.delayed("scheduler", "200ms")`.
+
+        `from_` and `direction` select the connections as they do for `cut`.
+        """
+        return self._cluster_faults.keep_delayed(target, parse_duration_s(str(by)), peers=from_, direction=direction)
+
+    def slow_disk(self, target: str, by: str) -> "AbstractContextManager[Outage]":
+        """Let each write of a store member to its log take longer in the block: `cluster.slow_disk("leader", "1s")`."""
+        return self._cluster_faults.keep_disk_slow(target, parse_duration_s(str(by)))
+
+    @contextmanager
+    def client(self, name: str) -> Iterator[str]:
+        """Yield the path of a kubeconfig file whose connections `cut` and `delayed` can hit as the target `name`.
+
+        with cluster.client("operator") as kubeconfig:
+            api = kubernetes.config.new_client_from_config(kubeconfig)
+            with cluster.cut("operator"):
+                ...
+        """
+        from minik8s.cluster.faults.client_relay import named_client  # loads gRPC
+
+        with named_client(self.record, self.directory, name) as file:
+            yield str(file)
 
     def requests(
         self,
@@ -142,10 +179,11 @@ class FaultInjection(ClusterHandle):
         self._cluster_faults.restart(target)
 
     @contextmanager
-    def faults(self, seed: int) -> Iterator[list[str]]:
+    def faults(self, seed: int, *, all_kinds: bool = False) -> Iterator[list[str]]:
         """Inject random faults one after the other during the block. The same `seed` gives the same faults.
 
-        The list contains a line for each fault, with its effect, when the block has ended.
+        The list contains a line for each fault, with its effect, when the block has ended. With `all_kinds`, there
+        are also delays, slow disks, and cuts of every component and direction.
 
         with cluster.faults(seed=7) as log:
             ...
@@ -153,7 +191,7 @@ class FaultInjection(ClusterHandle):
         over = Event()
         log: list[str] = []
         with ThreadPoolExecutor(1, "minik8s-faults") as pool:
-            faults = pool.submit(lambda: log.extend(self._cluster_faults.run_schedule(seed, over)))
+            faults = pool.submit(lambda: log.extend(self._cluster_faults.run_schedule(seed, over, all_kinds=all_kinds)))
             try:
                 yield log
             finally:

@@ -85,7 +85,7 @@ class ComponentState(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
     at_ms: float
     name: str
-    state: str  # running, stopped or paused
+    state: str  # running, stopped, paused, partitioned, delayed or slow disk
     restarts: int = 0
 
 

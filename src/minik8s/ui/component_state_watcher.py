@@ -11,9 +11,10 @@ from minik8s.cluster.clients.store_members import MemberConnection
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.faults import fault_log
-from minik8s.cluster.processes.component_locks import is_locked, partition_lock_path
+from minik8s.cluster.processes.component_locks import injected_faults_directory
 from minik8s.cluster.processes.process_identity import is_paused
 from minik8s.cluster.processes.supervisor_state import SupervisorState, TaskState, read_state
+from minik8s.kit.process.network_fault_files import read_injected_faults
 from minik8s.kit.time.clock import MachineClock
 from minik8s.timeline.document import ComponentState, MemberState, TimelineMarker
 from minik8s.timeline.faults import cluster_time_ms, fault_marks
@@ -26,15 +27,18 @@ _MEMBER_TIMEOUT_S = 0.4
 _RUNNING_MEMBER_TIMEOUT_S = 3.0  # On a busy machine, a healthy member may respond late.
 
 
-def component_state(task: TaskState, *, is_cut: bool, at_ms: float) -> ComponentState:
-    """Return the present state of a component, as the supervisor and the kernel describe it."""
+def component_state(task: TaskState, *, is_cut: bool, at_ms: float, slowness: str = "") -> ComponentState:
+    """Return the present state of a component, as the supervisor and the kernel describe it.
+
+    `slowness` is the state of a component that an injected fault slows down.
+    """
     process = task.process if task.process and task.process.is_alive() else None
     if process is None:
         state = "stopped"
     elif is_paused(process):
         state = "paused"
     else:
-        state = "partitioned" if is_cut else "running"
+        state = "partitioned" if is_cut else slowness or "running"
     return ComponentState(at_ms=at_ms, name=task.name, state=state, restarts=task.restarts)
 
 
@@ -78,9 +82,11 @@ class ComponentStateWatcher:
 
     def _update_components(self, state: SupervisorState | None) -> None:
         tasks = state.tasks if state else []
+        faults = read_injected_faults(injected_faults_directory(self._directory))
         for task in tasks:
-            is_cut = self._cluster.links and is_locked(partition_lock_path(self._directory, task.name))
-            new = component_state(task, is_cut=is_cut, at_ms=self._now_ms())
+            kinds = {fault.kind for fault in faults if task.name in fault.targets}
+            slowness = "delayed" if "delay" in kinds else "slow disk" if "slow-disk" in kinds else ""
+            new = component_state(task, is_cut="cut" in kinds, at_ms=self._now_ms(), slowness=slowness)
             old = self._components.get(task.name)
             if old and msgspec.structs.replace(new, at_ms=old.at_ms) == old:
                 continue

@@ -9,6 +9,8 @@ from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.faults.faults import ClusterFaultInjector
 from minik8s.cluster.faults.outage import FaultError, Outage
 
+_DELAY_S, _DISK_DELAY_S = 0.2, 1.0  # the defaults of `minik8s fault`
+
 
 class _ActiveFault(NamedTuple):
     """A fault that lasts until the reader ends it."""
@@ -23,7 +25,7 @@ class UiFaultInjector:
     def __init__(self, cluster: Cluster, directory: Path) -> None:
         self._faults = ClusterFaultInjector(cluster, directory)
         self._lasting: dict[str, _ActiveFault] = {}
-        self.actions = ["kill", "stop", "pause", *(["partition"] if cluster.links else [])]
+        self.actions = ["kill", "stop", "pause", *(["partition", "delay", "slow-disk"] if cluster.links else [])]
 
     def perform_action(self, action: str, target: str) -> str:
         """Start a fault, or end it with the action `revive`. Returns what happened, once writes succeed again."""
@@ -37,9 +39,11 @@ class UiFaultInjector:
             "stop": self._faults.killed,
             "pause": self._faults.keep_paused,
             "partition": self._faults.keep_partitioned,
+            "delay": lambda target: self._faults.keep_delayed(target, _DELAY_S),
+            "slow-disk": lambda target: self._faults.keep_disk_slow(target, _DISK_DELAY_S),
         }.get(action)
         if start is None:
-            raise FaultError(f"there is no action {action!r}; there are kill, stop, pause, partition, revive")
+            raise FaultError(f"there is no action {action!r}; there are {', '.join(self.actions)}, revive")
         return str(self._start_fault(start(target), target))
 
     def _start_fault(self, fault: AbstractContextManager[Outage], target: str) -> Outage:

@@ -8,9 +8,11 @@ from minik8s.cluster.directory.cluster import Cluster, ExternalStore
 from minik8s.cluster.faults.schedule import ScheduledFault, generate_schedule
 
 
-def plan(seed: int, **options: object) -> list[ScheduledFault]:
+def plan(seed: int, *, all_kinds: bool = False, **options: object) -> list[ScheduledFault]:
     size = {"stores": 3, "apiservers": 2, "nodes": 2} | options
-    return list(islice(generate_schedule(Cluster(name="a", network=2, ports={}, **size), seed), 200))
+    return list(
+        islice(generate_schedule(Cluster(name="a", network=2, ports={}, **size), seed, all_kinds=all_kinds), 200)
+    )
 
 
 def test_the_same_seed_makes_the_same_faults() -> None:
@@ -30,3 +32,25 @@ def test_random_schedule_partitions_only_the_store_leader_and_api_servers() -> N
 @pytest.mark.parametrize("options", [{"stores": 1}, {"store": ExternalStore(endpoints=["http://a:1"])}])
 def test_leader_is_not_targeted_without_a_possible_successor(options: dict) -> None:
     assert "leader" not in {step.target for step in plan(1, **options)}
+
+
+def test_released_seeds_keep_their_schedules() -> None:
+    assert [str(step).split(" s  ")[1] for step in plan(7, links=True)[:3]] == [
+        "kill leader for 2.8 s",
+        "pause leader for 0.7 s",
+        "kill leader for 0.7 s",
+    ]
+
+
+def test_schedule_with_all_kinds_has_every_kind_direction_and_target() -> None:
+    steps = plan(1, links=True, all_kinds=True)
+    assert {step.verb for step in steps} == {"kill", "pause", "restart", "cut", "delay", "slow-disk"}
+    cuts = [step for step in steps if step.verb == "cut"]
+    assert {step.direction for step in cuts} == {"both", "outgoing", "incoming"}
+    assert {("follower", "leader"), ("leader", "all"), ("node-0", "")} <= {(step.target, step.peers) for step in cuts}
+    assert all(step.delay_s for step in steps if step.verb in ("delay", "slow-disk"))
+
+
+def test_single_simulated_nodes_are_only_cut_off() -> None:
+    steps = plan(1, links=True, all_kinds=True, engine="fake")
+    assert {step.verb for step in steps if step.target.startswith("node-")} == {"cut"}

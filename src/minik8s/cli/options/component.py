@@ -15,12 +15,14 @@ import click
 from minik8s.cli.options.option_types import DURATION, PORT_OR_0, option_group
 from minik8s.kit.data import ids
 from minik8s.kit.process import file_locks, log, run
+from minik8s.kit.process.injected_faults import ProcessFaults
 from minik8s.kit.time import clock_offset, cluster_timers
 
 if TYPE_CHECKING:
     from minik8s.control.apiserver.storage.store import Store
     from minik8s.kit.crypto.tls import Identity
 
+_FAULTS = "minik8s.faults"
 COLLECTIONS = (10_000, 10, 10)
 """Thresholds of Python's garbage collector. With the default ones, it took an eighth of the time of a status patch,
 because each request creates hundreds of dicts, which never form cycles."""
@@ -47,6 +49,8 @@ _OWN = option_group(
         "directory is NAME/run/time in the --data-dir of the cluster NAME, which must be made with `minik8s up "
         "--fault-injection`.  [default: use the time of this machine]",
     ),
+    # Only the plan of a cluster sets it: the directory with the faults, followed by the component's name.
+    click.option("--injected-faults", type=click.Path(path_type=Path), hidden=True),
     click.option(
         "--health-port",
         type=PORT_OR_0,
@@ -111,6 +115,7 @@ class ComponentGroup:
 
     parts: list[run.ComponentWithHealthAddress] = field(default_factory=list)
     time_dir: Path | None = None
+    faults: ProcessFaults | None = None
     store: "Store | None" = None
     """The store in this process, which an API server uses instead of --etcd-servers."""
     connect: "Callable[[Identity], Any] | None" = None
@@ -124,24 +129,41 @@ def as_component_command(function: Callable[..., run.Component]) -> Callable[...
     """
 
     @functools.wraps(function)
-    def command(*, log_level: str, health_port: int, time_dir: Path | None, **flags: Any) -> None:
+    def command(
+        *, log_level: str, health_port: int, time_dir: Path | None, injected_faults: Path | None, **flags: Any
+    ) -> None:
         if click.get_current_context().invoked_subcommand:
             return  # A command with subcommands only runs its component if no subcommand is given.
         log.configure(log_level)
         if time_dir:
             cluster_timers.set_clock_offset(clock_offset.read_offset(time_dir))
+        shared = click.get_current_context().find_root().obj
+        faults = _process_faults(injected_faults, shared) if injected_faults else None
+        click.get_current_context().meta[_FAULTS] = faults
         served = function(**flags)
         if gc.get_threshold()[0] < COLLECTIONS[0]:  # The store sets its own.
             gc.set_threshold(*COLLECTIONS)
         health_address = ("127.0.0.1", health_port) if health_port else None
-        shared = click.get_current_context().find_root().obj
         if isinstance(shared, ComponentGroup):
             shared.parts.append(run.ComponentWithHealthAddress(served, health_address))
             shared.time_dir = time_dir
             return
-        raise SystemExit(run.serve(served, health_address=health_address, time_dir=time_dir))
+        raise SystemExit(run.serve(served, health_address=health_address, time_dir=time_dir, faults=faults))
 
     return _OWN(command)
+
+
+def current_faults() -> ProcessFaults | None:
+    """Returns the injected faults of the component that is being created; None without fault injection."""
+    return click.get_current_context().meta.get(_FAULTS)
+
+
+def _process_faults(path: Path, shared: object) -> ProcessFaults:
+    if not isinstance(shared, ComponentGroup):
+        return ProcessFaults(path.parent, [path.name])
+    shared.faults = shared.faults or ProcessFaults(path.parent, [])
+    shared.faults.names.add(path.name)
+    return shared.faults
 
 
 def leader_election_flags(function: Callable[..., None]) -> Callable[..., None]:

@@ -1,39 +1,57 @@
-"""Injects faults into the components of a running cluster: kill, pause, restart, cut.
+"""Injects faults into the components of a running cluster: kill, pause, restart, cut, delay, slow disk.
 
 For `minik8s fault` and minik8s.testing. A target is a component (`store-1`), all components of a kind (`apiserver`), a
-node with its pods (`node-1`), or the store's `leader`. Every fault ends with its context. All except a pause also end
-if this process is killed; `resume` ends a pause.
+node with its pods (`node-1`), the store's `leader`, or its first `follower`. Faults of connections also hit a named
+client (`client_relay`). Every fault ends with its context. All except a pause also end if this process is killed;
+`resume` ends a pause.
 """
 
 import signal
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from math import inf
 from pathlib import Path
 from threading import Event
-from time import sleep
 
 import msgspec
 
 from minik8s.cluster.clients import health
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.faults.connection_faults import ALL, DIRECTIONS, connections_between, default_peers
+from minik8s.cluster.faults.node_packet_filter import drop_node_packets
 from minik8s.cluster.faults.outage import FaultError, Outage, OutageProbe, wait_until
 from minik8s.cluster.faults.schedule import ScheduledFault, generate_schedule
 from minik8s.cluster.faults.split_processes import components_sharing_process, split_shared_processes
 from minik8s.cluster.processes.component_locks import (
     hold_shared_lock,
-    is_locked,
+    injected_faults_directory,
     no_restart_lock_path,
     partition_lock_path,
 )
 from minik8s.cluster.processes.leftover_resources import find_container_processes
 from minik8s.cluster.processes.process_identity import Process, is_paused
 from minik8s.cluster.processes.supervisor_state import TaskState, read_state
+from minik8s.kit.data import ids
+from minik8s.kit.process.network_fault_files import (
+    InjectedFault,
+    has_unread_notification,
+    listening_names,
+    publish_fault,
+    read_injected_faults,
+)
 from minik8s.kit.time.clock import SystemClock
 
-LEADER = "leader"
-_LOCK_CHECK_S = 0.05  # The fault relay holds the lock of a partition for a moment when it checks it.
+LEADER, FOLLOWER = "leader", "follower"
+
+
+def require_fault_injection(cluster: Cluster) -> None:
+    """Raise FaultError unless the components of a cluster apply faults of connections and disks."""
+    if not cluster.links:
+        raise FaultError(
+            f"cluster {cluster.name} does not support partitions, delays and slow disks: make one with minik8s up "
+            "--fault-injection"
+        )
 
 
 def target_components(target: str, names: Sequence[str]) -> list[str]:
@@ -49,7 +67,7 @@ def target_components(target: str, names: Sequence[str]) -> list[str]:
 
 def list_fault_targets(names: Sequence[str]) -> list[str]:
     """Return all targets in a cluster with these components."""
-    return list(dict.fromkeys([LEADER, *_component_kinds(names), *_node_names(names), *names]))
+    return list(dict.fromkeys([LEADER, *_component_kinds(names), *_node_names(names), *names, FOLLOWER]))
 
 
 def _component_kinds(names: Sequence[str]) -> list[str]:
@@ -90,6 +108,7 @@ class _AffectedComponents(msgspec.Struct, frozen=True):
     names: list[str]
     processes: list[Process]
     title: str  # as messages call them
+    are_components: bool = True  # otherwise a named client or a simulated node, which has no process of its own
 
     def send_signal(self, number: signal.Signals) -> None:
         for process in self.processes:
@@ -100,8 +119,9 @@ class ClusterFaultInjector:
     """Injects faults into a running cluster. Raises FaultError if a target does not exist or does not recover."""
 
     def __init__(self, cluster: Cluster, directory: Path) -> None:
-        self._cluster, self._directory = cluster, directory
+        self._cluster, self.directory = cluster, directory
         self._certificates = ClusterCertificates(cluster, directory / "pki")
+        self._faults_directory = injected_faults_directory(directory)
         self._probe = OutageProbe(cluster, directory)
         self._lasting: list[_AffectedComponents] = []
         self._unwell: list[tuple[_AffectedComponents, bool]] = []
@@ -166,27 +186,73 @@ class ClusterFaultInjector:
                 victims.send_signal(signal.SIGCONT)
 
     @contextmanager
-    def keep_partitioned(self, target: str) -> Iterator[Outage]:
-        """Cut a store member off from the other members, or an API server from the store."""
-        victims = self._resolve_target(target)
-        if not self._cluster.links:
-            raise FaultError(
-                f"cluster {self._cluster.name} does not support partitions: make one with minik8s up --fault-injection"
-            )
-        if unsupported := [name for name in victims.names if not name.startswith(("store-", "apiserver-"))]:
-            raise FaultError(f"only links of stores and API servers can be cut, not of {', '.join(unsupported)}")
+    def keep_partitioned(
+        self, target: str, *, peers: str = "", direction: str = "both", pods: bool = False
+    ) -> Iterator[Outage]:
+        """Cut the connections between a target and `peers`, which is another target or `all`.
+
+        By default, store members and API servers are cut off from the store, and other targets from everything. With
+        `pods`, the target is a node with its own network, all of whose packets are dropped.
+        """
+        if pods and not (self._cluster.has_networks and target in self._cluster.node_names and peers in ("", ALL)):
+            raise FaultError("pods can only be cut off from everything, with their node, and with the engine oci")
+        victims, fault = self._describe_connection_fault("cut", target, peers, direction)
+        # The fault relay cuts these connections, too, so a cluster that still runs an earlier release has this fault.
+        is_relayed = not peers and direction == "both" and default_peers(self._cluster, victims.names) != ALL
+        if not is_relayed:
+            self._require_current_release()
+        if pods:
+            victims = msgspec.structs.replace(victims, title=f"{victims.title}, with its pods")
+        with self._measure_and_await_recovery("cut off", victims) as outage, ExitStack() as stack:
+            stack.enter_context(self._apply_in_components(fault))
+            if is_relayed:
+                stack.enter_context(self._hold_component_locks(victims, partition_lock_path))
+            if pods:
+                stack.enter_context(self._drop_packets_of_node(target, direction))
+            outage.begin()
+            yield outage
+
+    @contextmanager
+    def keep_delayed(
+        self, target: str, delay_s: float, *, peers: str = "", direction: str = "both"
+    ) -> Iterator[Outage]:
+        """Delay the data between a target and `peers` by `delay_s` in each direction. See `keep_partitioned`."""
+        _require_positive(delay_s)
+        if not {target, peers}.isdisjoint(self._simulated_nodes):
+            raise FaultError("simulated nodes share their connections: delay all of them with the target nodes")
+        victims, fault = self._describe_connection_fault("delay", target, peers, direction, delay_s)
+        self._require_current_release()
         with (
-            self._measure_and_await_recovery("cut off", victims) as outage,
-            self._hold_component_locks(victims, partition_lock_path),
+            self._measure_and_await_recovery(f"delayed by {delay_s:g} s:", victims) as outage,
+            self._apply_in_components(fault),
         ):
             outage.begin()
             yield outage
 
-    def run_schedule(self, seed: int, over: Event, lasts_s: float = inf) -> Iterator[str]:
+    @contextmanager
+    def keep_disk_slow(self, target: str, delay_s: float) -> Iterator[Outage]:
+        """Let each write of store members to their log take `delay_s` longer."""
+        require_fault_injection(self._cluster)
+        _require_positive(delay_s)
+        if target not in (LEADER, FOLLOWER, "store", *self._cluster.store_names):
+            raise FaultError(f"only the disks of store members can be slow, and {target} is none")
+        victims = self._resolve_target(target)
+        self._require_current_release()
+        fault = InjectedFault(kind="slow-disk", targets=frozenset(victims.names), delay_s=delay_s)
+        with (
+            self._measure_and_await_recovery(f"slowed by {delay_s:g} s: the disk of", victims) as outage,
+            self._apply_in_components(fault),
+        ):
+            outage.begin()
+            yield outage
+
+    def run_schedule(self, seed: int, over: Event, lasts_s: float = inf, *, all_kinds: bool = False) -> Iterator[str]:
         """Inject the faults of a schedule, until `over` is set. Yields a line for each fault that has ended."""
         clock = SystemClock()
         started_s = clock.monotonic_s()
-        for step in generate_schedule(self._cluster, seed):
+        if all_kinds:
+            require_fault_injection(self._cluster)
+        for step in generate_schedule(self._cluster, seed, all_kinds=all_kinds):
             if step.at_s + step.lasts_s > lasts_s or over.wait(max(0.0, started_s + step.at_s - clock.monotonic_s())):
                 return
             yield f"{step}: {self._inject_scheduled_fault(step, over)}"
@@ -194,10 +260,95 @@ class ClusterFaultInjector:
     def _inject_scheduled_fault(self, step: ScheduledFault, over: Event) -> str:
         if step.verb == "restart":
             return f"restarted {', '.join(self.restart(step.target))}"
-        fault = {"kill": self.killed, "pause": self.keep_paused, "cut": self.keep_partitioned}[step.verb]
-        with fault(step.target) as outage:
+        with self._scheduled_fault(step) as outage:
             over.wait(step.lasts_s)
         return str(outage)
+
+    def _scheduled_fault(self, step: ScheduledFault) -> AbstractContextManager[Outage]:
+        match step.verb:
+            case "cut":
+                return self.keep_partitioned(step.target, peers=step.peers, direction=step.direction)
+            case "delay":
+                return self.keep_delayed(step.target, step.delay_s, peers=step.peers, direction=step.direction)
+            case "slow-disk":
+                return self.keep_disk_slow(step.target, step.delay_s)
+        return self.killed(step.target) if step.verb == "kill" else self.keep_paused(step.target)
+
+    def _describe_connection_fault(
+        self, kind: str, target: str, peers: str, direction: str, delay_s: float = 0.0
+    ) -> tuple[_AffectedComponents, InjectedFault]:
+        require_fault_injection(self._cluster)
+        if direction not in DIRECTIONS:
+            raise FaultError(f"there is no direction {direction!r}; there are {', '.join(DIRECTIONS)}")
+        victims = self._resolve_connected_target(target)
+        others = peers or default_peers(self._cluster, victims.names)
+        if others == ALL:
+            everyone = [*(task.name for task in self._read_task_states()), *self._named_clients()]
+            names = [name for name in everyone if name not in victims.names]
+        else:
+            names = self._cluster.store_names if others == "store" else self._resolve_connected_target(others).names
+        connections = connections_between(self._cluster, victims.names, names, direction)
+        if not connections or (names == victims.names and len(names) == 1 and peers):
+            raise FaultError(f"{target} has no connection to {', '.join(names)}")
+        title = victims.title
+        if peers:
+            title += f" from {'everything' if peers == ALL else ', '.join(names)}"
+        if direction != "both":
+            title += f", {direction} data only"
+        fault = InjectedFault(kind=kind, targets=frozenset(victims.names), connections=connections, delay_s=delay_s)
+        return msgspec.structs.replace(victims, title=title), fault
+
+    def _resolve_connected_target(self, target: str) -> _AffectedComponents:
+        """Find a target that has connections, but perhaps no process of its own."""
+        if target in self._simulated_nodes or target in self._named_clients():
+            return _AffectedComponents([target], [], target, are_components=False)
+        return self._resolve_target(target)
+
+    @property
+    def _simulated_nodes(self) -> list[str]:
+        return self._cluster.node_names if self._cluster.engine == "fake" else []
+
+    def _named_clients(self) -> list[str]:
+        components = {task.name for task in self._read_task_states()}
+        return [name for name in listening_names(self._faults_directory) if name not in components]
+
+    @contextmanager
+    def _apply_in_components(self, fault: InjectedFault) -> Iterator[None]:
+        """Let the components apply a fault during the block. It begins and ends when all that run have confirmed it."""
+        name = ids.random_name_suffix(ids.system_random(), 8)
+        notified = fault.appliers.difference(self._simulated_nodes)
+        if notified != fault.appliers:
+            notified |= set(self._cluster.node_agents)
+
+        def is_confirmed() -> bool:
+            waiting = {each for each in notified if has_unread_notification(self._faults_directory, each)}
+            paused = {each for each, process in self._component_processes(waiting).items() if is_paused(process)}
+            return waiting <= paused
+
+        with ExitStack() as stack:
+            stack.callback(wait_until, is_confirmed, "the components to end the fault")
+            try:
+                stack.enter_context(publish_fault(self._faults_directory, name, fault, notified))
+            except OSError as error:
+                raise FaultError(f"cannot write the fault to {self._faults_directory}: {error.strerror}") from error
+            wait_until(is_confirmed, "the components to apply the fault")
+            yield
+
+    def _require_current_release(self) -> None:
+        if not any("--injected-faults" in task.command for task in self._read_task_states()):
+            raise FaultError(
+                f"cluster {self._cluster.name} runs an earlier release, which lacks this fault: minik8s upgrade"
+            )
+
+    @contextmanager
+    def _drop_packets_of_node(self, node: str, direction: str) -> Iterator[None]:
+        (kubelet,) = self._resolve_target(f"kubelet-{node}", is_hit=False).processes
+        with ExitStack() as stack:
+            try:
+                stack.enter_context(drop_node_packets(kubelet.pid, direction))
+            except OSError as error:
+                raise FaultError(f"cannot cut off the pods of {node}: {error}") from error
+            yield
 
     def _resolve_target(self, target: str, *, is_hit: bool = True) -> _AffectedComponents:
         """Find the processes of a target, once each component has one. Before a fault (`is_hit`) that concerns
@@ -207,12 +358,21 @@ class ClusterFaultInjector:
         if target == LEADER:
             member = self._probe.wait_for_leader()
             target, note = member.name, f", leader of term {member.term}"
-        sharing = components_sharing_process(self._directory) if is_hit else []
+        elif target == FOLLOWER:
+            leader = self._probe.wait_for_leader().name
+            if not (followers := [name for name in self._cluster.store_names if name != leader]):
+                raise FaultError("the store has only one member, so there is no follower")
+            target = followers[0]
+        sharing = components_sharing_process(self.directory) if is_hit else []
         # Other programs may have injected faults, too.
         unwell = [task.name for task in tasks if self._is_down_paused_or_cut(task)] if sharing else []
         if sharing and needs_separate_processes(target, [task.name for task in tasks], self._cluster, sharing, unwell):
-            split_shared_processes(self._directory, self._certificates)
+            split_shared_processes(self.directory, self._certificates)
             tasks = self._read_task_states()
+        if target in self._simulated_nodes and is_hit:
+            raise FaultError(
+                f"{target} is simulated, and has no process of its own: cut it off, or use the target nodes"
+            )
         names = target_components(target, [task.name for task in tasks])
         processes: dict[str, Process] = {}
 
@@ -222,24 +382,20 @@ class ClusterFaultInjector:
 
         wait_until(all_run, f"a process of {target}")
         title = ", ".join(f"{name} (pid {process.pid})" for name, process in processes.items()) + note
-        pods = find_container_processes(self._directory, target) if f"runtime-{target}" in names else []
+        pods = find_container_processes(self.directory, target) if f"runtime-{target}" in names else []
         return _AffectedComponents(names, [*processes.values(), *pods], title)
 
     def _read_task_states(self) -> list[TaskState]:
-        state = read_state(self._directory)
+        state = read_state(self.directory)
         if state is None or not state.supervisor.is_alive():
             raise FaultError(f"cluster {self._cluster.name} is not running: minik8s up")
         return state.tasks
 
     def _is_down_paused_or_cut(self, task: TaskState) -> bool:
-        return (
-            task.process is None
-            or is_paused(task.process)
-            or is_locked(partition_lock_path(self._directory, task.name))
-        )
+        return task.process is None or is_paused(task.process) or self._is_cut_by_any_program(task.name)
 
     def _component_processes(self, names: Iterable[str]) -> dict[str, Process]:
-        state = read_state(self._directory)
+        state = read_state(self.directory)
         tasks = state.tasks if state else []
         return {t.name: t.process for t in tasks if t.name in names and t.process and t.process.is_alive()}
 
@@ -247,7 +403,7 @@ class ClusterFaultInjector:
     def _hold_component_locks(self, victims: _AffectedComponents, file: Callable[[Path, str], Path]) -> Iterator[None]:
         with ExitStack() as held:
             for name in victims.names:
-                held.enter_context(hold_shared_lock(file(self._directory, name)))
+                held.enter_context(hold_shared_lock(file(self.directory, name)))
             yield
 
     @contextmanager
@@ -277,11 +433,7 @@ class ClusterFaultInjector:
         return self._can_recover_despite_faults(victims)
 
     def _is_cut_by_any_program(self, name: str) -> bool:
-        path = partition_lock_path(self._directory, name)
-        if not is_locked(path):
-            return False
-        sleep(_LOCK_CHECK_S)
-        return is_locked(path)
+        return any(each.kind == "cut" and name in each.targets for each in read_injected_faults(self._faults_directory))
 
     def _can_recover_despite_faults(self, victims: _AffectedComponents) -> bool:
         return can_be_healthy_despite_faults(
@@ -300,4 +452,10 @@ class ClusterFaultInjector:
                 for name, process in processes.items()
             )
 
-        wait_until(all_well, f"{', '.join(victims.names)} to be healthy again")
+        if victims.are_components:
+            wait_until(all_well, f"{', '.join(victims.names)} to be healthy again")
+
+
+def _require_positive(delay_s: float) -> None:
+    if not 0 < delay_s < inf:
+        raise FaultError(f"the delay must be longer than 0 s, not {delay_s:g} s")

@@ -1,7 +1,8 @@
 """Creates a random schedule of faults. The same seed and size of the cluster give the same schedule. Pure.
 
 There is one fault at a time, so that the store always has a majority. The store's leader is the most frequent target,
-as clients notice its loss most.
+as clients notice its loss most. Users keep their seeds, so the default schedule must not change. Further kinds of
+faults belong to the schedule with `all_kinds`.
 """
 
 import random
@@ -12,6 +13,9 @@ import msgspec
 from minik8s.cluster.directory.cluster import Cluster
 
 _VERBS = {"kill": 6, "pause": 3, "restart": 1}
+_ALL_VERBS = _VERBS | {"cut": 9, "delay": 4, "slow-disk": 2}
+_DIRECTIONS = ("both", "both", "outgoing", "incoming")
+_DELAYS_S = (0.05, 0.2, 0.5, 1.0)
 _FIRST_S = 1.0
 _LASTS_S = (0.5, 4.0)
 _RESTS_S = (2.0, 6.0)  # between the end of a fault and the next
@@ -24,24 +28,48 @@ class ScheduledFault(msgspec.Struct, frozen=True):
     verb: str
     target: str
     lasts_s: float
+    peers: str = ""  # of a cut or a delay; "": the default of the target
+    direction: str = "both"
+    delay_s: float = 0.0
 
     def __str__(self) -> str:
         lasts = "" if self.verb == "restart" else f" for {self.lasts_s:.1f} s"
-        return f"{self.at_s:6.1f} s  {self.verb} {self.target}{lasts}"
+        peers = f" from {self.peers}" if self.peers else ""
+        direction = "" if self.direction == "both" else f" ({self.direction})"
+        delay = f" by {self.delay_s:g} s" if self.delay_s else ""
+        return f"{self.at_s:6.1f} s  {self.verb} {self.target}{peers}{direction}{delay}{lasts}"
 
 
-def generate_schedule(cluster: Cluster, seed: int) -> Iterator[ScheduledFault]:
+def generate_schedule(cluster: Cluster, seed: int, *, all_kinds: bool = False) -> Iterator[ScheduledFault]:
     """Yield faults in the order of their times, without end."""
     rng = random.Random(seed)  # noqa: S311
-    verbs = _VERBS | ({"cut": 3} if cluster.links else {})
+    verbs = _ALL_VERBS if all_kinds else _VERBS | ({"cut": 3} if cluster.links else {})
     leader = {"leader": 6} if len(cluster.store_names) > 2 else {}
     cuttable = leader | dict.fromkeys(cluster.apiserver_names, 1)
     targets = cuttable | dict.fromkeys(["controllers", "scheduler", *cluster.node_names], 1)
     at_s = _FIRST_S
     while True:
         (verb,) = rng.choices(list(verbs), list(verbs.values()))
-        among = cuttable if verb == "cut" else targets
+        among = cuttable if verb == "cut" and not all_kinds else targets
         (target,) = rng.choices(list(among), list(among.values()))
         lasts_s = round(rng.uniform(*_LASTS_S), 1)
-        yield ScheduledFault(round(at_s, 1), verb, target, lasts_s)
+        if cluster.engine == "fake" and target in cluster.node_names and verb != "cut":
+            target = "nodes"  # Simulated nodes share their process and their connections.
+        fault = ScheduledFault(round(at_s, 1), verb, target, lasts_s)
+        yield _draw_details(fault, cluster, rng) if all_kinds else fault
         at_s += lasts_s + rng.uniform(*_RESTS_S)
+
+
+def _draw_details(fault: ScheduledFault, cluster: Cluster, rng: random.Random) -> ScheduledFault:
+    """Choose the peers, the direction and the delay, as far as the fault has them."""
+    replace = msgspec.structs.replace
+    if fault.verb == "slow-disk":
+        return replace(fault, target=rng.choice(["leader", *cluster.store_names]), delay_s=rng.choice(_DELAYS_S))
+    if fault.verb in ("cut", "delay"):
+        is_server = fault.target == "leader" or fault.target in cluster.apiserver_names
+        fault = replace(fault, peers=rng.choice(["", "all"]) if is_server else "", direction=rng.choice(_DIRECTIONS))
+        if fault.target == "leader" and rng.random() < 1 / 3:
+            fault = replace(fault, target="follower", peers="leader")
+    if fault.verb == "delay":
+        fault = replace(fault, delay_s=rng.choice(_DELAYS_S))
+    return fault

@@ -30,7 +30,7 @@ from minik8s.cluster.plan.tasks import (
     share_module_imports,
     task_subcommand,
 )
-from minik8s.cluster.processes.component_locks import clock_offset_directory
+from minik8s.cluster.processes.component_locks import clock_offset_directory, injected_faults_directory
 from minik8s.cluster.processes.pod_cgroups import cgroup_root
 from minik8s.cluster.processes.supervisor_state import SupervisedTask, SupervisorPlan
 
@@ -71,6 +71,8 @@ def build_cluster_plan(
     )
     if cluster.is_copy:
         tasks = [task for task in tasks if task_subcommand(task) not in copies.OMITTED_COMMANDS]
+    if cluster.links:
+        tasks = list(_add_faults_flag(tasks, directory))
     if cluster.is_compact:
         tasks = merge_into_shared_process(tasks, _SHARED)
     return SupervisorPlan(
@@ -96,6 +98,13 @@ def _add_cluster_time_flag(
     for each in tasks:
         can_move = cluster.links and each.stage != STAGE_STORE and each.name not in ("loadbalancer", "egress")
         yield msgspec.structs.replace(each, args=[*each.args, *flag]) if can_move else each
+
+
+def _add_faults_flag(tasks: Iterable[SupervisedTask], directory: Path) -> Iterator[SupervisedTask]:
+    """Add the flag with which components apply the faults of their connections and disks."""
+    for each in tasks:
+        flag = ["--injected-faults", str(injected_faults_directory(directory) / each.name)]
+        yield each if each.name in ("links", "egress") else msgspec.structs.replace(each, args=[*each.args, *flag])
 
 
 def certificate_renewal_task(directory: Path) -> SupervisedTask:

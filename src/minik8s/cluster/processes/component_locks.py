@@ -13,6 +13,7 @@ __all__ = [
     "audit_log_path",
     "clock_offset_directory",
     "hold_shared_lock",
+    "injected_faults_directory",
     "is_locked",
     "leader_identity_path",
     "lock_data_directory",
@@ -39,6 +40,11 @@ def leader_identity_path(directory: Path, kind: str) -> Path:
 def api_faults_directory(directory: Path) -> Path:
     """The directory with the faults that API servers inject while their files are locked."""
     return directory / "run" / "api-faults"
+
+
+def injected_faults_directory(directory: Path) -> Path:
+    """The directory with the faults of connections and disks that components apply while their files are locked."""
+    return directory / "run" / "faults"
 
 
 def clock_offset_directory(directory: Path) -> Path:

@@ -9,14 +9,18 @@ import contextlib
 import select
 import socket
 import time
+from collections.abc import Callable
 
 _PERIOD_S, _ANSWER_S = 1.0, 1.0
 _CLIENTS_MAX = 128  # that have not sent their request yet; beyond it, the oldest one is closed
 _OK = b"HTTP/1.0 200 OK\r\nContent-Length: 2\r\n\r\nok"
 
 
-def wait_until_unresponsive(port: int, *, own_port: int, silence_s: float) -> None:
-    """Returns when the health checks at `port` have failed for `silence_s`. Until then, `own_port` reports health."""
+def wait_until_unresponsive(port: int, *, own_port: int, silence_s: float, is_cut: Callable[[], bool] = bool) -> None:
+    """Returns when the health checks at `port` have failed for `silence_s`. Until then, `own_port` reports health.
+
+    They also fail while `is_cut` returns that an injected fault separates the two instances.
+    """
     with socket.socket() as listener:
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         listener.bind(("127.0.0.1", own_port))
@@ -26,7 +30,7 @@ def wait_until_unresponsive(port: int, *, own_port: int, silence_s: float) -> No
         silent_since_s = time.monotonic()
         while time.monotonic() < silent_since_s + silence_s:
             _serve_health_checks(listener, clients)
-            if _is_healthy(port):
+            if not is_cut() and _is_healthy(port):
                 silent_since_s = time.monotonic()
         for client in clients:
             client.close()

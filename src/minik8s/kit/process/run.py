@@ -15,6 +15,7 @@ from prometheus_client import CollectorRegistry
 
 from minik8s.kit.process import health
 from minik8s.kit.process.errors import StartError as StartError
+from minik8s.kit.process.injected_faults import ProcessFaults
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time import timeout_backport
 from minik8s.kit.time.clock_follower import ClockFollower
@@ -52,16 +53,24 @@ class ComponentWithHealthAddress(msgspec.Struct, frozen=True):
             await self.component.run()
 
 
-def serve(component: Component, *, health_address: tuple[str, int] | None = None, time_dir: Path | None = None) -> int:
+def serve(
+    component: Component,
+    *,
+    health_address: tuple[str, int] | None = None,
+    time_dir: Path | None = None,
+    faults: ProcessFaults | None = None,
+) -> int:
     """Runs `component` until SIGTERM or SIGINT.
 
     Returns the exit code: 0 stopped by a signal, 1 cannot start, 2 crashed. With `time_dir`, it follows the cluster
-    time that is stored there (`minik8s clock`).
+    time that is stored there (`minik8s clock`). With `faults`, `minik8s fault` can cut and delay its connections.
     """
-    return serve_all([ComponentWithHealthAddress(component, health_address)], time_dir=time_dir)
+    return serve_all([ComponentWithHealthAddress(component, health_address)], time_dir=time_dir, faults=faults)
 
 
-def serve_all(parts: Sequence[ComponentWithHealthAddress], *, time_dir: Path | None = None) -> int:
+def serve_all(
+    parts: Sequence[ComponentWithHealthAddress], *, time_dir: Path | None = None, faults: ProcessFaults | None = None
+) -> int:
     """Runs several components in one process, as `serve` does. They end together."""
 
     async def main() -> None:
@@ -75,7 +84,8 @@ def serve_all(parts: Sequence[ComponentWithHealthAddress], *, time_dir: Path | N
             if time_dir:
                 following.cancel()
 
-    return run_until_signalled(", ".join(part.component.name for part in parts), main)
+    new_loop = faults.new_event_loop if faults else uvloop.new_event_loop
+    return run_until_signalled(", ".join(part.component.name for part in parts), main, new_loop)
 
 
 def run_until_signalled(

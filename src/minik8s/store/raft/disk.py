@@ -6,7 +6,7 @@ The simulator has another implementation, which loses data that was not synced.
 import asyncio
 import errno
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Protocol
 
@@ -17,6 +17,9 @@ from minik8s.store.raft.journal import RecoveredLogState
 from minik8s.store.raft.log_thread import LogIoThread
 from minik8s.store.raft.snapshots import SnapshotDirectory, SnapshotHeader, TemporarySnapshotFile
 from minik8s.store.raft.wal import LogSegments
+
+SlowDisk = Callable[[], Awaitable[None]]
+"""Waits before each write of the log, for as long as `minik8s fault slow-disk` demands."""
 
 
 class SnapshotWriter(Protocol):
@@ -85,7 +88,8 @@ class FileRaftStorage:
     passing a write to a thread costs more than the write.
     """
 
-    def __init__(self, config: RaftConfig) -> None:
+    def __init__(self, config: RaftConfig, slow_disk: SlowDisk | None = None) -> None:
+        self._slow_disk = slow_disk
         self._segments = LogSegments(
             config.data_dir / "wal",
             member=config.name,
@@ -107,6 +111,8 @@ class FileRaftStorage:
 
     async def append(self, group: bytes, preamble: bytes, last_index: int) -> None:
         assert self._log_thread
+        if self._slow_disk:
+            await self._slow_disk()
         if self._writes_in_thread or self._is_dropping:
             await self._log_thread.call(self._segments.append, group, preamble, last_index)
         else:

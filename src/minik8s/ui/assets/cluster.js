@@ -55,7 +55,7 @@ function controlPlane(view) {
     const samples = timeline.components.get(name) ?? [];
     const component = samples[lastBefore(samples, atMs)];
     if (!component) return [];
-    const level = component.state === "running" ? "ok" : component.state === "paused" ? "wait" : "bad";
+    const level = component.state === "running" ? "ok" : ["paused", "delayed", "slow disk"].includes(component.state) ? "wait" : "bad";
     const text = [name, component.state !== "running" && ` ${component.state}`, component.restarts > 0 && ` ↻${component.restarts}`];
     const title = `${name}: ${component.state}, restarted ${component.restarts} times`;
     if (!view.faults.length) return [h(`span.chip.${level}`, {key: name, title}, ...text)];
@@ -77,12 +77,14 @@ function stateOfComponent(view, name) {
 function faultButtons(view, name) {
   if (!view.faults.length || !view.isLive) return null;
   const state = stateOfComponent(view, name);
-  const isPartitionable = view.faults.includes("partition") && /^(store|apiserver)-/.test(name);
+  const hasConnections = view.faults.includes("partition") && !/^(links$|egress$|runtime-)/.test(name);
+  const hasDisk = view.faults.includes("slow-disk") && name.startsWith("store-");
   const button = (/** @type {string} */ text, /** @type {string} */ action) =>
     h("button.small", {key: action, type: "button", "data-action": action, "aria-label": `${text} ${name}`, onclick: () => view.fault(action, name)}, text);
   return h("div.faults", {key: "faults"}, ...(state !== "running"
     ? [button("Revive", "revive")]
-    : [button("Kill", "kill"), button("Stop", "stop"), button("Pause", "pause"), isPartitionable && button("Partition", "partition")]));
+    : [button("Kill", "kill"), button("Stop", "stop"), button("Pause", "pause"), hasConnections && button("Partition", "partition"),
+      hasConnections && button("Delay", "delay"), hasDisk && button("Slow disk", "slow-disk")]));
 }
 
 /** @param {[string, string | number][]} list */

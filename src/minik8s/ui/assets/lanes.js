@@ -100,7 +100,7 @@ function componentSpans(timeline) {
     if (timeline.members.has(name)) continue;
     states.forEach(({atMs, state, restarts}, index) => {
       const next = states[index + 1];
-      if (state !== "running") spans.push({atMs, untilMs: next?.atMs ?? null, color: state === "paused" ? "wait" : "bad", text: `${name} ${state}`, row: 0});
+      if (state !== "running") spans.push({atMs, untilMs: next?.atMs ?? null, color: ["paused", "delayed", "slow disk"].includes(state) ? "wait" : "bad", text: `${name} ${state}`, row: 0});
       else if (index && restarts > states[index - 1].restarts && states[index - 1].state === "running") {
         spans.push({atMs, untilMs: atMs, color: "wait", text: `${name} restarted`, row: 0});
       }

@@ -1,0 +1,79 @@
+"""Cuts off one of several simulated nodes that share their connections to the API servers (`minik8s fault cut`).
+
+The other nodes need the connections, so this node's requests, responses and events are held back one by one.
+"""
+
+import asyncio
+import functools
+from collections.abc import AsyncIterator
+
+from minik8s.api import errors
+from minik8s.api.request import Request, Response, WatchEvent
+from minik8s.client.transport import Transport, WatchStream
+from minik8s.kit.process.injected_faults import ProcessFaults
+from minik8s.kit.process.network_fault_files import Address, connection_delays
+
+_SENT, _RECEIVED = range(2)
+_TIMEOUT_S = 4.0  # as long as a real node takes to notice that its connection is silent
+
+
+class CuttableTransport:
+    """The transport of the node `name`, which is cut off while a fault separates it from all of `servers`."""
+
+    def __init__(self, transport: Transport, faults: ProcessFaults, name: str, servers: str) -> None:
+        """`servers` is the value of the flag --server."""
+        self._transport, self._faults, self._name = transport, faults, name
+        self._servers = _parse_addresses(servers)
+
+    async def call(self, request: Request) -> Response:
+        if self._faults.active:
+            await self._pass_or_time_out(_SENT)
+        response = await self._transport.call(request)
+        if self._faults.active:
+            await self._pass_or_time_out(_RECEIVED)
+        return response
+
+    async def watch(self, request: Request) -> WatchStream:
+        await self._pass_or_time_out(_SENT)
+        return _CuttableWatch(await self._transport.watch(request), self)
+
+    async def close(self) -> None:
+        await self._transport.close()
+
+    async def wait_until_open(self, direction: int) -> None:
+        """Wait while a direction is cut."""
+        faults = self._faults
+        await faults.wait(
+            lambda: min(connection_delays(faults.active, [self._name], server)[direction] for server in self._servers)
+        )
+
+    async def _pass_or_time_out(self, direction: int) -> None:
+        try:
+            async with asyncio.timeout(_TIMEOUT_S):
+                await self.wait_until_open(direction)
+        except TimeoutError:
+            raise errors.timeout("the API server did not respond") from None
+
+
+class _CuttableWatch:
+    """A watch whose events wait while the node is cut off."""
+
+    def __init__(self, stream: WatchStream, transport: CuttableTransport) -> None:
+        self._stream, self._transport = stream, transport
+
+    async def __aiter__(self) -> AsyncIterator[WatchEvent]:
+        async for event in self._stream:
+            await self._transport.wait_until_open(_RECEIVED)
+            yield event
+
+    async def request_progress(self) -> None:
+        await self._stream.request_progress()
+
+    async def close(self) -> None:
+        await self._stream.close()
+
+
+@functools.cache
+def _parse_addresses(servers: str) -> list[Address]:
+    places = (each.strip().rpartition(":") for each in servers.split(",") if each.strip())
+    return [(host, int(port)) for host, _, port in places]
