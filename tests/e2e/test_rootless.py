@@ -92,6 +92,12 @@ def test_minik8s_status_reports_a_rootless_cluster_as_healthy(user: Rootless) ->
     wait_until(lambda: user.minik8s("status", check=False).returncode == 0, "all to be well")
 
 
+def test_node_is_cut_off_with_its_pods_without_root(user: Rootless) -> None:
+    done = user.minik8s("fault cut", "node-0", "--pods", "--for=1s", check=False)
+    has_faults = json.loads((user.directory / "cluster.json").read_text())["links"]
+    assert ("with its pods" if has_faults else "--fault-injection") in done.stdout
+
+
 def test_privileged_rootless_pod_cannot_see_host_processes_or_write_host_files(user: Rootless) -> None:
     """Not even one that is root, privileged, and among the node's processes."""
     own = os.getpid()  # Root's, as this test is.

@@ -102,7 +102,8 @@ def test_cut_of_one_direction_leaves_the_other_one_open(play, is_sent_cut):
             server_writer.write(b"x")
             cut, open_ = (server_reader, reader) if is_sent_cut else (reader, server_reader)
             assert await open_.read(1) == b"x"
-            assert await is_pending(held := asyncio.ensure_future(cut.read(1)))
+            held = asyncio.ensure_future(cut.read(1))
+            assert await is_pending(held)
         assert await held == b"x"
 
     play(story)
@@ -115,7 +116,8 @@ def test_peer_does_not_learn_during_a_cut_that_the_connection_was_aborted(play):
             writer.write(b"never sent")
             writer.transport.abort()
             await writer.wait_closed()
-            assert await is_pending(rest := asyncio.ensure_future(server_reader.read()))
+            rest = asyncio.ensure_future(server_reader.read())
+            assert await is_pending(rest)
         assert await rest == b""
 
     play(story)
@@ -128,7 +130,8 @@ def test_cut_pauses_a_sender_and_loses_nothing(play):
         async with scene.fault():
             writer.write(data)
             server_writer.write(data)
-            assert await is_pending(drained := asyncio.ensure_future(writer.drain()))
+            drained = asyncio.ensure_future(writer.drain())
+            assert await is_pending(drained)
         received = await asyncio.gather(server_reader.readexactly(len(data)), reader.readexactly(len(data)), drained)
         assert received[:2] == [data, data]
 
@@ -166,7 +169,8 @@ def test_fault_ends_without_notification_when_its_file_is_unlocked(play, tmp_pat
             file.write(msgspec.json.encode(scene.describe()))
             (tmp_path / "one.pipe").write_text("\n")
             await until(lambda: scene.faults.active)
-            assert await is_pending(connecting := asyncio.ensure_future(scene.connect()))
+            connecting = asyncio.ensure_future(scene.connect())
+            assert await is_pending(connecting)
         await connecting
 
     play(story)
@@ -175,7 +179,8 @@ def test_fault_ends_without_notification_when_its_file_is_unlocked(play, tmp_pat
 def test_write_to_a_slow_disk_returns_when_the_fault_ends(play):
     async def story(scene):
         async with scene.fault("slow-disk", sent=False, received=False, delay_s=3600):
-            assert await is_pending(written := asyncio.ensure_future(scene.faults.wait_for_disk()))
+            written = asyncio.ensure_future(scene.faults.wait_for_disk())
+            assert await is_pending(written)
         await written
 
     play(story)
