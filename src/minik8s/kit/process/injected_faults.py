@@ -104,7 +104,7 @@ class _FaultInjectingLoop(uvloop.Loop):
 
     faults: ProcessFaults
 
-    async def create_connection(  # type: ignore[override]
+    async def create_connection(
         self, protocol_factory: Callable[[], Any], host: Any = None, port: Any = None, **options: Any
     ) -> tuple[Any, Any]:
         faults, address = self.faults, _peer_address(options.get("sock")) or (host, port)
