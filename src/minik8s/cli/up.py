@@ -198,10 +198,10 @@ _GROUPS = {
     cls=RenamedOption,
     old_names=["--links"],
     is_flag=True,
-    help="Let `minik8s fault cut` and `minik8s fault api` inject faults, and `minik8s clock` move the time. It also "
-    "enables `minik8s requests`, as --history-limit does. Other machines cannot join the control plane. Refused with "
-    "--store-endpoints, and for existing clusters that were created without it.  [default: disabled; an existing "
-    "cluster stays as it is]",
+    help="Let `minik8s fault` cut and delay connections, slow down disks and fail API requests, and `minik8s clock` "
+    "move the time. It also enables `minik8s requests`, as --history-limit does. Other machines cannot join the "
+    "control plane. Refused with --store-endpoints, and for existing clusters that were created without it.  "
+    "[default: disabled; an existing cluster stays as it is]",
 )
 @click.option(
     "--gateway-api",

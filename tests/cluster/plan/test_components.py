@@ -292,3 +292,12 @@ def test_realistic_simulation_is_remembered_cannot_change_and_runs_without_nodes
         resolve_settings(tmp_path / "a", wanted(simulation="instant"))
     with pytest.raises(ClusterError, match="--simulation realistic needs --engine fake"):
         resolve_settings(tmp_path / "b", wanted(simulation="realistic"))
+
+
+def test_only_clusters_of_earlier_releases_keep_their_fault_relay(tmp_path: Path) -> None:
+    new = resolve_settings(tmp_path / "a", wanted(links=True))
+    own, relayed = (plan_of(each, tmp_path / "a") for each in (new, msgspec.structs.replace(new, has_relay=True)))
+    assert ("links" in own, "links" in relayed) == (False, True)
+    advertised = value(relayed["store-0"], "--initial-advertise-peer-urls")
+    assert value(own["store-0"], "--listen-peer-urls") == advertised != value(relayed["store-0"], "--listen-peer-urls")
+    assert value(own["store-0"], "--initial-cluster") == value(relayed["store-0"], "--initial-cluster")
