@@ -95,3 +95,20 @@ def test_a_hook_does_not_start_before_the_secret_of_its_own_chart(
     assert ["needs the Secret shop/own" in each.explanation.cause for each in problems(cluster)] == [True] * (
         not starts
     )
+
+
+def test_an_upgrade_does_not_adopt_what_a_hook_has_left(cluster: RehearsedCluster) -> None:
+    old = SourceVersion([], [manifest("Secret", "own", "pre-install")], installer=Installer.HELM_4)
+    assert install(cluster, old, "it is installed")
+    change_version(
+        cluster, old, old._replace(objects=[manifest("Secret", "own")], hooks=[]), "upgrade", "it is upgraded"
+    )
+    assert [each.effect for each in problems(cluster)] == ["Helm refuses Secret shop/own when it is upgraded"]
+
+
+@pytest.mark.parametrize("ttl_s", [None, 3600])
+def test_an_upgrade_only_changes_a_job_that_has_deleted_itself(cluster: RehearsedCluster, ttl_s: int | None) -> None:
+    old, new = (SourceVersion([migration("", secret)], installer=Installer.HELM_4) for secret in ("old", "new"))
+    old.objects[0]["spec"]["ttlSecondsAfterFinished"] = ttl_s
+    assert install(cluster, old, "it is installed")
+    assert change_version(cluster, old, new, "upgrade", "it is upgraded") == bool(ttl_s)

@@ -35,7 +35,7 @@ class StepKind(Enum):
 class FailedAction(msgspec.Struct, frozen=True):
     """Something that a step could not do with an object, although the cluster had come to rest."""
 
-    verb: str  # evict, create, update, delete; or `wait` if a hook or a deletion did not end; or `start` for a hook
+    verb: str  # evict, create, update, delete; or `wait` if a hook or a deletion did not end; `start` or `adopt` a hook
     object: ObjectName
     message: str = ""  # the response of the API server; for `start`, the object that the hook lacks
 

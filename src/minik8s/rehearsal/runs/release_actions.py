@@ -15,6 +15,7 @@ from minik8s.why.cluster_objects import is_condition_true
 from minik8s.why.missing_references import references_of
 
 _NOTHING = SourceVersion(())
+_BETWEEN_RELEASES_S = 86400
 _NEVER_DELETED = ("default", "kube-system", "kube-public", "kube-node-lease")
 
 
@@ -30,7 +31,8 @@ def change_version(cluster: RehearsedCluster, old: SourceVersion, new: SourceVer
     """
     cluster.begin_step(StepKind.RELEASE, text)
     failures = (
-        _run_hooks(cluster, new, f"pre-{action}")
+        (_former_hooks(cluster, old, new) if action == "upgrade" else [])
+        or _run_hooks(cluster, new, f"pre-{action}")
         or _apply(cluster, old, new)
         or _delete(cluster, _objects_to_delete(old, new))
         or _run_hooks(cluster, new, f"post-{action}")
@@ -58,6 +60,14 @@ def uninstall(cluster: RehearsedCluster, version: SourceVersion) -> bool:
     return not failures
 
 
+def _former_hooks(cluster: RehearsedCluster, old: SourceVersion, new: SourceVersion) -> list[FailedAction]:
+    """Return a failure for each object that a hook has left, and that Helm refuses to take into the release."""
+    hooks = {reference_to(each) for each in old.hooks if not annotation_of(each, "meta.helm.sh/release-name")}
+    hooks -= {*map(reference_to, old.objects)}
+    taken = [each for each in new.objects if reference_to(each) in hooks and new.installer is not Installer.KUBECTL]
+    return [FailedAction("adopt", reference_to(each)) for each in taken if cluster.writer.read(each)]
+
+
 def _apply(cluster: RehearsedCluster, old: SourceVersion, new: SourceVersion) -> list[FailedAction]:
     applied, failures = {reference_to(each): each for each in old.objects}, []
     _create_namespaces(cluster, new.objects)
@@ -68,7 +78,7 @@ def _apply(cluster: RehearsedCluster, old: SourceVersion, new: SourceVersion) ->
             has_waited = True
             cluster.wait(lambda: cluster.is_complete)
         reference = reference_to(document)
-        if applied.get(reference, document) != document and _is_job_of_revision(document):
+        if applied.get(reference, document) != document and _is_created_anew(applied[reference]):
             failures += _delete(cluster, [document]) or _wait_until_gone(cluster, [document])
         failures += _write(cluster, applied.get(reference), document, new.installer)
     return failures
@@ -85,9 +95,16 @@ def _write(
     return [FailedAction(verb, reference_to(wanted), refusal)] if refusal else []
 
 
-def _is_job_of_revision(document: Document) -> bool:
-    """Whether a Job has the revision of its release in its name, which `helm template` always renders as 1."""
-    return document["kind"] == "Job" and "1" in document["metadata"]["name"].split("-")
+def _is_created_anew(applied: Document) -> bool:
+    """Whether the next release would create a Job instead of changing it.
+
+    That is so if the Job has deleted itself by then. It is also so if its name has the revision of the release, which
+    `helm template` always renders as 1.
+    """
+    if (applied["apiVersion"], applied["kind"]) != ("batch/v1", "Job"):
+        return False
+    ttl_s = applied["spec"].get("ttlSecondsAfterFinished")
+    return (ttl_s is not None and ttl_s <= _BETWEEN_RELEASES_S) or "1" in applied["metadata"]["name"].split("-")
 
 
 def _create_namespaces(cluster: RehearsedCluster, documents: Sequence[Document]) -> None:

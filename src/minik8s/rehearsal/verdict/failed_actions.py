@@ -40,6 +40,8 @@ def check_failed_actions(moment: JudgedMoment) -> Iterator[Problem]:
             yield Problem(
                 ProblemKind.BLOCKED, subject, f"a drain never ends: a pod of {subject} {obstacle}", explanation
             )
+        elif failure.verb == "adopt":
+            yield Problem(ProblemKind.REFUSED, subject, f"Helm refuses {subject} when {moment.step.text}", explanation)
         elif failure.verb == "start":
             effect = f"the hook {subject} never starts when {moment.step.text}"
             yield Problem(ProblemKind.BLOCKED, subject, effect, explanation)
@@ -52,6 +54,11 @@ def check_failed_actions(moment: JudgedMoment) -> Iterator[Problem]:
 
 def explain_failure(failure: FailedAction, state: ClusterState) -> Explanation:
     """Return why an action has failed."""
+    if failure.verb == "adopt":
+        return Explanation(
+            "The previous version has left it as a hook, so it does not belong to the release.",
+            "Give it another name in the new version, or upgrade with `--take-ownership`.",
+        )
     if failure.verb == "start":
         return Explanation(
             f"Its pod needs the {failure.message}, which the chart creates later or has already deleted.",
