@@ -46,6 +46,14 @@ def test_a_finalizer_that_only_an_operator_removes_is_left_out_unless_a_program_
     assert prepared(claim, has_programs=True).objects[0]["metadata"]["finalizers"] == finalizers
 
 
+def test_the_default_scheduler_stands_in_for_one_that_does_not_run() -> None:
+    web = document("apps/v1", "Deployment", "web", spec={"template": {"spec": {"schedulerName": "packer"}}})
+    version = prepared(web, document("batch/v1", "Job", "malformed", spec=[]))
+    assert version.objects[0]["spec"]["template"]["spec"] == {"schedulerName": "default-scheduler"}
+    assert version.replaced_schedulers == {"packer"}
+    assert prepared(web, has_programs=True).objects[0]["spec"]["template"]["spec"] == {"schedulerName": "packer"}
+
+
 def test_definitions_lose_their_conversion_webhook() -> None:
     spec = {"group": "example.com", "conversion": {"strategy": "Webhook"}}
     definition = document("apiextensions.k8s.io/v1", "CustomResourceDefinition", "as.example.com", spec=spec)

@@ -67,9 +67,8 @@ def base_cluster(rendered: RenderedVersions, nodes: Sequence[Document], operator
             served = _discover(api, {each["apiVersion"] for source in sources for each in source.objects} | defined)
             classes = api.get("/apis/storage.k8s.io/v1/storageclasses", apply_objects.REQUEST_S)["items"]
             given = [each["metadata"]["name"] for each in classes if each["provisioner"] != DISKS]
-            versions = rendered.prepared(
-                TargetOfSource(served, given, bool(operator.programs)), Path(cluster.kubeconfig)
-            )
+            target = TargetOfSource(served, given, bool(operator.programs), "scheduler.config" in settings)
+            versions = rendered.prepared(target, Path(cluster.kubeconfig))
             saved = stack.enter_context(cluster.snapshot().saved())
         yield BaseCluster(stack.enter_context(saved), served, versions)
 

@@ -1,12 +1,13 @@
 """Prepares the rendered objects of a source for a cluster in which no program runs. Pure."""
 
 from collections.abc import Collection, Mapping, Sequence
+from copy import deepcopy
 from enum import Enum, auto
 from typing import NamedTuple
 
 from minik8s.api.kinds import ALL
 from minik8s.install.helm_charts import RenderedSource, helm_hooks
-from minik8s.install.manifest_lookup import CRD, WEBHOOK_CONFIGURATIONS, api_group_of
+from minik8s.install.manifest_lookup import CRD, WEBHOOK_CONFIGURATIONS, api_group_of, is_built_in
 from minik8s.kubectl.connection.discovery import DiscoveredResource
 from minik8s.rehearsal.errors import RehearsalError
 from minik8s.rehearsal.observation.cluster_state import Document, reference_to
@@ -15,7 +16,8 @@ from minik8s.rehearsal.setup.outside_servers import without_outside_servers
 ServedKinds = Mapping[tuple[str, str], DiscoveredResource]
 """(apiVersion, kind) → its resource."""
 _FIRST = ("Namespace", "PriorityClass", "StorageClass", "PersistentVolume")
-_SIMULATED_HANDLER = "fake"
+_SIMULATED_HANDLER, _DEFAULT_SCHEDULER = "fake", "default-scheduler"
+_POD_SPEC_PATHS = {"Pod": "spec", "CronJob": "spec jobTemplate spec template spec"}
 _OWN_FINALIZERS = ("kubernetes.io/", "foregroundDeletion", "orphan")
 _WITH_PODS = ("DaemonSet", "Pod", "ReplicationController", "ReplicaSet", "Deployment", "StatefulSet", "Job", "CronJob")
 
@@ -37,6 +39,7 @@ class TargetOfSource(NamedTuple):
     served: ServedKinds
     classes: Collection[str] = ()  # the StorageClasses that the user has given
     has_programs: bool = False
+    has_scheduler_config: bool = False  # whether the user has given the scheduler a file, which may name profiles
 
 
 class SourceVersion(NamedTuple):
@@ -50,6 +53,8 @@ class SourceVersion(NamedTuple):
     """The webhooks and APIServices that are left out."""
     dropped_finalizers: frozenset[str] = frozenset()
     """The finalizers that are left out, as only a program could remove them."""
+    replaced_schedulers: frozenset[str] = frozenset()
+    """The schedulers that do not run, so that the default one places their pods."""
     installer: Installer = Installer.KUBECTL
 
 
@@ -91,6 +96,10 @@ def prepare_version(
     ]
     finalizers = set() if cluster.has_programs else {name for each in known for name in _foreign_finalizers(each)}
     known = [_without_finalizers(each, finalizers) for each in known]
+    schedulers = set()
+    if not (cluster.has_programs or cluster.has_scheduler_config):
+        schedulers = {*map(_scheduler_of, known)} - {_DEFAULT_SCHEDULER}
+        known = [_with_default_scheduler(each) for each in known]
     try:
         kept, uncalled = without_outside_servers(known, others, namespace)
     except (AttributeError, KeyError, TypeError) as error:
@@ -102,6 +111,7 @@ def prepare_version(
         frozenset(each["kind"] for each in unknown),
         frozenset(uncalled),
         frozenset(finalizers),
+        frozenset(schedulers),
         installer,
     )
 
@@ -166,6 +176,27 @@ def _for_simulated_nodes(document: Document) -> Document:
         return document | {"handler": _SIMULATED_HANDLER}
     if kind == ("batch/v1", "Job") and isinstance(spec, dict):
         return document | {"spec": {name: value for name, value in spec.items() if name != "activeDeadlineSeconds"}}
+    return document
+
+
+def _pod_spec(document: Document) -> Document:
+    """Return the spec of the pods of a built-in workload; an empty one for other objects, and for malformed ones."""
+    if not (is_built_in(document) and document["kind"] in _WITH_PODS):
+        return {}
+    part = document
+    for name in _POD_SPEC_PATHS.get(document["kind"], "spec template spec").split():
+        part = part[name] if isinstance(part.get(name), dict) else {}
+    return part
+
+
+def _scheduler_of(document: Document) -> str:
+    return str(_pod_spec(document).get("schedulerName") or _DEFAULT_SCHEDULER)
+
+
+def _with_default_scheduler(document: Document) -> Document:
+    if _scheduler_of(document) != _DEFAULT_SCHEDULER:
+        document = deepcopy(document)
+        _pod_spec(document)["schedulerName"] = _DEFAULT_SCHEDULER
     return document
 
 

@@ -32,6 +32,8 @@ def describe_not_modelled(
         yield f"Objects of these kinds are left out, as nothing defines them: {format_names(current.unknown_kinds)}."
     if current.dropped_finalizers:
         yield f"These finalizers are left out, as no program removes them: {format_names(current.dropped_finalizers)}."
+    if current.replaced_schedulers:
+        yield f"The default scheduler places the pods of these schedulers: {format_names(current.replaced_schedulers)}."
     custom = {each["kind"] for each in current.objects if not is_built_in(each)}
     if custom and not has_programs:
         yield f"No operator acts on the objects of these kinds: {format_names(custom)}."
