@@ -58,6 +58,8 @@ def test_definitions_lose_their_conversion_webhook() -> None:
     spec = {"group": "example.com", "conversion": {"strategy": "Webhook"}}
     definition = document("apiextensions.k8s.io/v1", "CustomResourceDefinition", "as.example.com", spec=spec)
     assert [each["spec"] for each in definitions_of([RenderedSource([definition], [])])] == [{"group": "example.com"}]
+    malformed = definition | {"spec": "text"}
+    assert definitions_of([RenderedSource([malformed], [])]) == [malformed]
 
 
 def test_objects_get_their_namespace_and_come_in_the_order_of_helm() -> None:

@@ -67,7 +67,9 @@ def definitions_of(sources: Sequence[RenderedSource]) -> list[Document]:
         if each["kind"] == CRD
     }
     return [
-        each | {"spec": {name: value for name, value in (each.get("spec") or {}).items() if name != "conversion"}}
+        each | {"spec": {name: value for name, value in each["spec"].items() if name != "conversion"}}
+        if isinstance(each.get("spec"), dict)
+        else each  # The API server will say what is wrong with it.
         for each in found.values()
     ]
 
