@@ -6,9 +6,18 @@ import random
 from minik8s.store.consensus import SingleMemberConsensus
 from minik8s.store.services.periodic_tasks import PeriodicTasks, PeriodicTasksConfig
 from minik8s.store.services.service import KvWatchLeaseService, ServiceConfig
+from minik8s.store.state import commands
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.clocks import HandClock
+
+
+class _ConsensusWithOthers(SingleMemberConsensus):
+    """Decides alone, but lists all `members`."""
+
+    @property
+    def configuration(self) -> dict[str, tuple[tuple[str, int], bool]]:
+        return dict.fromkeys(self.members, (("", 0), False))
 
 
 class World:
@@ -17,9 +26,9 @@ class World:
     def __init__(self) -> None:
         self.clock = HandClock()
         self.machine = StoreStateMachine()
-        self.consensus = SingleMemberConsensus(self.machine)
+        self.consensus = _ConsensusWithOthers(self.machine)
         self.service = KvWatchLeaseService(
-            ServiceConfig(1, 1), self.machine, self.consensus, clock=self.clock, rng=random.Random(1)
+            ServiceConfig(1, 1, password_cost=4), self.machine, self.consensus, clock=self.clock, rng=random.Random(1)
         )
         self._upkeep = PeriodicTasks(PeriodicTasksConfig(beat_s=0), self.service, clock=self.clock)
 
@@ -29,6 +38,12 @@ class World:
 
     async def __aexit__(self, *error: object) -> None:
         self._task.cancel()
+
+    def add_member(self, name: str, *, state_format: int) -> None:
+        """Let another member publish the format that it reads. Older releases publish none."""
+        self.consensus.members = (self.consensus.name, name)
+        member = rpc.Member(ID=2, name=name, clientURLs=["http://127.0.0.1:1"], stateFormat=state_format)
+        self.machine.apply(commands.PUBLISH + member.SerializeToString())
 
     async def pass_s(self, seconds: float) -> None:
         """Move the clock, and let the upkeep take note."""

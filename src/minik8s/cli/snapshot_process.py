@@ -32,8 +32,6 @@ from minik8s.store.backups import backup, restore_member_data
 from minik8s.store.errors import EtcdError
 from minik8s.store.in_process_store import LocalStore
 from minik8s.store.servers.grpc_server import Server, ServerConfig
-from minik8s.store.state import commands
-from minik8s.wire.etcd import rpc_pb2
 
 log = get_logger("minik8s.snapshot")
 
@@ -54,8 +52,7 @@ def command(
     store = LocalStore(clock=MachineClock(), rng=ids.system_random())
     with Path(STORE).open("rb") as file:
         state = backup.read(file)
-    for key, end in keys_dropped_on_restore.machine_address_keys():
-        state.apply(commands.DELETE_RANGE + rpc_pb2.DeleteRangeRequest(key=key, range_end=end).SerializeToString())
+    restore_member_data.delete_ranges(state, keys_dropped_on_restore.machine_address_keys())
     backup.clear_old_cluster_identity(state)
     store.restore(state)
     together = ComponentGroup(store=InProcessStore(store, EtcdError))

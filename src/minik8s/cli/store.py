@@ -141,8 +141,8 @@ Example, a cluster of one without certificates:
     "--client-cert-auth",
     show_default=True,
     help="Refuse clients without a certificate that --trusted-ca-file has signed. With false, clients may connect "
-    "without a certificate. Ignored with http URLs in --listen-client-urls, as by default. All clients may then "
-    "connect.",
+    "without a certificate, and a certificate does not name a user after `etcdctl auth enable`. Ignored with http URLs "
+    "in --listen-client-urls, as by default. All clients may then connect.",
 )
 @click.option(
     "--peer-cert-file",
@@ -253,6 +253,14 @@ Example, a cluster of one without certificates:
     "an hour; clients cannot read or watch from them then. 0: the store removes none itself. Clients can remove more: "
     "API servers leave 5 to 10 minutes, see their --etcd-compaction-interval.",
 )
+@click.option(
+    "--auth-token-ttl",
+    type=click.IntRange(min=1),
+    default=300,
+    show_default=True,
+    help="Time, in seconds, after which the member forgets a user's token that was not used. Clients then authenticate "
+    "again. Ignored until you run `etcdctl auth enable`.",
+)
 @_switch(
     "--unsafe-no-fsync",
     show_default=True,
@@ -288,6 +296,7 @@ def command(
     snapshot_count: int,
     auto_compaction_mode: str,
     auto_compaction_retention: str,
+    auth_token_ttl: int,
     unsafe_no_fsync: bool,
 ) -> Component:
     """Run a store member. The store has etcd's v3 API and replicates its data by Raft.
@@ -341,6 +350,7 @@ def command(
         snapshot_entries=snapshot_count,
         retention=_parse_retention(auto_compaction_mode, auto_compaction_retention),
         unsafe_no_fsync=unsafe_no_fsync,
+        token_ttl_s=auth_token_ttl,
     )
     faults = current_faults()
     member = Member(

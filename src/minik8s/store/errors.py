@@ -61,7 +61,6 @@ UNHEALTHY_CLUSTER = EtcdErrorKind("UNAVAILABLE", "etcdserver: unhealthy cluster"
 NOT_LEADER = EtcdErrorKind("FAILED_PRECONDITION", "etcdserver: not leader")
 BAD_TRANSFEREE = EtcdErrorKind("FAILED_PRECONDITION", "etcdserver: bad leader transferee")
 TRANSFER_TIMED_OUT = EtcdErrorKind("UNKNOWN", "etcdserver: request timed out, leader transfer took too long")
-AUTH_NOT_ENABLED = EtcdErrorKind("FAILED_PRECONDITION", "etcdserver: authentication is not enabled")
 TOO_MANY_REQUESTS = EtcdErrorKind("RESOURCE_EXHAUSTED", "etcdserver: too many requests")
 
 NO_LEADER = EtcdErrorKind("UNAVAILABLE", "etcdserver: no leader")
@@ -70,13 +69,32 @@ CORRUPT = EtcdErrorKind("DATA_LOSS", "etcdserver: corrupt cluster")
 # After this error the outcome of a write is unknown, and etcd's clients do not repeat it.
 REQUEST_TIMED_OUT = EtcdErrorKind("UNAVAILABLE", "etcdserver: request timed out")
 
+AUTH_NOT_ENABLED = EtcdErrorKind("FAILED_PRECONDITION", "etcdserver: authentication is not enabled")
+ROOT_USER_MISSING = EtcdErrorKind("FAILED_PRECONDITION", "etcdserver: root user does not exist")
+ROOT_ROLE_MISSING = EtcdErrorKind("FAILED_PRECONDITION", "etcdserver: root user does not have root role")
+USER_EXISTS = EtcdErrorKind("FAILED_PRECONDITION", "etcdserver: user name already exists")
+USER_NOT_FOUND = EtcdErrorKind("FAILED_PRECONDITION", "etcdserver: user name not found")
+ROLE_EXISTS = EtcdErrorKind("FAILED_PRECONDITION", "etcdserver: role name already exists")
+ROLE_NOT_FOUND = EtcdErrorKind("FAILED_PRECONDITION", "etcdserver: role name not found")
+ROLE_NOT_GRANTED = EtcdErrorKind("FAILED_PRECONDITION", "etcdserver: role is not granted to the user")
+PERMISSION_NOT_GRANTED = EtcdErrorKind("FAILED_PRECONDITION", "etcdserver: permission is not granted to the role")
+USER_EMPTY = EtcdErrorKind("INVALID_ARGUMENT", "etcdserver: user name is empty")
+ROLE_EMPTY = EtcdErrorKind("INVALID_ARGUMENT", "etcdserver: role name is empty")
+PERMISSION_NOT_GIVEN = EtcdErrorKind("INVALID_ARGUMENT", "etcdserver: permission not given")
+INVALID_AUTH_MANAGEMENT = EtcdErrorKind("INVALID_ARGUMENT", "etcdserver: invalid auth management")
+AUTH_FAILED = EtcdErrorKind("INVALID_ARGUMENT", "etcdserver: authentication failed, invalid user ID or password")
+INVALID_AUTH_TOKEN = EtcdErrorKind("UNAUTHENTICATED", "etcdserver: invalid auth token")
+PERMISSION_DENIED = EtcdErrorKind("PERMISSION_DENIED", "etcdserver: permission denied")
+NO_PASSWORD_USER = EtcdErrorKind("UNKNOWN", "auth: authentication failed, password was given for no password user")
+PASSWORD_TOO_LONG = EtcdErrorKind("UNKNOWN", "bcrypt: password length exceeds 72 bytes")
+
 # Errors of Lock and Election. As in etcd, they have no status code of their own.
 SESSION_EXPIRED = EtcdErrorKind("UNKNOWN", "mutex: session is expired")
 ELECTION_NO_LEADER = EtcdErrorKind("UNKNOWN", "election: no leader")
 ELECTION_NOT_LEADER = EtcdErrorKind("UNKNOWN", "election: not leader")
 MISSING_LEADER_KEY = EtcdErrorKind("UNKNOWN", '"leader" field must be provided')
 
-
+# No call returns this error. The name stays for programs that import it.
 NO_USERS = EtcdErrorKind(
     "UNIMPLEMENTED",
     "minik8s store has no users or roles: certificates decide who can connect (--trusted-ca-file, --client-cert-auth)",

@@ -1,7 +1,7 @@
 """An in-process store with one member, for the API server's tests and the simulator.
 
 It takes and returns etcd's messages. Responses, the order of events and errors (`errors.EtcdError`) are the same as
-over gRPC.
+over gRPC. Its clients are part of the same process, and act as the user root.
 """
 
 import random
@@ -11,6 +11,7 @@ from minik8s.store.consensus import SingleMemberConsensus
 from minik8s.store.services.maintenance import MaintenanceService
 from minik8s.store.services.periodic_tasks import PeriodicTasks, PeriodicTasksConfig
 from minik8s.store.services.service import KvWatchLeaseService, ServiceConfig
+from minik8s.store.state.auth_store import ROOT
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2
 
@@ -39,16 +40,18 @@ class LocalStore:
         await PeriodicTasks(PeriodicTasksConfig(), self._service, clock=self._clock).run()
 
     async def range(self, request: rpc_pb2.RangeRequest) -> rpc_pb2.RangeResponse:
-        return rpc_pb2.RangeResponse.FromString(await self._service.range(request.SerializeToString()))
+        return rpc_pb2.RangeResponse.FromString(await self._service.range(request.SerializeToString(), ROOT))
 
     async def put(self, request: rpc_pb2.PutRequest) -> rpc_pb2.PutResponse:
-        return rpc_pb2.PutResponse.FromString(await self._service.put(request.SerializeToString()))
+        return rpc_pb2.PutResponse.FromString(await self._service.put(request.SerializeToString(), ROOT))
 
     async def delete_range(self, request: rpc_pb2.DeleteRangeRequest) -> rpc_pb2.DeleteRangeResponse:
-        return rpc_pb2.DeleteRangeResponse.FromString(await self._service.delete_range(request.SerializeToString()))
+        return rpc_pb2.DeleteRangeResponse.FromString(
+            await self._service.delete_range(request.SerializeToString(), ROOT)
+        )
 
     async def txn(self, request: rpc_pb2.TxnRequest) -> rpc_pb2.TxnResponse:
-        return rpc_pb2.TxnResponse.FromString(await self._service.txn(request.SerializeToString()))
+        return rpc_pb2.TxnResponse.FromString(await self._service.txn(request.SerializeToString(), ROOT))
 
     async def compact(self, request: rpc_pb2.CompactionRequest) -> rpc_pb2.CompactionResponse:
         return await self._service.compact(request)
@@ -57,7 +60,7 @@ class LocalStore:
         return await self._service.lease_grant(request)
 
     async def lease_revoke(self, request: rpc_pb2.LeaseRevokeRequest) -> rpc_pb2.LeaseRevokeResponse:
-        return await self._service.lease_revoke(request)
+        return await self._service.lease_revoke(request, ROOT)
 
     async def status(self) -> rpc_pb2.StatusResponse:
         return await self._maintenance.status(rpc_pb2.StatusRequest())

@@ -24,6 +24,7 @@ from minik8s.store.servers.metrics import StoreMetricsCollector
 from minik8s.store.services.autocompaction import Retention
 from minik8s.store.services.periodic_tasks import PeriodicTasks, PeriodicTasksConfig
 from minik8s.store.services.service import KvWatchLeaseService, ServiceConfig
+from minik8s.store.state import snapshot
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2
 
@@ -56,6 +57,7 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     retention: Retention | None = None  # of history; None keeps all until a client compacts
     progress_interval_s: float = 600.0
     unsafe_no_fsync: bool = False  # acknowledged writes are lost if the machine fails
+    token_ttl_s: float = 300.0  # from the last use of a user's token
 
 
 class Member:
@@ -145,6 +147,8 @@ def _service_config(config: Config) -> ServiceConfig:
         operations_max=config.operations_max,
         lease_ttl_min_s=math.ceil(1.5 * config.election_timeout_s),
         quota_bytes=config.quota_bytes,
+        token_ttl_s=config.token_ttl_s,
+        accepts_certificate_users=config.client_certificate_required,
     )
 
 
@@ -154,6 +158,7 @@ def _periodic_tasks_config(config: Config) -> PeriodicTasksConfig:
         name=config.name,
         peerURLs=config.cluster.peer_urls[config.name],
         clientURLs=config.advertise_client_urls,
+        stateFormat=snapshot.FORMAT,
     )
     return PeriodicTasksConfig(
         progress_interval_s=config.progress_interval_s,

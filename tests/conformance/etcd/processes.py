@@ -13,6 +13,7 @@ from typing import Any
 import grpc
 import pytest
 
+from minik8s.kit.crypto.tls import Identity
 from tests.ports import free_port
 
 needs_etcd = pytest.mark.skipif(not shutil.which("etcd"), reason="Debian's etcd-server is not installed")
@@ -20,9 +21,10 @@ needs_etcdctl = pytest.mark.skipif(not shutil.which("etcdctl"), reason="Debian's
 
 
 @asynccontextmanager
-async def stock_etcd(directory: Path) -> AsyncIterator[str]:
-    """HOST:PORT of a fresh single-member etcd without TLS."""
-    client, peer = (f"http://127.0.0.1:{free_port()}" for _ in range(2))
+async def stock_etcd(directory: Path, identity: Identity | None = None) -> AsyncIterator[str]:
+    """HOST:PORT of a fresh single-member etcd. With an identity, it uses TLS and requires client certificates."""
+    address, peer = f"127.0.0.1:{free_port()}", f"http://127.0.0.1:{free_port()}"
+    client = f"{'https' if identity else 'http'}://{address}"
     args = {
         "name": "stock",
         "data-dir": directory,
@@ -32,17 +34,28 @@ async def stock_etcd(directory: Path) -> AsyncIterator[str]:
         "initial-advertise-peer-urls": peer,
         "initial-cluster": f"stock={peer}",
         "log-level": "error",
+        "bcrypt-cost": 4,
     }
+    if identity:
+        files = {"cert-file": identity.cert_file, "key-file": identity.key_file, "trusted-ca-file": identity.ca_file}
+        args |= files | {"client-cert-auth": "true"}
     flags = [f"--{name}={value}" for name, value in args.items()]
     process = await asyncio.create_subprocess_exec("etcd", *flags, stdout=DEVNULL, stderr=DEVNULL)
-    address = client.removeprefix("http://")
     try:
-        async with grpc.aio.insecure_channel(address) as channel:
+        async with open_channel(address, identity) as channel:
             await asyncio.wait_for(channel.channel_ready(), 60)
         yield address
     finally:
         process.kill()
         await process.wait()
+
+
+def open_channel(address: str, identity: Identity | None) -> grpc.aio.Channel:
+    """A channel with this client certificate, or without TLS."""
+    if not identity:
+        return grpc.aio.insecure_channel(address)
+    certificate, key, authority = identity.read()
+    return grpc.aio.secure_channel(address, grpc.ssl_channel_credentials(authority, key, certificate))
 
 
 async def etcdctl(endpoints: str, *args: str, timeout_s: float = 60, status: int = 0) -> str:

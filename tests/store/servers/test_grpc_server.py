@@ -54,7 +54,7 @@ async def refusal(awaitable) -> tuple[str, str]:
         ("KV/Put", b"x" * (3 << 20), ("RESOURCE_EXHAUSTED", "")),
         ("Lease/LeaseRevoke", b"\x08\x09", ("NOT_FOUND", "etcdserver: requested lease not found")),
         ("Maintenance/Downgrade", b"", ("UNIMPLEMENTED", "minik8s store: /etcdserverpb.Maintenance/Downgrade is not")),
-        ("Auth/UserAdd", b"", ("UNIMPLEMENTED", "minik8s store has no users or roles: certificates decide")),
+        ("Auth/UserAdd", b"", ("INVALID_ARGUMENT", "etcdserver: user name is empty")),
         ("Auth/Authenticate", b"", ("FAILED_PRECONDITION", "etcdserver: authentication is not enabled")),
     ],
 )

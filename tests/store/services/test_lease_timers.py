@@ -17,3 +17,13 @@ def test_expired_leases_are_returned_in_bounded_batches():
     expiry.lease_ended(0)
     expiry.lease_renewed(Lease(1, ttl_s=60))
     assert sorted(expiry.expired_leases(100)) == [2, 3, 4]
+
+
+def test_timer_that_restarts_with_less_time_expires_earlier_and_once():
+    clock = HandClock()
+    expiry = LeaseTimers(clock)
+    expiry.lease_renewed(Lease(7, ttl_s=100))
+    expiry.lease_renewed(Lease(7, ttl_s=100), age_s=90)
+    for _ in range(2):
+        clock.at_s += 60
+        assert expiry.expired_leases(100) == [7]

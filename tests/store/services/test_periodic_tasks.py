@@ -2,6 +2,11 @@
 
 import asyncio
 
+import msgspec
+import pytest
+
+from minik8s.store.state import snapshot
+from tests.factories import scenario
 from tests.store.leases import World
 from tests.waiting import until
 
@@ -41,7 +46,7 @@ def test_keep_alive_resets_the_lease_ttl():
     asyncio.run(main())
 
 
-def test_leader_change_resets_leases_to_their_full_ttl():
+def test_leader_change_resets_short_leases_to_their_full_ttl():
     async def main() -> None:
         async with World() as world:
             await world.grant(7, 10)
@@ -78,3 +83,46 @@ def test_background_task_frees_the_old_revisions_of_a_large_compaction():
             await until(lambda: mvcc.size_bytes == len(mvcc.get(b"key").framed))
 
     asyncio.run(main())
+
+
+@pytest.mark.parametrize("leader_s", [7, 120, 3000])
+@scenario
+async def test_lease_of_events_expires_in_time_although_leaders_restart_and_change(leader_s):
+    world = World()
+    await world.grant(7, 3660)
+    await world.put(b"event", 7)
+    async with world:
+        for age_s in range(1, 4000):
+            if age_s % leader_s == 0:  # The new leader has no timers from before its restart.
+                world.machine.restore(world.machine.snapshot())
+                world.consensus.term += 1
+            await world.pass_s(1)
+            if not world.keys():
+                break
+    assert not world.keys()
+    assert age_s >= 3660
+
+
+@scenario
+async def test_renewal_gives_a_long_lease_its_full_ttl_for_the_next_leader():
+    async with World() as world:
+        await world.grant(7, 100)
+        await world.grant(8, 100)
+        for _ in range(80):
+            await world.pass_s(1)
+        await world.renew(7)
+        world.consensus.term += 1
+        await world.pass_s(0)
+        assert await world.remaining_s(7) == 100
+        assert 20 <= await world.remaining_s(8) <= 40
+
+
+@scenario
+async def test_leases_have_no_checkpoints_and_snapshots_keep_format_1_until_all_members_are_upgraded():
+    async with World() as world:
+        await world.grant(7, 3660)
+        for state_format, written in ((0, 1), (snapshot.FORMAT, 2)):
+            world.add_member("old", state_format=state_format)
+            for _ in range(3):
+                await world.pass_s(10)
+            assert msgspec.msgpack.decode(next(world.machine.snapshot()))[0] == written

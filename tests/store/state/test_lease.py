@@ -43,3 +43,10 @@ def test_lease_grant_clamps_the_ttl_assigns_ids_and_rejects_invalid_requests():
             assert caught.value.kind == LEASE_NOT_FOUND
 
     asyncio.run(main())
+
+
+def test_checkpoint_that_two_leaders_have_proposed_counts_once():
+    machine = StoreStateMachine()
+    for before in (0, 1, 1, 0):
+        machine.apply(commands.lease_checkpoint_command(before))
+    assert machine.space.leases.checkpoints == 2

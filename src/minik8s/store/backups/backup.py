@@ -66,7 +66,7 @@ def read(file: BinaryIO) -> StoreStateMachine:
 
 
 def clear_old_cluster_identity(machine: StoreStateMachine, *, skipped_revisions: int = 0) -> None:
-    """Remove the data of the old cluster from a restored state: its members, its id and its terms.
+    """Remove the data of the old cluster from a restored state: its members, its id, and the age of leases.
 
     `skipped_revisions` is added to the revision. Clients that watch from an earlier revision then get the error that it
     is compacted.
@@ -74,6 +74,7 @@ def clear_old_cluster_identity(machine: StoreStateMachine, *, skipped_revisions:
     machine.members = {}
     machine.cluster_id = 0
     machine.space.leases.term = 0
+    machine.space.leases.forget_checkpoints()
     if skipped_revisions:
         machine.space.mvcc.skip_revisions(skipped_revisions)
 

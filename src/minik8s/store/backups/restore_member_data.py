@@ -16,6 +16,7 @@ from minik8s.store.raft.messages import decode_batch
 from minik8s.store.raft.snapshots import SnapshotDirectory, SnapshotFrameEncoder, SnapshotHeader
 from minik8s.store.raft.wal import LogSegments
 from minik8s.store.state import commands
+from minik8s.store.state.auth_store import ROOT
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2
 
@@ -59,12 +60,17 @@ def create_from_stopped_members(
     return best, states[best].members
 
 
+def delete_ranges(machine: StoreStateMachine, selectors: Selectors) -> None:
+    """Delete ranges of keys from a state that no member uses yet, also if authentication is enabled in it."""
+    for key, end in selectors:
+        request = rpc_pb2.DeleteRangeRequest(key=key, range_end=end)
+        machine.apply(commands.as_user(ROOT, commands.DELETE_RANGE + request.SerializeToString()))
+
+
 def _write_new_cluster_data(machine: StoreStateMachine, directories: Sequence[Path], without: Selectors) -> None:
     # Alarms refer to members that are gone. The new members check their free space themselves.
     machine.alarms.raised.clear()
-    for key, end in without:
-        request = rpc_pb2.DeleteRangeRequest(key=key, range_end=end)
-        machine.apply(commands.DELETE_RANGE + request.SerializeToString())
+    delete_ranges(machine, without)
     backup.clear_old_cluster_identity(machine, skipped_revisions=LEAP)
     for directory in directories:
         write_member_data(machine, directory)

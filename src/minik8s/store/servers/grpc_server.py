@@ -6,8 +6,9 @@ UNIMPLEMENTED.
 
 import ssl
 from asyncio import Event, Protocol, TaskGroup
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import aclosing
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -23,12 +24,23 @@ from minik8s.kit.rpc.server import RpcServer
 from minik8s.kit.rpc.server_call import ServerCall
 from minik8s.kit.rpc.status import RpcError, StatusCode
 from minik8s.store import protobuf_encoding
-from minik8s.store.errors import AUTH_NOT_ENABLED, NO_USERS, STOPPED, EtcdError, EtcdErrorKind, unimplemented
+from minik8s.store.errors import (
+    INVALID_AUTH_TOKEN,
+    PERMISSION_DENIED,
+    STOPPED,
+    USER_EMPTY,
+    EtcdError,
+    EtcdErrorKind,
+    unimplemented,
+)
+from minik8s.store.services.auth import AuthService
+from minik8s.store.services.callers import Caller
 from minik8s.store.services.concurrency import ElectionService, LockService
 from minik8s.store.services.maintenance import MaintenanceService
 from minik8s.store.services.membership import ClusterMembershipService
 from minik8s.store.services.service import KvWatchLeaseService
 from minik8s.store.services.watch_stream import WatchStream
+from minik8s.store.state.mvcc import FROM_KEY
 from minik8s.wire.etcd import election_pb2, lock_pb2, rpc_pb2
 from minik8s.wire.grpc import health_pb2, reflection_pb2
 from minik8s.wire.reflection import METHODS as REFLECTION_METHODS
@@ -38,6 +50,9 @@ _RECEIVE_SLACK_BYTES = 512 * 1024  # as in etcd, for the data around the largest
 _HAS_LEADER = ("hasleader", "true")
 _STOP_GRACE_S = 0.5
 _REFLECTION = Reflection([file.DESCRIPTOR for file in (rpc_pb2, lock_pb2, election_pb2, health_pb2)])
+
+_Handler = Callable[[Any, Caller], Awaitable[Message]]
+_StreamHandler = Callable[[Any, Caller], AsyncGenerator[Message, None]]
 
 
 class ServerConfig(DataclassCompatible, msgspec.Struct, frozen=True):
@@ -99,37 +114,47 @@ class _MethodTable:
     def __init__(self, service: KvWatchLeaseService) -> None:
         streams, lock, election = _BidiStreamHandlers(service), LockService(service), ElectionService(service)
         membership, maintenance = ClusterMembershipService(service), MaintenanceService(service)
+        auth, guard = AuthService(service), _AccessGuard(service)
         hot = {"Range": service.range, "Put": service.put, "DeleteRange": service.delete_range, "Txn": service.txn}
-        cold: dict[str, tuple[type[Message], Callable[[Any], Awaitable[Message]]]] = {
-            "etcdserverpb.KV/Compact": (rpc_pb2.CompactionRequest, service.compact),
-            "etcdserverpb.Lease/LeaseGrant": (rpc_pb2.LeaseGrantRequest, service.lease_grant),
+        # Each handler either takes the caller and checks its permissions, or has a guard.
+        cold: dict[str, tuple[type[Message], _Handler]] = {
+            "etcdserverpb.KV/Compact": (rpc_pb2.CompactionRequest, guard.root(service.compact)),
+            "etcdserverpb.Lease/LeaseGrant": (rpc_pb2.LeaseGrantRequest, guard.any_user(service.lease_grant)),
             "etcdserverpb.Lease/LeaseRevoke": (rpc_pb2.LeaseRevokeRequest, service.lease_revoke),
             "etcdserverpb.Lease/LeaseTimeToLive": (rpc_pb2.LeaseTimeToLiveRequest, service.lease_time_to_live),
             "etcdserverpb.Lease/LeaseLeases": (rpc_pb2.LeaseLeasesRequest, service.lease_leases),
-            "etcdserverpb.Cluster/MemberList": (rpc_pb2.MemberListRequest, membership.member_list),
-            "etcdserverpb.Cluster/MemberAdd": (rpc_pb2.MemberAddRequest, membership.add),
-            "etcdserverpb.Cluster/MemberRemove": (rpc_pb2.MemberRemoveRequest, membership.remove),
-            "etcdserverpb.Cluster/MemberUpdate": (rpc_pb2.MemberUpdateRequest, membership.update),
-            "etcdserverpb.Cluster/MemberPromote": (rpc_pb2.MemberPromoteRequest, membership.promote),
-            "etcdserverpb.Maintenance/Status": (rpc_pb2.StatusRequest, maintenance.status),
-            "etcdserverpb.Maintenance/Alarm": (rpc_pb2.AlarmRequest, maintenance.alarm),
-            "etcdserverpb.Maintenance/Hash": (rpc_pb2.HashRequest, maintenance.hash),
-            "etcdserverpb.Maintenance/HashKV": (rpc_pb2.HashKVRequest, maintenance.hash_kv),
-            "etcdserverpb.Maintenance/Defragment": (rpc_pb2.DefragmentRequest, maintenance.defragment),
-            "etcdserverpb.Maintenance/MoveLeader": (rpc_pb2.MoveLeaderRequest, maintenance.move_leader),
+            "etcdserverpb.Cluster/MemberList": (rpc_pb2.MemberListRequest, guard.any_user(membership.member_list)),
+            "etcdserverpb.Cluster/MemberAdd": (rpc_pb2.MemberAddRequest, guard.root(membership.add)),
+            "etcdserverpb.Cluster/MemberRemove": (rpc_pb2.MemberRemoveRequest, guard.root(membership.remove)),
+            "etcdserverpb.Cluster/MemberUpdate": (rpc_pb2.MemberUpdateRequest, guard.root(membership.update)),
+            "etcdserverpb.Cluster/MemberPromote": (rpc_pb2.MemberPromoteRequest, guard.root(membership.promote)),
+            "etcdserverpb.Maintenance/Status": (rpc_pb2.StatusRequest, guard.any_user(maintenance.status)),
+            "etcdserverpb.Maintenance/Alarm": (rpc_pb2.AlarmRequest, guard.alarm(maintenance.alarm)),
+            "etcdserverpb.Maintenance/Hash": (rpc_pb2.HashRequest, guard.root(maintenance.hash)),
+            "etcdserverpb.Maintenance/HashKV": (rpc_pb2.HashKVRequest, guard.root(maintenance.hash_kv)),
+            "etcdserverpb.Maintenance/Defragment": (rpc_pb2.DefragmentRequest, guard.root(maintenance.defragment)),
+            "etcdserverpb.Maintenance/MoveLeader": (rpc_pb2.MoveLeaderRequest, guard.root(maintenance.move_leader)),
             "v3lockpb.Lock/Lock": (lock_pb2.LockRequest, lock.lock),
             "v3lockpb.Lock/Unlock": (lock_pb2.UnlockRequest, lock.unlock),
             "v3electionpb.Election/Campaign": (election_pb2.CampaignRequest, election.campaign),
             "v3electionpb.Election/Proclaim": (election_pb2.ProclaimRequest, election.proclaim),
             "v3electionpb.Election/Leader": (election_pb2.LeaderRequest, election.leader),
             "v3electionpb.Election/Resign": (election_pb2.ResignRequest, election.resign),
+            "etcdserverpb.Auth/Authenticate": (rpc_pb2.AuthenticateRequest, auth.authenticate),
+            "etcdserverpb.Auth/AuthStatus": (rpc_pb2.AuthStatusRequest, auth.status),
+            "etcdserverpb.Auth/UserGet": (rpc_pb2.AuthUserGetRequest, auth.get_user),
+            "etcdserverpb.Auth/UserList": (rpc_pb2.AuthUserListRequest, auth.list_users),
+            "etcdserverpb.Auth/RoleGet": (rpc_pb2.AuthRoleGetRequest, auth.get_role),
+            "etcdserverpb.Auth/RoleList": (rpc_pb2.AuthRoleListRequest, auth.list_roles),
         }
+        for method in rpc_pb2.DESCRIPTOR.services_by_name["Auth"].methods:  # The other calls of Auth are changes.
+            request_type = getattr(rpc_pb2, method.input_type.name)
+            cold.setdefault(f"etcdserverpb.Auth/{method.name}", (request_type, partial(auth.change, method.name)))
         self._methods: dict[str, Method] = {
-            "/etcdserverpb.Auth/AuthStatus": _unary_method(service.auth_status),
             "/etcdserverpb.Watch/Watch": _streaming_method(streams.watch),
             "/etcdserverpb.Lease/LeaseKeepAlive": _streaming_method(streams.keep_alive),
             "/etcdserverpb.Maintenance/Snapshot": _server_streaming_method(
-                rpc_pb2.SnapshotRequest, maintenance.snapshot
+                rpc_pb2.SnapshotRequest, guard.root_stream(maintenance.snapshot)
             ),
             "/v3electionpb.Election/Observe": _server_streaming_method(election_pb2.LeaderRequest, election.observe),
             "/grpc.health.v1.Health/Check": _unary_method(_serve_health_check),
@@ -141,7 +166,8 @@ class _MethodTable:
         for name, call in hot.items():
             self._methods[f"/etcdserverpb.KV/{name}"] = _unary_method(call)
         for name, (kind, typed_call) in cold.items():
-            self._methods[f"/{name}"] = _unary_method(_serialized_handler(kind, typed_call))
+            handler = typed_call if name.startswith("etcdserverpb.") else _with_unknown_code_for_denials(typed_call)
+            self._methods[f"/{name}"] = _unary_method(_serialized_handler(kind, handler))
         self._service = service
 
     def find_method(self, head: GrpcRequestHeaders) -> Method:
@@ -151,13 +177,43 @@ class _MethodTable:
                 self._service.require_leader()
         except EtcdError as error:
             return always_failing_method(_to_rpc_error(error))
-        if method := self._methods.get(head.path):
-            return method
-        service, _, call = head.path.removeprefix("/etcdserverpb.").partition("/")
-        if service != "Auth":
-            return always_failing_method(_to_rpc_error(unimplemented(head.path)))
-        is_login = call in ("Authenticate", "AuthDisable")
-        return always_failing_method(_to_rpc_error(EtcdError(AUTH_NOT_ENABLED if is_login else NO_USERS)))
+        return self._methods.get(head.path) or always_failing_method(_to_rpc_error(unimplemented(head.path)))
+
+
+class _AccessGuard:
+    """Restricts the calls that name no keys to users or to the role root, while authentication is enabled."""
+
+    def __init__(self, service: KvWatchLeaseService) -> None:
+        self._auth = service.auth
+        self._user_of = service.callers.user_of
+
+    def any_user(self, handler: Callable[[Any], Awaitable[Message]]) -> _Handler:
+        async def guarded(request: Any, caller: Caller) -> Message:
+            self._auth.check_authenticated(await self._user_of(caller))
+            return await handler(request)
+
+        return guarded
+
+    def root(self, handler: Callable[[Any], Awaitable[Message]]) -> _Handler:
+        async def guarded(request: Any, caller: Caller) -> Message:
+            self._auth.check_root(await self._user_of(caller))
+            return await handler(request)
+
+        return guarded
+
+    def alarm(self, handler: Callable[[Any], Awaitable[Message]]) -> _Handler:
+        """Every user may list alarms, and only root may raise and disarm them."""
+        listing, changing = self.any_user(handler), self.root(handler)
+        return lambda request, caller: (listing if request.action == request.GET else changing)(request, caller)
+
+    def root_stream(self, handler: Callable[[Any], AsyncGenerator[Message, None]]) -> _StreamHandler:
+        async def guarded(request: Any, caller: Caller) -> AsyncGenerator[Message, None]:
+            self._auth.check_root(await self._user_of(caller))
+            async with aclosing(handler(request)) as responses:
+                async for response in responses:
+                    yield response
+
+        return guarded
 
 
 class _BidiStreamHandlers:
@@ -172,7 +228,7 @@ class _BidiStreamHandlers:
         failure: EtcdError | None = None
         try:
             async with TaskGroup() as group:
-                reader = group.create_task(self._read_watch_requests(stream, call.requests))
+                reader = group.create_task(self._read_watch_requests(stream, call))
                 try:
                     async for response in stream:
                         await call.write(response)
@@ -184,14 +240,14 @@ class _BidiStreamHandlers:
         if failure:
             raise failure
 
-    async def _read_watch_requests(self, stream: WatchStream, requests: AsyncIterator[bytes]) -> None:
+    async def _read_watch_requests(self, stream: WatchStream, call: ServerCall) -> None:
         """Process the requests of a watch client. After the last one, the client still receives events, as in etcd."""
         try:
-            async for data in requests:
+            async for data in call.requests:
                 request = protobuf_encoding.decode(rpc_pb2.WatchRequest, data)
                 match request.WhichOneof("request_union"):
                     case "create_request":
-                        stream.create_watcher(request.create_request)
+                        await self._create_watcher(stream, request.create_request, call)
                     case "cancel_request":
                         stream.cancel_watcher(request.cancel_request.watch_id)
                     case "progress_request":
@@ -200,10 +256,22 @@ class _BidiStreamHandlers:
         except EtcdError as error:
             stream.fail(error)
 
+    async def _create_watcher(self, stream: WatchStream, request: rpc_pb2.WatchCreateRequest, caller: Caller) -> None:
+        """As in etcd, the permission is only checked here: a watcher outlasts it."""
+        try:
+            if request.start_revision >= 0:  # The stream refuses the other requests, and that error comes first.
+                await self._service.check_read(caller, request.key or FROM_KEY, request.range_end)
+        except EtcdError as error:
+            if error.code == "UNAVAILABLE":  # The token could not be looked up. Clients then try another member.
+                raise
+            stream.deny_watcher(error)
+        else:
+            stream.create_watcher(request)
+
     async def keep_alive(self, call: ServerCall) -> None:
         async for data in call.requests:
             request = protobuf_encoding.decode(rpc_pb2.LeaseKeepAliveRequest, data)
-            response = await self._service.lease_keep_alive(request)
+            response = await self._service.lease_keep_alive(request, call)
             await call.write(response.SerializeToString())
 
     async def reflection(self, call: ServerCall) -> None:
@@ -212,10 +280,10 @@ class _BidiStreamHandlers:
             await call.write(_REFLECTION.answer(request).SerializeToString())
 
 
-def _unary_method(method: Callable[[bytes], Awaitable[bytes]]) -> UnaryMethod:
+def _unary_method(method: Callable[[bytes, Caller], Awaitable[bytes]]) -> UnaryMethod:
     async def serve(request: bytes, call: ServerCall) -> bytes:
         try:
-            return await method(request)
+            return await method(request, call)
         except EtcdError as error:
             raise _to_rpc_error(error) from error
 
@@ -232,14 +300,12 @@ def _streaming_method(method: Callable[[ServerCall], Awaitable[None]]) -> Stream
     return StreamingMethod(serve)
 
 
-def _server_streaming_method(
-    kind: type[Message], method: Callable[[Any], AsyncGenerator[Message, None]]
-) -> StreamingMethod:
+def _server_streaming_method(kind: type[Message], method: _StreamHandler) -> StreamingMethod:
     """Serve calls with one request and a stream of responses."""
 
     async def stream(call: ServerCall) -> None:
         async for data in call.requests:
-            async with aclosing(method(protobuf_encoding.decode(kind, data))) as responses:
+            async with aclosing(method(protobuf_encoding.decode(kind, data), call)) as responses:
                 async for response in responses:
                     await call.write(response.SerializeToString())
             return
@@ -247,13 +313,25 @@ def _server_streaming_method(
     return _streaming_method(stream)
 
 
-def _serialized_handler(
-    kind: type[Message], call: Callable[[Any], Awaitable[Message]]
-) -> Callable[[bytes], Awaitable[bytes]]:
-    async def of_bytes(request: bytes) -> bytes:
-        return (await call(protobuf_encoding.decode(kind, request))).SerializeToString()
+def _serialized_handler(kind: type[Message], call: _Handler) -> Callable[[bytes, Caller], Awaitable[bytes]]:
+    async def of_bytes(request: bytes, caller: Caller) -> bytes:
+        return (await call(protobuf_encoding.decode(kind, request), caller)).SerializeToString()
 
     return of_bytes
+
+
+def _with_unknown_code_for_denials(handler: _Handler) -> _Handler:
+    """As in etcd, Lock and Election pass on only the text of an error of authentication."""
+
+    async def convert(request: Any, caller: Caller) -> Message:
+        try:
+            return await handler(request, caller)
+        except EtcdError as error:
+            if error.kind in (USER_EMPTY, INVALID_AUTH_TOKEN, PERMISSION_DENIED):
+                raise EtcdError(EtcdErrorKind("UNKNOWN", error.text)) from error
+            raise
+
+    return convert
 
 
 def _health_response(request: health_pb2.HealthCheckRequest) -> health_pb2.HealthCheckResponse:
@@ -262,7 +340,7 @@ def _health_response(request: health_pb2.HealthCheckRequest) -> health_pb2.Healt
     return health_pb2.HealthCheckResponse(status="SERVING" if is_known else "SERVICE_UNKNOWN")
 
 
-async def _serve_health_check(data: bytes) -> bytes:
+async def _serve_health_check(data: bytes, caller: Caller) -> bytes:
     request = protobuf_encoding.decode(health_pb2.HealthCheckRequest, data)
     response = _health_response(request)
     if response.status == health_pb2.HealthCheckResponse.SERVICE_UNKNOWN:
@@ -271,7 +349,7 @@ async def _serve_health_check(data: bytes) -> bytes:
 
 
 async def _serve_health_watch(
-    request: health_pb2.HealthCheckRequest,
+    request: health_pb2.HealthCheckRequest, caller: Caller
 ) -> AsyncGenerator[health_pb2.HealthCheckResponse, None]:
     """Return the state once, as it does not change while the server runs."""
     yield _health_response(request)

@@ -1,7 +1,8 @@
 """etcd's API as JSON over HTTP/1, for clients without gRPC: `POST /v3/kv/range` with `{"key": "Zm9v"}`.
 
 As in etcd's gateway, bytes are base64, 64-bit numbers are strings, and a stream of responses is a stream of lines with
-`{"result": …}`. The requests are processed by the same methods as gRPC calls, with the same permissions.
+`{"result": …}`. The requests are processed by the same methods as gRPC calls, with the same permissions. A token
+is sent in the header `Authorization`.
 """
 
 import contextlib
@@ -49,6 +50,23 @@ _METHODS = {
     "maintenance/hash": "etcdserverpb.Maintenance/HashKV",
     "maintenance/snapshot": "etcdserverpb.Maintenance/Snapshot",
     "maintenance/transfer-leadership": "etcdserverpb.Maintenance/MoveLeader",
+    "auth/enable": "etcdserverpb.Auth/AuthEnable",
+    "auth/disable": "etcdserverpb.Auth/AuthDisable",
+    "auth/status": "etcdserverpb.Auth/AuthStatus",
+    "auth/authenticate": "etcdserverpb.Auth/Authenticate",
+    "auth/user/add": "etcdserverpb.Auth/UserAdd",
+    "auth/user/get": "etcdserverpb.Auth/UserGet",
+    "auth/user/list": "etcdserverpb.Auth/UserList",
+    "auth/user/delete": "etcdserverpb.Auth/UserDelete",
+    "auth/user/changepw": "etcdserverpb.Auth/UserChangePassword",
+    "auth/user/grant": "etcdserverpb.Auth/UserGrantRole",
+    "auth/user/revoke": "etcdserverpb.Auth/UserRevokeRole",
+    "auth/role/add": "etcdserverpb.Auth/RoleAdd",
+    "auth/role/get": "etcdserverpb.Auth/RoleGet",
+    "auth/role/list": "etcdserverpb.Auth/RoleList",
+    "auth/role/delete": "etcdserverpb.Auth/RoleDelete",
+    "auth/role/grant": "etcdserverpb.Auth/RoleGrantPermission",
+    "auth/role/revoke": "etcdserverpb.Auth/RoleRevokePermission",
     "lock/lock": "v3lockpb.Lock/Lock",
     "lock/unlock": "v3lockpb.Lock/Unlock",
     "election/campaign": "v3electionpb.Election/Campaign",
@@ -94,7 +112,9 @@ def _route_handler(find: Resolve, name: str) -> Callable[[web.Request], Any]:
             messages = [_json_to_protobuf(request_type, part) for part in _decode_json_values(await request.text())]
             method = find(GrpcRequestHeaders(path=f"/{name}", metadata=metadata, timeout_s=None, encoding="identity"))
             if isinstance(method, UnaryMethod):
-                answer = await method.call(messages[0] if messages else b"", cast(ServerCall, None))
+                answer = await method.call(
+                    messages[0] if messages else b"", cast(ServerCall, _JsonCall(request, metadata))
+                )
                 return web.json_response(text=_protobuf_to_json(answered, answer))
         except RpcError as error:
             return web.json_response(_error_document(error), status=_HTTP.get(error.code, 500))
@@ -112,14 +132,25 @@ def _route_handler(find: Resolve, name: str) -> Callable[[web.Request], Any]:
 
 
 @dataclass(slots=True)
-class _JsonStream:
+class _JsonCall:
+    """Gives a gRPC method of the store the credentials of an HTTP request."""
+
+    request: web.Request
+    metadata: tuple[tuple[str, str], ...]
+
+    @property
+    def peer_certificate(self) -> bytes:
+        connection = self.request.get_extra_info("ssl_object")
+        return (connection and connection.getpeercert(binary_form=True)) or b""
+
+
+@dataclass(slots=True)
+class _JsonStream(_JsonCall):
     """Passes an HTTP request to a streaming gRPC method of the store, and writes its responses as JSON.
 
     All requests of the stream arrive at once.
     """
 
-    request: web.Request
-    metadata: tuple[tuple[str, str], ...]
     messages: list[bytes]
     answered: type[Message]
     response: web.StreamResponse

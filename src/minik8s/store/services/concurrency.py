@@ -1,7 +1,8 @@
 """etcd's Lock and Election services, and the queues in which their clients wait, with the same keys as in etcd.
 
 Each waiting client has a key NAME/LEASE-IN-HEX. It holds the lock, or is the leader, when no key under NAME/ is older.
-Clients that implement this themselves (`etcdctl lock`, `elect`) use the same queues.
+Clients that implement this themselves (`etcdctl lock`, `elect`) use the same queues. While authentication is enabled, a
+client needs the permissions for these keys: it reads all of NAME/, and writes its own key.
 """
 
 from asyncio import CancelledError
@@ -17,6 +18,7 @@ from minik8s.store.errors import (
     SESSION_EXPIRED,
     EtcdError,
 )
+from minik8s.store.services.callers import ANONYMOUS, Caller
 from minik8s.store.services.service import KvWatchLeaseService
 from minik8s.store.state.mvcc import KeyVersion
 from minik8s.wire.etcd import election_pb2, lock_pb2, rpc_pb2
@@ -38,59 +40,68 @@ class LockQueues:
     def __init__(self, service: KvWatchLeaseService) -> None:
         self._service = service
 
-    async def wait_in_queue(self, name: bytes, lease: int, value: bytes = b"") -> QueuePosition:
+    async def wait_in_queue(
+        self, name: bytes, lease: int, value: bytes = b"", caller: Caller = ANONYMOUS
+    ) -> QueuePosition:
         """Join the queue, or continue at the position of this lease, and wait until it is first. Leaves it if
         cancelled.
 
         Raises EtcdError if the lease does not exist, or the session expired while waiting.
         """
+        # The user is determined once, as a token may expire while its client waits.
+        user = await self._service.callers.user_of(caller)
+        await self.check_queue_readable(name, user)
         if not lease:
             granted = await self._service.lease_grant(rpc_pb2.LeaseGrantRequest(TTL=_SESSION_TTL_S))
             lease = granted.ID
         key = b"%s/%x" % (name, lease & (1 << 64) - 1)
-        place = await self._join_queue(key, lease, value)
+        place = await self._join_queue(key, lease, value, user or caller)
         try:
             await self._wait_until_first(name + b"/", place)
         except CancelledError:
-            await self.leave_queue(place)
+            await self.leave_queue(place, user or caller)
             raise
         return place
 
-    async def leave_queue(self, place: QueuePosition) -> int:
+    async def check_queue_readable(self, name: bytes, caller: Caller) -> None:
+        """Raise EtcdError unless the caller may read the keys of a queue."""
+        await self._service.check_read(caller, name + b"/", name + b"0")
+
+    async def leave_queue(self, place: QueuePosition, caller: Caller = ANONYMOUS) -> int:
         """Leave the queue, if the position is still valid. Returns the store's revision."""
         request = rpc_pb2.TxnRequest(
             compare=[create_revision_compare(place.key, place.create_revision)],
             success=[rpc_pb2.RequestOp(request_delete_range=rpc_pb2.DeleteRangeRequest(key=place.key))],
         )
-        return (await self._run_txn(request)).header.revision
+        return (await self._run_txn(request, caller)).header.revision
 
-    async def put_value_at_position(self, place: QueuePosition, value: bytes) -> int | None:
+    async def put_value_at_position(self, place: QueuePosition, value: bytes, caller: Caller = ANONYMOUS) -> int | None:
         """Write a new value at a position. Returns the revision, or None if the position is not valid any more."""
         put = rpc_pb2.PutRequest(key=place.key, value=value, lease=place.lease)
         request = rpc_pb2.TxnRequest(
             compare=[create_revision_compare(place.key, place.create_revision)],
             success=[rpc_pb2.RequestOp(request_put=put)],
         )
-        response = await self._run_txn(request)
+        response = await self._run_txn(request, caller)
         return response.header.revision if response.succeeded else None
 
     def first_in_queue(self, name: bytes) -> KeyVersion | None:
         """Return the key that is first in a queue, as far as this member knows; None if the queue is empty."""
         return min(self._queued_records(name + b"/"), key=lambda record: record.create_revision, default=None)
 
-    async def _join_queue(self, key: bytes, lease: int, value: bytes) -> QueuePosition:
+    async def _join_queue(self, key: bytes, lease: int, value: bytes, caller: Caller) -> QueuePosition:
         request = rpc_pb2.TxnRequest(
             compare=[create_revision_compare(key, 0)],
             success=[rpc_pb2.RequestOp(request_put=rpc_pb2.PutRequest(key=key, value=value, lease=lease))],
             failure=[rpc_pb2.RequestOp(request_range=rpc_pb2.RangeRequest(key=key))],
         )
-        response = await self._run_txn(request)
+        response = await self._run_txn(request, caller)
         if response.succeeded:
             return QueuePosition(key, response.header.revision, lease)
         record = response.responses[0].response_range.kvs[0]
         place = QueuePosition(key, record.create_revision, lease)
         if record.value != value:
-            await self.put_value_at_position(place, value)
+            await self.put_value_at_position(place, value, caller)
         return place
 
     async def _wait_until_first(self, prefix: bytes, place: QueuePosition) -> None:
@@ -124,8 +135,8 @@ class LockQueues:
     def _queued_records(self, prefix: bytes) -> list[KeyVersion]:
         return self._service.mvcc.range(prefix, prefix[:-1] + b"0")[0]  # "0" comes after "/"
 
-    async def _run_txn(self, request: rpc_pb2.TxnRequest) -> rpc_pb2.TxnResponse:
-        return rpc_pb2.TxnResponse.FromString(await self._service.txn(request.SerializeToString()))
+    async def _run_txn(self, request: rpc_pb2.TxnRequest, caller: Caller) -> rpc_pb2.TxnResponse:
+        return rpc_pb2.TxnResponse.FromString(await self._service.txn(request.SerializeToString(), caller))
 
 
 def create_revision_compare(key: bytes, create_revision: int) -> rpc_pb2.Compare:
@@ -142,17 +153,17 @@ class LockService:
         self._service = service
         self._lines = LockQueues(service)
 
-    async def lock(self, request: lock_pb2.LockRequest) -> lock_pb2.LockResponse:
+    async def lock(self, request: lock_pb2.LockRequest, caller: Caller = ANONYMOUS) -> lock_pb2.LockResponse:
         """Wait until the client holds the lock. It is held until its lease ends or the returned key is deleted."""
         if not request.name:
             raise EtcdError(EMPTY_KEY)
-        place = await self._lines.wait_in_queue(request.name, request.lease)
+        place = await self._lines.wait_in_queue(request.name, request.lease, caller=caller)
         header = self._service.response_header(self._service.mvcc.revision)
         return lock_pb2.LockResponse(header=header, key=place.key)
 
-    async def unlock(self, request: lock_pb2.UnlockRequest) -> lock_pb2.UnlockResponse:
+    async def unlock(self, request: lock_pb2.UnlockRequest, caller: Caller = ANONYMOUS) -> lock_pb2.UnlockResponse:
         deletion = rpc_pb2.DeleteRangeRequest(key=request.key).SerializeToString()
-        deleted = rpc_pb2.DeleteRangeResponse.FromString(await self._service.delete_range(deletion))
+        deleted = rpc_pb2.DeleteRangeResponse.FromString(await self._service.delete_range(deletion, caller))
         return lock_pb2.UnlockResponse(header=deleted.header)
 
 
@@ -163,31 +174,41 @@ class ElectionService:
         self._service = service
         self._lines = LockQueues(service)
 
-    async def campaign(self, request: election_pb2.CampaignRequest) -> election_pb2.CampaignResponse:
+    async def campaign(
+        self, request: election_pb2.CampaignRequest, caller: Caller = ANONYMOUS
+    ) -> election_pb2.CampaignResponse:
         """Wait until the candidate is the leader."""
         if not request.name:
             raise EtcdError(EMPTY_KEY)
-        place = await self._lines.wait_in_queue(request.name, request.lease, request.value)
+        place = await self._lines.wait_in_queue(request.name, request.lease, request.value, caller)
         leader = election_pb2.LeaderKey(name=request.name, key=place.key, rev=place.create_revision, lease=place.lease)
         return election_pb2.CampaignResponse(header=self._response_header(), leader=leader)
 
-    async def proclaim(self, request: election_pb2.ProclaimRequest) -> election_pb2.ProclaimResponse:
-        revision = await self._lines.put_value_at_position(_leader_position(request.leader), request.value)
+    async def proclaim(
+        self, request: election_pb2.ProclaimRequest, caller: Caller = ANONYMOUS
+    ) -> election_pb2.ProclaimResponse:
+        revision = await self._lines.put_value_at_position(_leader_position(request.leader), request.value, caller)
         if revision is None:
             raise EtcdError(ELECTION_NOT_LEADER)
         return election_pb2.ProclaimResponse(header=self._service.response_header(revision))
 
-    async def leader(self, request: election_pb2.LeaderRequest) -> election_pb2.LeaderResponse:
+    async def leader(
+        self, request: election_pb2.LeaderRequest, caller: Caller = ANONYMOUS
+    ) -> election_pb2.LeaderResponse:
         await self._service.read_index()
+        await self._lines.check_queue_readable(request.name, caller)
         first = self._lines.first_in_queue(request.name)
         if first is None:
             raise EtcdError(ELECTION_NO_LEADER)
         return self._leader_response(first)
 
-    async def observe(self, request: election_pb2.LeaderRequest) -> AsyncGenerator[election_pb2.LeaderResponse, None]:
+    async def observe(
+        self, request: election_pb2.LeaderRequest, caller: Caller = ANONYMOUS
+    ) -> AsyncGenerator[election_pb2.LeaderResponse, None]:
         """Yield each new leader, and each value that it proclaims. Leaders that were replaced at once may be left
         out."""
         await self._service.read_index()
+        await self._lines.check_queue_readable(request.name, caller)
         stream = self._service.open_watch_stream()
         prefix = request.name + b"/"
         try:
@@ -201,8 +222,10 @@ class ElectionService:
         finally:
             self._service.close_watch_stream(stream)
 
-    async def resign(self, request: election_pb2.ResignRequest) -> election_pb2.ResignResponse:
-        revision = await self._lines.leave_queue(_leader_position(request.leader))
+    async def resign(
+        self, request: election_pb2.ResignRequest, caller: Caller = ANONYMOUS
+    ) -> election_pb2.ResignResponse:
+        revision = await self._lines.leave_queue(_leader_position(request.leader), caller)
         return election_pb2.ResignResponse(header=self._service.response_header(revision))
 
     def _leader_response(self, first: KeyVersion) -> election_pb2.LeaderResponse:

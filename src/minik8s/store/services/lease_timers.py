@@ -2,10 +2,12 @@
 
 Every member has the timers, as any member can be asked for the remaining time of a lease. They start when the member
 applies the grant or the renewal. Only the leader ends expired leases (`periodic_tasks`). A new leader restarts all
-timers through the log, so a change of the leader may lengthen a lease, but never shortens it.
+timers through the log, with the time that is left according to the checkpoints (`state.lease`). So a change of the
+leader may lengthen a lease, but never shortens it.
 """
 
 import heapq
+import math
 
 from minik8s.kit.time.clock import Clock
 from minik8s.store.state.lease import Lease
@@ -17,7 +19,7 @@ class LeaseTimers:
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
         self._deadlines: dict[int, float] = {}
-        # One entry for each lease, which may be too early. It is corrected when its time comes.
+        # At least one entry for each lease, which may be too early. It is corrected when its time comes.
         self._queue: list[tuple[float, int]] = []
 
     def remaining_s(self, lease_id: int) -> float:
@@ -27,26 +29,27 @@ class LeaseTimers:
     def expired_leases(self, count_max: int) -> list[int]:
         """Return up to `count_max` expired leases. They are returned again until they are revoked."""
         now_s = self._clock.monotonic_s()
-        expired: list[int] = []
+        expired: dict[int, None] = {}
         while self._queue and self._queue[0][0] <= now_s and len(expired) < count_max:
             _, lease_id = heapq.heappop(self._queue)
             deadline_s = self._deadlines.get(lease_id)
             if deadline_s is None:
                 continue
             if deadline_s <= now_s:
-                expired.append(lease_id)
+                expired[lease_id] = None
             else:
                 heapq.heappush(self._queue, (deadline_s, lease_id))
         for lease_id in expired:
             heapq.heappush(self._queue, (self._deadlines[lease_id], lease_id))
-        return expired
+        return list(expired)
 
     def revision_committed(self, revision: int) -> None:
         """Does nothing: leases do not depend on revisions."""
 
-    def lease_renewed(self, lease: Lease) -> None:
-        deadline_s = self._clock.monotonic_s() + lease.ttl_s
-        if lease.id not in self._deadlines:
+    def lease_renewed(self, lease: Lease, age_s: int = 0) -> None:
+        deadline_s = self._clock.monotonic_s() + lease.ttl_s - age_s
+        # The deadline can move forward on a member that has started the timer late, when it replayed its log.
+        if deadline_s < self._deadlines.get(lease.id, math.inf):
             heapq.heappush(self._queue, (deadline_s, lease.id))
         self._deadlines[lease.id] = deadline_s
 

@@ -1,4 +1,4 @@
-"""The periodic tasks of a store member: expire leases, report watch progress, publish its client URLs, and compact.
+"""The periodic tasks of a store member: expire and checkpoint leases, report watch progress, publish its URLs, compact.
 
 All of them run in one slow loop. All changes go through the log, like requests of clients. Failures are retried in the
 next round.
@@ -15,6 +15,7 @@ from minik8s.store.errors import NO_LEADER, EtcdError
 from minik8s.store.services.autocompaction import AutoCompaction, Retention
 from minik8s.store.services.service import KvWatchLeaseService
 from minik8s.store.state import commands
+from minik8s.store.state.lease import CHECKPOINT_INTERVAL_S
 from minik8s.wire.etcd import rpc_pb2
 
 log = get_logger(__name__)
@@ -41,6 +42,8 @@ class PeriodicTasks:
         self._clock = clock
         self._led_at_s = 0.0
         self._progress_at_s = 0.0
+        self._checkpoints: int | None = None  # the number of checkpoints of leases that this member saw last
+        self._checkpoint_due_s = 0.0
         self._compaction: AutoCompaction | None = None
 
     async def run(self) -> None:
@@ -62,6 +65,7 @@ class PeriodicTasks:
             await self._publish_client_urls()
             await self._auto_compact()
             await self._expire_leases()
+            await self._checkpoint_leases()
         await self._service.purge_compacted()  # after a compaction that another member has proposed
 
     def _notify_progress(self) -> None:
@@ -99,6 +103,18 @@ class PeriodicTasks:
         if revision and service.consensus.is_leader and revision > service.mvcc.compact_revision:
             log.info("compacting", revision=revision)
             await service.compact(rpc_pb2.CompactionRequest(revision=revision))
+
+    async def _checkpoint_leases(self) -> None:
+        service, now_s = self._service, self._clock.monotonic_s()
+        leases = service.machine.space.leases
+        # All members wait from the moment at which they saw the last checkpoint, so that a new leader continues.
+        if leases.checkpoints != self._checkpoints:
+            self._checkpoints, self._checkpoint_due_s = leases.checkpoints, now_s + CHECKPOINT_INTERVAL_S
+        if now_s < self._checkpoint_due_s or not service.consensus.is_leader:
+            return
+        self._checkpoint_due_s = now_s + CHECKPOINT_INTERVAL_S
+        if any(lease.is_long for lease in leases) and not service.members_of_older_releases():
+            await service.propose(commands.lease_checkpoint_command(leases.checkpoints))
 
     async def _expire_leases(self) -> None:
         consensus, leases = self._service.consensus, self._service.machine.space.leases

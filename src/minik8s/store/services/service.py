@@ -3,6 +3,9 @@
 `server` serves them over gRPC, `local` in the same process. Range, Put, DeleteRange and Txn take and return encoded
 messages, for speed. Reads are linearizable through `consensus.read_index`, unless the request is serializable. Writes
 are proposed to consensus, and the response contains the result of the state machine.
+
+The `caller` of a request matters only while authentication is enabled. Reads check its permissions here, and writes in
+the state machine. Calls without a `caller` need no permission for keys: the server decides who may make them.
 """
 
 import random
@@ -33,16 +36,19 @@ from minik8s.store.errors import (
     TOO_MANY_REQUESTS,
     TRANSFER_TIMED_OUT,
     UNHEALTHY_CLUSTER,
+    USER_EMPTY,
     EtcdError,
     EtcdErrorKind,
 )
 from minik8s.store.raft import errors as raft
-from minik8s.store.services import request_validation
+from minik8s.store.services import passwords, request_validation
+from minik8s.store.services.callers import ANONYMOUS, Caller, CallerIdentifier
 from minik8s.store.services.lease_timers import LeaseTimers
 from minik8s.store.services.watch import WatchHub
 from minik8s.store.services.watch_stream import WatchStream
-from minik8s.store.state import alarms, commands, txn
+from minik8s.store.state import alarms, commands, key_permissions, snapshot, txn
 from minik8s.store.state import range as ranges
+from minik8s.store.state.auth_store import READ
 from minik8s.store.state.state_machine import ApplyResult, StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2
 
@@ -82,6 +88,9 @@ class ServiceConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     pending_max: int = 5000  # proposals in flight; more are refused with "too many requests"
     lease_ttl_min_s: int = 2
     quota_bytes: int = 2 << 30  # of all versions held; not above 0 means unlimited
+    token_ttl_s: float = 300.0  # from the last use of a token
+    accepts_certificate_users: bool = True  # the common name of a client certificate is the name of a user
+    password_cost: int = passwords.COST
 
 
 class KvWatchLeaseService:
@@ -105,38 +114,53 @@ class KvWatchLeaseService:
         self.streams: set[WatchStream] = set()
         self.pending = 0
         self.failed = 0  # proposals that failed, as far as is known
-        self._rng = rng
+        self.clock = clock
+        self.rng = rng
+        self.auth = machine.auth
+        self.callers = CallerIdentifier(
+            machine.auth,
+            self.read_index,
+            clock=clock,
+            token_ttl_s=config.token_ttl_s,
+            accepts_certificates=config.accepts_certificate_users,
+        )
         # The last header and its encoded parts, with the cluster id, term and revision that they contain.
         self._identity: tuple[int, int] | None = None
         self._header_revision: int | None = None
         self._ids = self._term = self._last_header = b""
         machine.observers += [self.hub, self.expiry]
+        machine.token_observers.append(self.callers.token_issued)
 
     # KV
 
-    async def range(self, request: bytes) -> bytes:
+    async def range(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
         parsed = protobuf_encoding.decode(rpc_pb2.RangeRequest, request)
         request_validation.check_range(parsed)
         if not parsed.serializable:
             await self.read_index()
+        if self.auth.is_enabled:
+            await self.check_read(caller, parsed.key, parsed.range_end)
         self.machine.alarms.check_read()
         return self._encode_header(self.mvcc.revision) + ranges.execute_range(self.mvcc, parsed)
 
-    async def put(self, request: bytes) -> bytes:
+    async def put(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
         request_validation.check_put(protobuf_encoding.decode(rpc_pb2.PutRequest, request))
-        return self._encode_response(await self.propose(commands.PUT + request))
+        return self._encode_response(await self.propose(commands.PUT + request, caller))
 
-    async def delete_range(self, request: bytes) -> bytes:
+    async def delete_range(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
         request_validation.check_delete_range(protobuf_encoding.decode(rpc_pb2.DeleteRangeRequest, request))
-        return self._encode_response(await self.propose(commands.DELETE_RANGE + request))
+        return self._encode_response(await self.propose(commands.DELETE_RANGE + request, caller))
 
-    async def txn(self, request: bytes) -> bytes:
+    async def txn(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
         parsed = protobuf_encoding.decode(rpc_pb2.TxnRequest, request)
         request_validation.check_txn(parsed, self.config.operations_max)
         if not txn.is_read_only(parsed):
-            return self._encode_response(await self.propose(commands.TXN + request))
+            return self._encode_response(await self.propose(commands.TXN + request, caller))
         if not txn.is_serializable(parsed):
             await self.read_index()
+        if self.auth.is_enabled:
+            user = await self.callers.user_of(caller)
+            key_permissions.check_txn(self.auth, self.machine.space.leases, user, parsed)
         self.machine.alarms.check_read()
         return self._encode_header(self.mvcc.revision) + txn.txn(self.machine.space, parsed)
 
@@ -174,37 +198,50 @@ class KvWatchLeaseService:
         applied = await self.propose(commands.LEASE_GRANT + decided.SerializeToString())
         return rpc_pb2.LeaseGrantResponse.FromString(self._encode_response(applied))
 
-    async def lease_revoke(self, request: rpc_pb2.LeaseRevokeRequest) -> rpc_pb2.LeaseRevokeResponse:
-        applied = await self.propose(commands.LEASE_REVOKE + request.SerializeToString())
+    async def lease_revoke(
+        self, request: rpc_pb2.LeaseRevokeRequest, caller: Caller = ANONYMOUS
+    ) -> rpc_pb2.LeaseRevokeResponse:
+        applied = await self.propose(commands.LEASE_REVOKE + request.SerializeToString(), caller)
         return rpc_pb2.LeaseRevokeResponse(header=self.response_header(applied.revision))
 
-    async def lease_keep_alive(self, request: rpc_pb2.LeaseKeepAliveRequest) -> rpc_pb2.LeaseKeepAliveResponse:
+    async def lease_keep_alive(
+        self, request: rpc_pb2.LeaseKeepAliveRequest, caller: Caller = ANONYMOUS
+    ) -> rpc_pb2.LeaseKeepAliveResponse:
         """Renew a lease through the log, so that any member can do it, and an old leader cannot miss it."""
-        applied = await self.propose(commands.LEASE_RENEW + request.SerializeToString())
+        applied = await self.propose(commands.LEASE_RENEW + request.SerializeToString(), caller)
         return rpc_pb2.LeaseKeepAliveResponse.FromString(self._encode_response(applied))
 
-    async def lease_time_to_live(self, request: rpc_pb2.LeaseTimeToLiveRequest) -> rpc_pb2.LeaseTimeToLiveResponse:
+    async def lease_time_to_live(
+        self, request: rpc_pb2.LeaseTimeToLiveRequest, caller: Caller = ANONYMOUS
+    ) -> rpc_pb2.LeaseTimeToLiveResponse:
         await self.read_index()
+        user, leases = await self.callers.user_of(caller), self.machine.space.leases
+        self.auth.check_authenticated(user)
+        if request.keys and self.auth.is_enabled:
+            key_permissions.check_lease(self.auth, leases, user, READ, request.ID)
         response = rpc_pb2.LeaseTimeToLiveResponse(
             header=self.response_header(self.mvcc.revision), ID=request.ID, TTL=-1
         )
-        lease = self.machine.space.leases.find(request.ID)
+        lease = leases.find(request.ID)
         if lease and (remaining_s := self.expiry.remaining_s(lease.id)) > 0:
+            # After a restart, this member's timer may have started long after the lease.
+            remaining_s = min(remaining_s, max(lease.ttl_s - leases.checkpointed_age_s(lease), 0))
             response.TTL, response.grantedTTL = int(remaining_s), lease.ttl_s
             if request.keys:
                 response.keys.extend(sorted(lease.keys))
         return response
 
-    async def lease_leases(self, request: rpc_pb2.LeaseLeasesRequest) -> rpc_pb2.LeaseLeasesResponse:
+    async def lease_leases(
+        self, request: rpc_pb2.LeaseLeasesRequest, caller: Caller = ANONYMOUS
+    ) -> rpc_pb2.LeaseLeasesResponse:
         await self.read_index()
+        if self.auth.is_enabled:
+            user = await self.callers.user_of(caller)
+            self.auth.check_authenticated(user)
+            for lease in self.machine.space.leases:
+                key_permissions.check_lease(self.auth, self.machine.space.leases, user, READ, lease.id)
         leases = [rpc_pb2.LeaseStatus(ID=lease.id) for lease in self.machine.space.leases]
         return rpc_pb2.LeaseLeasesResponse(header=self.response_header(self.mvcc.revision), leases=leases)
-
-    # Auth
-
-    async def auth_status(self, request: bytes) -> bytes:
-        """Return that authentication is disabled, with the auth revision of a new etcd."""
-        return self._encode_header(0) + protobuf_encoding.integer_field(3, 1)
 
     # Used by the calls above, the server and the periodic tasks.
 
@@ -230,6 +267,15 @@ class KvWatchLeaseService:
         """Return the name of a member in Raft, or None if there is no such member."""
         return next((name for name in self.consensus.configuration if member_id == self.member_by_name(name).ID), None)
 
+    def members_of_older_releases(self) -> list[str]:
+        """Return the names of the members that last ran a release which cannot apply all of our commands."""
+        members = (self.member_by_name(name) for name in self.consensus.configuration if name != self.consensus.name)
+        return sorted(member.name for member in members if member.clientURLs and member.stateFormat < snapshot.FORMAT)
+
+    async def check_read(self, caller: Caller, key: bytes, range_end: bytes) -> None:
+        """Raise EtcdError unless the caller may read a range of keys."""
+        self.auth.check_access(await self.callers.user_of(caller), READ, key, range_end)
+
     def require_leader(self) -> None:
         """Raise EtcdError if there is no leader. For calls with the metadata `hasleader`."""
         if not self.consensus.leader:
@@ -242,8 +288,13 @@ class KvWatchLeaseService:
         except raft.RaftError as error:
             raise _etcd_error(error) from error
 
-    async def propose(self, command: bytes) -> ApplyResult:
-        """Apply `command` on every member. Raises EtcdError, from the state machine or from consensus."""
+    async def propose(self, command: bytes, caller: Caller | None = None) -> ApplyResult:
+        """Apply `command` on every member, for a caller or for this member itself. Raises EtcdError, from the state
+        machine or from consensus."""
+        user = ANONYMOUS
+        if self.auth.is_enabled and caller is not None:
+            user = await self.callers.user_of(caller)
+            self.auth.check_authenticated(user)
         if len(command) > self.config.request_bytes_max:
             raise EtcdError(REQUEST_TOO_LARGE)
         if self.pending >= self.config.pending_max:
@@ -252,13 +303,16 @@ class KvWatchLeaseService:
             await self._check_space_quota(command)
         self.pending += 1
         try:
-            result: Any = await self.consensus.propose(command)
+            result: Any = await self.consensus.propose(commands.as_user(user, command) if user else command)
         except raft.RaftError as error:
             self.failed += 1
             raise _etcd_error(error) from error
         finally:
             self.pending -= 1
         if isinstance(result, EtcdError):
+            if result.kind == USER_EMPTY and not user and self.auth.is_enabled:
+                # Authentication was enabled while the command was on its way. It had no effect, and now needs its user.
+                return await self.propose(command, caller or ANONYMOUS)
             # Raise a new exception: several callers may have the same value.
             raise EtcdError(result.kind)
         assert isinstance(result, ApplyResult)
@@ -319,7 +373,7 @@ class KvWatchLeaseService:
         return self._encode_header(applied.revision) + applied.body
 
     def _new_lease_id(self) -> int:
-        return self._rng.getrandbits(62) + 1
+        return self.rng.getrandbits(62) + 1
 
 
 @contextmanager

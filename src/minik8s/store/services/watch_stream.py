@@ -82,6 +82,11 @@ class WatchStream:
         self._queue_reply(protobuf_encoding.integer_field(2, watch_id) + protobuf_encoding.integer_field(3, True))
         self._hub.add_watcher(watcher, self)
 
+    def deny_watcher(self, error: EtcdError) -> None:
+        """Refuse to create a watcher for its user, with the text that etcd's clients expect."""
+        code = error.code.title().replace("_", "")
+        self._refuse_watch(f"rpc error: code = {code} desc = {error.text}")
+
     def cancel_watcher(self, watch_id: int) -> None:
         """Cancel a watcher. There is no reply for an unknown id, as in etcd."""
         if watcher := self._watchers.get(watch_id):

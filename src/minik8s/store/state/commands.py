@@ -2,10 +2,15 @@
 
 Decisions that depend on a clock or on chance (the id of a lease, which leases have expired) are made by the proposer,
 and are part of the command. So applying a command has the same result on every member.
+
+A member cannot apply a kind of command that its release does not know. So the commands of format 2 (`snapshot.FORMAT`)
+are only proposed when all members have published that they read this format.
 """
 
 import struct
 from typing import NamedTuple
+
+import msgspec
 
 PUT = b"p"  # PutRequest
 DELETE_RANGE = b"d"  # DeleteRangeRequest
@@ -19,10 +24,17 @@ LEASE_TAKE_OVER = b"l"  # a term: its leader restarts all timers
 PUBLISH = b"m"  # Member: its name and the URLs it serves clients on
 CLUSTER = b"i"  # the id of the cluster, once
 ALARM = b"a"  # AlarmRequest that raises or disarms
+# The commands of format 2.
+LEASE_CHECKPOINT = b"h"  # the number of checkpoints before this one
+AS_USER = b"u"  # the name of a user, and the command that the user has requested
+AUTH = b"A"  # the name of a call of the Auth service, and its request, with a hash in place of a password
+ISSUE_TOKEN = b"T"  # IssuedToken
 
 _EXPIRATION = struct.Struct(">QqQ")
 _CLUSTER = struct.Struct(">Q")
 _TERM = struct.Struct(">Q")
+_COUNT = struct.Struct(">Q")
+_NAME_LENGTH = struct.Struct(">I")
 
 
 class LeaseExpiration(NamedTuple):
@@ -63,3 +75,52 @@ def set_cluster_id_command(cluster_id: int) -> bytes:
 
 def decode_cluster_id(payload: bytes) -> int:
     return int(_CLUSTER.unpack(payload)[0])
+
+
+def lease_checkpoint_command(checkpoints: int) -> bytes:
+    """Create the command that counts a checkpoint of the leases. It has no effect unless there have been exactly
+    `checkpoints` before it."""
+    return LEASE_CHECKPOINT + _COUNT.pack(checkpoints)
+
+
+def decode_checkpoints(payload: bytes) -> int:
+    return int(_COUNT.unpack(payload)[0])
+
+
+def as_user(user: str, command: bytes) -> bytes:
+    """Add the name of a user to a command. A command without a name is that of an anonymous client."""
+    return AS_USER + _encode_named(user, command) if user else command
+
+
+def auth_command(call: str, request: bytes) -> bytes:
+    """Create the command for a call that changes users or roles, such as "UserAdd"."""
+    return AUTH + _encode_named(call, request)
+
+
+def split_name(payload: bytes) -> tuple[str, bytes]:
+    """Split the payload of AS_USER or AUTH into the name and the rest."""
+    end = _NAME_LENGTH.size + _NAME_LENGTH.unpack_from(payload)[0]
+    return payload[_NAME_LENGTH.size : end].decode(), payload[end:]
+
+
+def _encode_named(name: str, rest: bytes) -> bytes:
+    encoded = name.encode()
+    return _NAME_LENGTH.pack(len(encoded)) + encoded + rest
+
+
+class IssuedToken(msgspec.Struct, frozen=True, array_like=True):
+    """A token that a member has issued. The log contains only its digest, so that a copy of the log gives no access."""
+
+    digest: bytes
+    user: str
+    auth_revision: int  # at which the password was checked
+    issued_at_s: float  # on the wall clock
+
+
+def issue_token_command(token: IssuedToken) -> bytes:
+    """Create the command that makes a token known to all members."""
+    return ISSUE_TOKEN + msgspec.msgpack.encode(token)
+
+
+def decode_issued_token(payload: bytes) -> IssuedToken:
+    return msgspec.msgpack.decode(payload, type=IssuedToken)

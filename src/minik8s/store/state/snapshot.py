@@ -6,6 +6,9 @@ The reader of the stream should pause between chunks.
 
     Head, then the versions older than the available history, by key; then the history, revision by revision
 
+Format 2 adds two chunks after the head: the users and roles, and the checkpoints of leases. A state that has neither is
+written in format 1, which members of older releases can read during an upgrade.
+
 `encode_state(state)` pins the state at the call. `decode_state` returns a new state or raises SnapshotUnreadable, and
 changes nothing else.
 """
@@ -18,13 +21,14 @@ import msgspec
 from google.protobuf.message import DecodeError
 
 from minik8s.kit.process import format_versions
+from minik8s.store.state.auth_store import AuthRecords, AuthStore
 from minik8s.store.state.mvcc import KeyVersion, Mvcc, MvccSnapshot
 from minik8s.store.state.txn import Keyspace
 from minik8s.wire.etcd import rpc_pb2
 
 _RECORDS_PER_CHUNK = 500
 _CHUNK_BYTES = 256 << 10
-FORMAT = 1
+FORMAT = 2
 
 
 class SnapshotUnreadable(ValueError):
@@ -71,10 +75,24 @@ class _RevisionsChunk(msgspec.Struct, frozen=True, array_like=True, tag=2):
     batches: list[tuple[KeyVersion, ...]]
 
 
+class _AuthChunk(msgspec.Struct, frozen=True, array_like=True, tag=3):
+    """The chunk of a snapshot with the users and roles."""
+
+    records: AuthRecords
+
+
+class _LeaseCheckpointsChunk(msgspec.Struct, frozen=True, array_like=True, tag=4):
+    """The chunk of a snapshot with the number of checkpoints, now and at the last renewal of each lease."""
+
+    checkpoints: int
+    renewed_at_checkpoint: dict[int, int]
+
+
 _encode = msgspec.msgpack.Encoder().encode
+_encode_sorted = msgspec.msgpack.Encoder(order="deterministic").encode  # Sets have another order on each member.
 _decode_mark = msgspec.msgpack.Decoder(_FormatMarker).decode
 _decode_head = msgspec.msgpack.Decoder(_SnapshotMetadataChunk).decode
-_decode_part = msgspec.msgpack.Decoder(_OldVersionsChunk | _RevisionsChunk).decode
+_decode_part = msgspec.msgpack.Decoder(_OldVersionsChunk | _RevisionsChunk | _AuthChunk | _LeaseCheckpointsChunk).decode
 
 
 class SnapshotContents(Protocol):
@@ -83,6 +101,7 @@ class SnapshotContents(Protocol):
     space: Keyspace
     members: dict[int, rpc_pb2.Member]
     cluster_id: int
+    auth: AuthStore
 
     @property
     def raised_alarms(self) -> set[tuple[int, int]]:
@@ -96,6 +115,7 @@ class LoadedSnapshot:
         self.space = Keyspace()
         self.members: dict[int, rpc_pb2.Member] = {}
         self.cluster_id = 0
+        self.auth = AuthStore()
         self.raised_alarms: set[tuple[int, int]] = set()
 
 
@@ -103,8 +123,14 @@ def encode_state(state: SnapshotContents) -> Iterator[bytes]:
     """Return the state at the time of the call, in chunks that can be read later."""
     leases = state.space.leases
     pin = state.space.mvcc.snapshot()
+    additions = []
+    if state.auth.was_changed:
+        additions.append(_encode_sorted(_AuthChunk(state.auth.records)))
+    if leases.checkpoints:
+        renewed_at = {lease.id: lease.renewed_at_checkpoint for lease in leases}
+        additions.append(_encode(_LeaseCheckpointsChunk(leases.checkpoints, renewed_at)))
     head = _SnapshotMetadataChunk(
-        FORMAT,
+        FORMAT if additions else 1,
         pin.revision,
         pin.compact_revision,
         pin.first_batch,
@@ -114,7 +140,7 @@ def encode_state(state: SnapshotContents) -> Iterator[bytes]:
         sorted(state.raised_alarms),
         state.cluster_id,
     )
-    return _encode_chunks(head, pin)
+    return _encode_chunks(head, additions, pin)
 
 
 def decode_state(stream: Iterable[bytes]) -> LoadedSnapshot:
@@ -131,8 +157,9 @@ def decode_state(stream: Iterable[bytes]) -> LoadedSnapshot:
             gc.enable()
 
 
-def _encode_chunks(head: _SnapshotMetadataChunk, pin: MvccSnapshot) -> Iterator[bytes]:
+def _encode_chunks(head: _SnapshotMetadataChunk, additions: list[bytes], pin: MvccSnapshot) -> Iterator[bytes]:
     yield _encode(head)
+    yield from additions
     for records in _split_by_size(pin.older_versions(), _record_size):
         yield _encode(_OldVersionsChunk(records))
     for batches in _split_by_size(pin.batches, lambda batch: sum(map(_record_size, batch))):
@@ -167,13 +194,17 @@ def _decode_chunks(stream: Iterator[bytes]) -> LoadedSnapshot:
     head = _decode_head(first)
     old: list[KeyVersion] = []
     batches: list[tuple[KeyVersion, ...]] = []
+    image, checkpoints = LoadedSnapshot(), _LeaseCheckpointsChunk(0, {})
     for chunk in stream:
         match _decode_part(chunk):
             case _OldVersionsChunk(records):
                 old += records
             case _RevisionsChunk(more):
                 batches += more
-    image = LoadedSnapshot()
+            case _AuthChunk(auth_records):
+                image.auth.restore(auth_records)
+            case _LeaseCheckpointsChunk() as decoded:
+                checkpoints = decoded
     try:
         image.space.mvcc = Mvcc.from_snapshot(
             MvccSnapshot(head.revision, head.compact_revision, head.first_batch, [], batches), old
@@ -182,8 +213,10 @@ def _decode_chunks(stream: Iterator[bytes]) -> LoadedSnapshot:
         raise SnapshotUnreadable(f"the snapshot is inconsistent: {error}") from error
     leases = image.space.leases
     leases.term = head.lease_term
+    leases.checkpoints = checkpoints.checkpoints
     for lease in head.leases:
         leases.restore(lease.id, lease.ttl_s, lease.renewals)
+        leases.get(lease.id).renewed_at_checkpoint = checkpoints.renewed_at_checkpoint.get(lease.id, 0)
     for record in image.space.mvcc.live_records():
         leases.move_key(record.key, old=0, new=record.lease)
     for data in head.members:

@@ -3,6 +3,9 @@
 Consensus calls `apply` once for each command, in order. `apply` never raises for an error of a client, but returns an
 EtcdError, and it depends on no clock and no chance. Observers are notified of changes. They act only on this member,
 and do not change the state: the watch hub wakes watchers, and the expiry restarts timers.
+
+While authentication is enabled, the permissions of a command's user are checked when the command is applied. So a write
+is refused if it follows the loss of its permission in the log, whichever member has received it.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -11,8 +14,9 @@ from typing import NamedTuple, Protocol
 from google.protobuf.message import Message
 
 from minik8s.store.errors import EtcdError
-from minik8s.store.state import commands, snapshot, txn
+from minik8s.store.state import commands, key_permissions, snapshot, txn
 from minik8s.store.state.alarms import Alarms
+from minik8s.store.state.auth_store import AuthStore
 from minik8s.store.state.lease import Lease
 from minik8s.store.state.txn import Keyspace
 from minik8s.wire.etcd import rpc_pb2
@@ -31,8 +35,8 @@ class StateChangeObserver(Protocol):
     def revision_committed(self, revision: int) -> None:
         """A revision was created. `mvcc.batch(revision)` contains its changes."""
 
-    def lease_renewed(self, lease: Lease) -> None:
-        """A lease was granted or renewed, or a new leader restarted its timer."""
+    def lease_renewed(self, lease: Lease, age_s: int = 0) -> None:
+        """A lease was granted or renewed, or a new leader restarted its timer, of which `age_s` have passed."""
 
     def lease_ended(self, lease_id: int) -> None:
         """A lease was revoked or has expired."""
@@ -43,7 +47,7 @@ class StateChangeObserver(Protocol):
 
 
 class StoreStateMachine:
-    """The whole replicated state of the store: keys, leases, members and alarms."""
+    """The whole replicated state of the store: keys, leases, members, alarms, users and roles."""
 
     def __init__(self) -> None:
         self.space = Keyspace()
@@ -51,7 +55,9 @@ class StoreStateMachine:
         """The names and URLs that members have published, by id. A member without client URLs has not started yet."""
         self.cluster_id = 0
         self.alarms = Alarms()
+        self.auth = AuthStore()
         self.observers: list[StateChangeObserver] = []
+        self.token_observers: list[Callable[[commands.IssuedToken], None]] = []
         self._handlers: dict[bytes, Callable[[bytes], bytes]] = {
             commands.PUT: self._apply_put,
             commands.DELETE_RANGE: self._apply_delete_range,
@@ -65,13 +71,21 @@ class StoreStateMachine:
             commands.PUBLISH: self._apply_publish_member,
             commands.CLUSTER: self._apply_cluster_id,
             commands.ALARM: self._apply_alarm,
+            commands.LEASE_CHECKPOINT: self._apply_lease_checkpoint,
+            commands.AUTH: self._apply_auth_change,
+            commands.ISSUE_TOKEN: self._apply_issue_token,
         }
 
     def apply(self, command: bytes) -> ApplyResult | EtcdError:
         """Apply a command. An unknown kind of command is a bug, and must stop the member."""
-        kind, payload = command[:1], command[1:]
+        kind, payload, user = command[:1], command[1:], ""
+        if kind == commands.AS_USER:
+            user, command = commands.split_name(payload)
+            kind, payload = command[:1], command[1:]
         try:
             self.alarms.check_command(kind, payload)
+            if self.auth.is_enabled:
+                key_permissions.check_command(self.auth, self.space.leases, user, kind, payload)
             body = self._handlers[kind](payload)
         except EtcdError as error:
             return error
@@ -98,6 +112,7 @@ class StoreStateMachine:
         self.space.mvcc.replace_state(image.space.mvcc)
         self.space.leases = image.space.leases
         self.members, self.cluster_id, self.alarms.raised = image.members, image.cluster_id, image.raised_alarms
+        self.auth.restore(image.auth.records)
         for lease_id in ended:
             for observer in self.observers:
                 observer.lease_ended(lease_id)
@@ -132,7 +147,7 @@ class StoreStateMachine:
         lease_id = rpc_pb2.LeaseKeepAliveRequest.FromString(payload).ID
         lease = self.space.leases.find(lease_id)
         if lease:
-            lease.renewals += 1
+            self.space.leases.renew(lease)
             self._notify_lease_renewed(lease)
         # A TTL of 0 tells the client that the lease does not exist any more.
         return _serialize_message(rpc_pb2.LeaseKeepAliveResponse(ID=lease_id, TTL=lease.ttl_s if lease else 0))
@@ -149,6 +164,22 @@ class StoreStateMachine:
         leases.term = max(leases.term, commands.decode_term(payload))
         for lease in leases:
             self._notify_lease_renewed(lease)
+        return b""
+
+    def _apply_lease_checkpoint(self, payload: bytes) -> bytes:
+        # A checkpoint that was proposed twice, such as by two leaders, counts once.
+        if commands.decode_checkpoints(payload) == self.space.leases.checkpoints:
+            self.space.leases.checkpoints += 1
+        return b""
+
+    def _apply_auth_change(self, payload: bytes) -> bytes:
+        self.auth.apply_change(*commands.split_name(payload))
+        return b""
+
+    def _apply_issue_token(self, payload: bytes) -> bytes:
+        token = commands.decode_issued_token(payload)
+        for observer in self.token_observers:
+            observer(token)
         return b""
 
     def was_in_cluster(self, name: str) -> bool:
@@ -176,7 +207,7 @@ class StoreStateMachine:
 
     def _notify_lease_renewed(self, lease: Lease) -> None:
         for observer in self.observers:
-            observer.lease_renewed(lease)
+            observer.lease_renewed(lease, self.space.leases.checkpointed_age_s(lease))
 
     def _end_lease(self, lease_id: int) -> None:
         txn.revoke_lease(self.space, lease_id)

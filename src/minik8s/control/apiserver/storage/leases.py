@@ -3,9 +3,9 @@
 As kube-apiserver, all Events that are written within a minute share one lease, so that many events do not need a lease
 each. They live up to a minute longer than their TTL.
 
-Each new leader of the store starts the time of all leases anew, as etcd does. With a new leader in every hour, no Event
-would ever expire. So before it takes a new lease, an API server revokes its own ones whose time is over. Those
-from before its own start are left to the store.
+minik8s' store ends these leases in time. But each new leader of an etcd starts the time of all leases anew, unless its
+checkpoints of leases are turned on. With a new leader in every hour, no Event would ever expire there. So before it
+takes a new lease, an API server revokes its own ones whose time is over.
 """
 
 import math

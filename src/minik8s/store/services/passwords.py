@@ -1,0 +1,52 @@
+"""Hashes and verifies the passwords of the store's users with scrypt, in a thread, one at a time.
+
+A hash is `scrypt$COST$SALT$KEY`, with salt and key in hexadecimal. It has its cost, so that the default can change.
+"""
+
+import asyncio
+import hashlib
+import hmac
+import random
+
+COST = 15
+"""The binary logarithm of scrypt's parameter N. A hash takes 32 MiB, and about as long as one of etcd."""
+_BLOCK_SIZE = 8
+_SALT_BYTES = 16
+_KEY_BYTES = 32
+
+
+class PasswordHasher:
+    """Computes hashes of passwords. Callers wait in line, so that many logins need the memory of one."""
+
+    def __init__(self, rng: random.Random, cost: int = COST) -> None:
+        self._rng = rng
+        self._cost = cost
+        self._turn = asyncio.Lock()
+
+    async def hash(self, password: str) -> str:
+        salt = self._rng.randbytes(_SALT_BYTES)
+        key = await self._derive_key(password, salt, self._cost)
+        return f"scrypt${self._cost}${salt.hex()}${key.hex()}"
+
+    async def verify(self, password: str, password_hash: str) -> bool:
+        """Whether a password is right. No password matches an empty hash, and finding that takes the usual time."""
+        if not password_hash:
+            await self.hash(password)
+            return False
+        _, cost, salt, key = password_hash.split("$")
+        derived = await self._derive_key(password, bytes.fromhex(salt), int(cost))
+        return hmac.compare_digest(derived, bytes.fromhex(key))
+
+    async def _derive_key(self, password: str, salt: bytes, cost: int) -> bytes:
+        await self._turn.acquire()
+        work = asyncio.get_running_loop().run_in_executor(None, _scrypt, password.encode(), salt, cost)
+        # A thread cannot be cancelled. So the turn ends with the thread's work, even if the client has left.
+        work.add_done_callback(lambda _: self._turn.release())
+        return await asyncio.shield(work)
+
+
+def _scrypt(password: bytes, salt: bytes, cost: int) -> bytes:
+    memory_bytes = 128 * _BLOCK_SIZE << cost
+    return hashlib.scrypt(
+        password, salt=salt, n=1 << cost, r=_BLOCK_SIZE, p=1, maxmem=2 * memory_bytes, dklen=_KEY_BYTES
+    )
