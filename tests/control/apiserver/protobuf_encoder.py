@@ -9,7 +9,7 @@ import struct
 from datetime import datetime
 from typing import Any
 
-from minik8s.control.apiserver.bodies.protobuf import _UNIONS, MAGIC, _is_known_message, _message_fields, _message_name
+from minik8s.control.apiserver.bodies.protobuf import MAGIC, UNIONS, is_known_message, message_fields, message_name
 
 
 def encode(document: dict[str, Any]) -> bytes:
@@ -24,13 +24,13 @@ def envelope(api_version: str, kind: str, raw: bytes) -> bytes:
 
 
 def name_of(api_version: str, kind: str) -> str:
-    return _message_name(api_version, kind)
+    return message_name(api_version, kind)
 
 
 def message(tree: dict[str, Any], name: str) -> bytes:
     made = b""
     left = dict(tree)
-    for number, each in sorted(_message_fields(name).items()):
+    for number, each in sorted(message_fields(name).items()):
         if each.is_inline:
             inner = {key: left.pop(key) for key in list(left) if key in names_of(each.type)}
             made += field(number, message(inner, each.type))
@@ -50,7 +50,7 @@ def message(tree: dict[str, Any], name: str) -> bytes:
 def names_of(name: str) -> set[str]:
     """The fields that JSON has in a message, those of inlined members included."""
     found: set[str] = set()
-    for each in _message_fields(name).values():
+    for each in message_fields(name).values():
         found |= names_of(each.type) if each.is_inline else {each.name}
     return found
 
@@ -77,12 +77,12 @@ def one(number: int, value: Any, type_: str) -> bytes:
             return field(number, one(1, int(time.timestamp()), "int64") + one(2, nanos, "int32"))
         case "apiextensions.v1.JSON":
             return field(number, field(1, json.dumps(value).encode()))
-    if union := _UNIONS.get(type_):
+    if union := UNIONS.get(type_):
         first, second, _ = union
         return field(number, message({first if isinstance(value, dict) else second: value}, type_))
     if type_.endswith(".ExtraValue"):
         return field(number, b"".join(one(1, item, "string") for item in value))
-    assert _is_known_message(type_), type_
+    assert is_known_message(type_), type_
     return field(number, message(value, type_))
 
 

@@ -6,6 +6,7 @@ import pytest
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request, WatchEvent
+from minik8s.control.apiserver.bodies.protobuf import PROTOBUF
 from minik8s.control.apiserver.resources import CONFIGMAPS
 from minik8s.control.apiserver.rest import content_negotiation
 
@@ -40,7 +41,24 @@ def test_first_acceptable_media_type_is_chosen(accept, form):
     assert content_negotiation.negotiate(accept).form == form
 
 
-@pytest.mark.parametrize("accept", ["text/html", "application/json;as=Sculpture;v=v1;g=meta.k8s.io"])
+@pytest.mark.parametrize(
+    ("accept", "expected"),
+    [
+        (PROTOBUF, PROTOBUF),
+        (f"{PROTOBUF}, text/html", PROTOBUF),
+        (f"{PROTOBUF}, application/json;q=0", PROTOBUF),
+        (f"{PROTOBUF}, application/json;q=0.1", "application/json"),
+        (f"{PROTOBUF}, */*", "application/json"),
+    ],
+)
+def test_protobuf_is_chosen_only_if_nothing_else_is_accepted(accept, expected):
+    assert content_negotiation.negotiate(accept).content_type == expected
+
+
+@pytest.mark.parametrize(
+    "accept",
+    ["text/html", f"{PROTOBUF};as=Table;v=v1;g=meta.k8s.io", "application/json;as=Sculpture;v=v1;g=meta.k8s.io"],
+)
 def test_unsupported_media_type_is_not_acceptable(accept):
     with pytest.raises(StatusError) as caught:
         content_negotiation.negotiate(accept)

@@ -1,16 +1,22 @@
 """Answers over HTTP: their formats, and what they say of deprecated versions."""
 
+import asyncio
+import json
+
 import pytest
 import yaml
 
+from minik8s.control.apiserver.bodies.protobuf import MAGIC, PROTOBUF, to_json
+from tests.control.apiserver.extensions.samples import definition
 from tests.control.apiserver.harness import scenario
+from tests.control.apiserver.protobuf_encoder import field
 from tests.control.apiserver.serving import MAPS
 
 pytestmark = pytest.mark.slow
 
 
 @scenario
-async def test_responses_can_be_yaml_and_accepting_only_protobuf_returns_406(world):
+async def test_responses_can_be_yaml_and_clients_that_prefer_protobuf_get_json(world):
     async with world.serving_api() as server, world.session(server, world.admin) as session:
         answer = await session.get("/api/v1/namespaces/default", headers={"Accept": "application/yaml"})
         assert answer.headers["Content-Type"] == "application/yaml"
@@ -20,10 +26,51 @@ async def test_responses_can_be_yaml_and_accepting_only_protobuf_returns_406(wor
         protobuf = "application/vnd.kubernetes.protobuf"
         both = await session.get("/api/v1/namespaces/default", headers={"Accept": f"{protobuf},application/json"})
         assert both.headers["Content-Type"] == "application/json"
-        alone = await session.get("/api/v1/namespaces/default", headers={"Accept": protobuf})
-        assert (alone.status, (await alone.json())["reason"]) == (406, "NotAcceptable")
         watch = await session.get(MAPS, params={"watch": "1"}, headers={"Accept": "application/yaml"})
         assert watch.status == 406
+
+
+@scenario
+async def test_clients_that_accept_only_protobuf_get_objects_lists_errors_and_watches_in_it(world):
+    only = {"Accept": PROTOBUF}
+    async with world.serving_api() as server, world.session(server, world.admin) as session:
+        query = {"watch": "1", "fieldSelector": "metadata.name=a"}
+        async with (
+            session.get(MAPS, params=query, headers=only) as watch,
+            session.ws_connect(MAPS, params=query, headers=only) as socket,
+        ):
+            data = {"long": "x" * 100_000}
+            created = await session.post(MAPS, json={"metadata": {"name": "a"}, "data": data}, headers=only)
+            body = await created.read()
+            assert (created.status, created.content_type, json.loads(to_json(body))["data"]) == (201, PROTOBUF, data)
+            event = field(1, b"ADDED") + field(2, field(1, body))
+            assert watch.headers["Content-Type"] == f"{PROTOBUF};stream=watch"
+            assert await watch.content.readexactly(4 + len(event)) == len(event).to_bytes(4) + event
+            assert await socket.receive_bytes() == event
+        for path, form, status, kind in (
+            (MAPS, "", 200, b"ConfigMapList"),
+            (MAPS, ";as=PartialObjectMetadataList;g=meta.k8s.io;v=v1", 200, b"PartialObjectMetadataList"),
+            (f"{MAPS}/none", "", 404, b"Status"),
+        ):
+            response = await session.get(path, headers={"Accept": PROTOBUF + form})
+            body = await response.read()
+            assert (response.status, body[:4]) == (status, MAGIC)
+            assert field(2, kind) in body[:60]
+
+
+@scenario
+async def test_of_custom_resources_only_the_metadata_comes_in_protobuf(world):
+    gadgets = "/apis/example.com/v1/gadgets"
+    async with world.serving_api() as server, world.session(server, world.admin) as session:
+        await session.post("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", json=definition())
+        async with asyncio.timeout(120):
+            while True:
+                if (await session.get(gadgets)).ok:
+                    break
+                await asyncio.sleep(0.02)
+        for form, status in (("", 406), (";as=PartialObjectMetadataList;g=meta.k8s.io;v=v1", 200)):
+            response = await session.get(gadgets, headers={"Accept": PROTOBUF + form})
+            assert (response.status, response.content_type) == (status, PROTOBUF)
 
 
 @scenario

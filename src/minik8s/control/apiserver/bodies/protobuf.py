@@ -1,4 +1,4 @@
-"""Converts protobuf request bodies to JSON. Go clients and kubectl since 1.32 send them; responses are JSON.
+"""Converts protobuf request bodies to JSON. Go clients and kubectl since 1.32 send them.
 
 Called by `rest.http` before the body is processed. A body is `k8s\\0` and a runtime.Unknown, with the kind and the
 encoded message. `protobuf_fields.txt` describes the messages, and `protobuf_fields_removed.txt` those of API versions
@@ -64,23 +64,23 @@ def _envelope_to_json(body: bytes) -> bytes:
         return bytes(raw)
     meta = _decode_message(parts.get(1, _EMPTY), "runtime.TypeMeta", 0)
     api_version, kind = meta.get("apiVersion", ""), meta.get("kind", "")
-    name = _message_name(api_version, kind)
-    if not _is_known_message(name):
+    name = message_name(api_version, kind)
+    if not is_known_message(name):
         raise ValueError(f'no kind "{kind}" is registered for version "{api_version}"')
     return msgspec.json.encode({"kind": kind, "apiVersion": api_version} | _decode_message(raw, name, 0))
 
 
-def _message_name(api_version: str, kind: str) -> str:
+def message_name(api_version: str, kind: str) -> str:
     """Returns the message of a kind: `apps/v1`, `Deployment` → `apps.v1.Deployment`.
 
     Options such as DeleteOptions are the same message in every group.
     """
     group, _, version = api_version.rpartition("/")
     name = f"{group.partition('.')[0] or 'core'}.{version}.{kind}"
-    return name if not kind.endswith("Options") or _is_known_message(name) else f"meta.v1.{kind}"
+    return name if not kind.endswith("Options") or is_known_message(name) else f"meta.v1.{kind}"
 
 
-class _ProtobufField(msgspec.Struct, frozen=True):
+class ProtobufField(msgspec.Struct, frozen=True):
     """A field of a protobuf message."""
 
     name: str
@@ -103,12 +103,12 @@ def _table_for_message(message: str) -> dict[str, str]:
     return _load_message_table("protobuf_fields_removed.txt" if _BETA.search(message) else "protobuf_fields.txt")
 
 
-def _is_known_message(message: str) -> bool:
+def is_known_message(message: str) -> bool:
     return message in _table_for_message(message)
 
 
 @cache
-def _message_fields(message: str) -> dict[int, _ProtobufField]:
+def message_fields(message: str) -> dict[int, ProtobufField]:
     words = iter(_table_for_message(message)[message].split())
     return {
         int(number): _parse_field_description(name, type_)
@@ -116,16 +116,16 @@ def _message_fields(message: str) -> dict[int, _ProtobufField]:
     }
 
 
-def _parse_field_description(name: str, type_: str) -> _ProtobufField:
+def _parse_field_description(name: str, type_: str) -> ProtobufField:
     many = "[]" if type_.startswith("[]") else "map:" if type_.startswith("map:") else ""
-    return _ProtobufField(name.strip("~?"), type_.removeprefix(many), many, name.startswith("~"), name.endswith("?"))
+    return ProtobufField(name.strip("~?"), type_.removeprefix(many), many, name.startswith("~"), name.endswith("?"))
 
 
 def _decode_message(data: memoryview, message: str, depth: int) -> dict[str, Any]:
     """Decodes a message to a JSON object. Unknown fields are skipped, as in Go."""
     if depth > DEPTH_MAX:
         raise RecursionError
-    fields = _message_fields(message)
+    fields = message_fields(message)
     tree: dict[str, Any] = {}
     for number, wire_type, value in _read_wire_fields(data):
         field = fields.get(number)
@@ -145,7 +145,7 @@ def _decode_message(data: memoryview, message: str, depth: int) -> dict[str, Any
     return tree
 
 
-def _set_field_value(tree: dict[str, Any], field: _ProtobufField, value: Any) -> None:
+def _set_field_value(tree: dict[str, Any], field: ProtobufField, value: Any) -> None:
     if field.is_inline:
         tree.update(value)
     elif value is None or (not field.is_pointer and field.type in _BY_VALUE and value == _BY_VALUE[field.type]):
@@ -154,7 +154,7 @@ def _set_field_value(tree: dict[str, Any], field: _ProtobufField, value: Any) ->
         tree[field.name] = value
 
 
-def _decode_map_entry(data: Any, wire_type: int, field: _ProtobufField, depth: int) -> tuple[str, Any]:
+def _decode_map_entry(data: Any, wire_type: int, field: ProtobufField, depth: int) -> tuple[str, Any]:
     """Decodes an entry of a map: a message with key (1) and value (2), both optional."""
     key: str = ""
     if field.type in _BY_VALUE:
@@ -177,9 +177,9 @@ def _decode_value(value: Any, wire_type: int, type_: str, depth: int) -> Any:
         return special(data)
     if type_.endswith(".ExtraValue"):
         return _decode_message(data, type_, depth + 1).get("items", [])
-    if union := _UNIONS.get(type_):
+    if union := UNIONS.get(type_):
         return _pick_union_member(_decode_message(data, type_, depth + 1), *union)
-    if not _is_known_message(type_):
+    if not is_known_message(type_):
         return None
     return _decode_message(data, type_, depth + 1)
 
@@ -264,7 +264,7 @@ _SPECIAL: dict[str, Callable[[memoryview], Any]] = {
     "apiextensions.v1.JSON": _decode_embedded_document,
 }
 # Message → (preferred field, alternative field, default of the alternative).
-_UNIONS: dict[str, tuple[str, str, Any]] = {
+UNIONS: dict[str, tuple[str, str, Any]] = {
     "apiextensions.v1.JSONSchemaPropsOrBool": ("schema", "allows", False),
     "apiextensions.v1.JSONSchemaPropsOrArray": ("schema", "jSONSchemas", []),
     "apiextensions.v1.JSONSchemaPropsOrStringArray": ("schema", "property", []),

@@ -1,8 +1,8 @@
-"""Content negotiation for REST responses: JSON or YAML, tables, and metadata-only objects. Pure.
+"""Content negotiation for REST responses: JSON, YAML or protobuf, tables, and metadata-only objects. Pure.
 
-Called by `http`. Clients that prefer protobuf (kubectl) also accept JSON, and get that. Tables and metadata-only
-objects are requested by parameters of the media type (`as=Table;g=meta.k8s.io;v=v1`), for objects, lists and watch
-events.
+Called by `http`. Objects are stored as JSON, so only clients that accept nothing else get protobuf. Tables and
+metadata-only objects are requested by parameters of the media type (`as=Table;g=meta.k8s.io;v=v1`), for objects, lists
+and watch events.
 """
 
 import functools
@@ -13,6 +13,8 @@ import msgspec
 from minik8s.api import errors
 from minik8s.api.errors import StatusError
 from minik8s.api.request import JSON, Request, WatchEvent
+from minik8s.control.apiserver.bodies import protobuf_responses
+from minik8s.control.apiserver.bodies.protobuf import PROTOBUF
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.resources.scale import SCALES
 from minik8s.control.apiserver.rest import printers
@@ -33,11 +35,12 @@ _decode = msgspec.json.Decoder().decode
 
 
 class ResponseFormat(msgspec.Struct, frozen=True):
-    """The negotiated format of a response: the whole object, a table or only metadata, as JSON or YAML."""
+    """The negotiated format of a response: the whole object, a table or only metadata, and its encoding."""
 
     form: str = ""  # TABLE, PARTIAL, PARTIAL_LIST; "" is the document itself
     version: str = "v1"  # API version of the form; v1beta1 has the same fields
     is_yaml: bool = False
+    is_protobuf: bool = False
 
     @property
     def api_version(self) -> str:
@@ -47,7 +50,12 @@ class ResponseFormat(msgspec.Struct, frozen=True):
     @property
     def content_type(self) -> str:
         """The Content-Type of the response. As upstream, it does not include the `as` parameter."""
-        return YAML if self.is_yaml else JSON
+        return PROTOBUF if self.is_protobuf else YAML if self.is_yaml else JSON
+
+    @property
+    def watch_content_type(self) -> str:
+        """The Content-Type of a watch."""
+        return f"{PROTOBUF};stream=watch" if self.is_protobuf else JSON
 
 
 @functools.lru_cache(256)
@@ -62,24 +70,31 @@ def check_accept_header(accept: str) -> None:
 
 
 @functools.lru_cache(256)
-def negotiate(accept: str, *, is_watch: bool = False, has_table: bool = True) -> ResponseFormat:
+def negotiate(
+    accept: str, *, is_watch: bool = False, has_table: bool = True, has_protobuf: bool = True
+) -> ResponseFormat:
     """Returns the supported format that the client prefers. Raises StatusError NotAcceptable.
 
-    Protobuf is never used: Go's clients, which prefer it, also accept JSON. As upstream, a watch is never YAML.
+    Protobuf is the last choice, even if the client prefers it. As upstream, a watch is never YAML, a table is never
+    protobuf, and of a kind without `has_protobuf` only the metadata can be protobuf.
     """
-    for kind, parameters in parse_accept_header(accept):
+    clauses = parse_accept_header(accept)
+    clauses.sort(key=lambda clause: clause[0] == PROTOBUF or not _parse_quality(clause[1].get("q", "1")))
+    for kind, parameters in clauses:
         form = parameters.get("as", "")
-        is_yaml = kind in _YAML_TYPES
-        if kind not in _JSON_RANGES and not is_yaml:
+        is_yaml, is_protobuf = kind in _YAML_TYPES, kind == PROTOBUF
+        if kind not in _JSON_RANGES and not is_yaml and not is_protobuf:
+            continue
+        if is_protobuf and (form == TABLE or not (form or has_protobuf)):
             continue
         if is_watch and (is_yaml or parameters.get("stream", "watch") != "watch"):
             continue
         if not form:
-            return ResponseFormat(is_yaml=is_yaml)
+            return ResponseFormat(is_yaml=is_yaml, is_protobuf=is_protobuf)
         is_known = form in (PARTIAL, PARTIAL_LIST) or (form == TABLE and has_table)
         version = parameters.get("v", "")
         if is_known and parameters.get("g") == _META and version in _VERSIONS:
-            return ResponseFormat(form, version, is_yaml)
+            return ResponseFormat(form, version, is_yaml, is_protobuf)
     accepted = f"{JSON};stream=watch, application/vnd.kubernetes.protobuf;stream=watch" if is_watch else _TYPES
     raise StatusError("NotAcceptable", f"only the following media types are accepted: {accepted}")
 
@@ -93,11 +108,12 @@ def check_include_object_parameter(shape: ResponseFormat, request: Request) -> N
 
 
 def negotiate_error_format(accept: str) -> ResponseFormat:
-    """Returns the format of an error: JSON or YAML, never a table. Never raises."""
+    """Returns the format of an error, which is never a table. Never raises."""
     try:
-        return ResponseFormat(is_yaml=negotiate(accept).is_yaml)
+        shape = negotiate(accept)
     except StatusError:
         return ResponseFormat()
+    return ResponseFormat(is_yaml=shape.is_yaml, is_protobuf=shape.is_protobuf)
 
 
 def parse_accept_header(accept: str) -> list[tuple[str, dict[str, str]]]:
@@ -164,7 +180,10 @@ def event_renderer(
     now_s: Callable[[], float],
     lines: WatchEventCache | None = None,
 ) -> Callable[[WatchEvent], bytes]:
-    """Returns a function that encodes watch events as lines. Only the first table has column definitions."""
+    """Returns a function that encodes watch events as lines, or as frames of protobuf.
+
+    Only the first table has column definitions.
+    """
     has_columns = True
     lines = lines or WatchEventCache()
     include = request.query.get("includeObject", "")
@@ -181,6 +200,13 @@ def event_renderer(
             lambda: _watch_event_line(event, shaped(event, columns)),
         )
 
+    def frame(event: WatchEvent) -> bytes:
+        def encode() -> bytes:
+            body = shaped(event, False) if shape.form and event.type != "ERROR" else event.object
+            return protobuf_responses.watch_event_frame(event.type, body)
+
+        return lines.get(event, shape, encode)
+
     def shaped(event: WatchEvent, columns: bool) -> bytes:
         document = _decode(event.object)
         if shape.form != TABLE:
@@ -193,7 +219,7 @@ def event_renderer(
         row = {"cells": [""] * len(resource.columns), "object": printers.partial_object_metadata(resource, document)}
         return _encode(table | {"rows": [row]})
 
-    return line
+    return frame if shape.is_protobuf else line
 
 
 def _go_type_name(resource: Resource, kind: str) -> str:

@@ -7,6 +7,7 @@ server. Limits: a body of 3 MB (413), those of `request_lifecycle`, and the queu
 client that reads slowly delays only its own stream.
 """
 
+import asyncio
 import random
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
@@ -77,6 +78,7 @@ from minik8s.kit.time.clock import Clock
 log = get_logger(__name__)
 
 BODY_BYTES_MAX = 3 * 1024 * 1024
+_LONG_BATCH_EVENTS = 100
 _IS_AUDIT_ID = re.compile(r"[A-Za-z0-9._-]{1,64}")
 _AUDIT_ID = web.RequestKey("audit_id", str)
 _EXCHANGE = web.RequestKey("exchange", RequestContext)
@@ -321,7 +323,10 @@ class _RestHandlers:
                 raise errors.method_not_allowed()
             content_negotiation.check_accept_header(accept)
         has_table = resource is None or resource.is_stored or "list" in resource.verbs
-        shape = content_negotiation.negotiate(accept, is_watch=request.verb == "watch", has_table=has_table)
+        has_protobuf = resource is None or not resource.custom
+        shape = content_negotiation.negotiate(
+            accept, is_watch=request.verb == "watch", has_table=has_table, has_protobuf=has_protobuf
+        )
         content_negotiation.check_include_object_parameter(shape, request)
         return shape
 
@@ -336,21 +341,24 @@ class _RestHandlers:
         handler = self._handler_for_user(user)
         resource = await handler.authorize_and_resolve(request)
         line = content_negotiation.event_renderer(shape, resource, request, self._clock.now_s, self._lines)
+        content_type = shape.watch_content_type
         try:
             watcher = await handler.watch(request)
         except StatusError as error:
             if error.reason != "Expired":
                 raise
             # As upstream: an expired revision is reported as an event of the watch.
-            return web.Response(body=line(responses.error_event(error)), headers={"Content-Type": shape.content_type})
+            return web.Response(body=line(responses.error_event(error)), headers={"Content-Type": content_type})
         sent = self._parts.metrics.watch_events.labels(request.group, request.version, request.resource)
         try:
             chunks = _watch_event_chunks(watcher, line, sent.inc)
             if upgrade_protocol(http.headers) == "websocket":
-                return await watch_over_websocket.stream_over_websocket(
-                    http, watch_over_websocket.split_lines(chunks), watch_over_websocket.EVENTS, exchange.ending
-                )
-            return await self._stream_chunks(http, shape.content_type, chunks, warning=resource.deprecation_warning)
+                if shape.is_protobuf:
+                    messages, form = watch_over_websocket.split_frames(chunks), watch_over_websocket.PROTOBUF_EVENTS
+                else:
+                    messages, form = watch_over_websocket.split_lines(chunks), watch_over_websocket.EVENTS
+                return await watch_over_websocket.stream_over_websocket(http, messages, form, exchange.ending)
+            return await self._stream_chunks(http, content_type, chunks, warning=resource.deprecation_warning)
         finally:
             await watcher.close()
 
@@ -457,5 +465,7 @@ async def _watch_event_chunks(
         async for events in watcher.batches():
             sent(len(events))
             yield b"".join(map(line, events))
+            if len(events) >= _LONG_BATCH_EVENTS:
+                await asyncio.sleep(0)  # Converting the initial events of a long list must not hold up other requests.
     except StatusError as error:
         yield line(responses.error_event(error))

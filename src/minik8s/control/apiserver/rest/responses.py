@@ -13,9 +13,11 @@ from aiohttp import web
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import WatchEvent
+from minik8s.control.apiserver.bodies import protobuf_responses
 from minik8s.control.apiserver.rest import content_negotiation
 
 _GZIP_BYTES_MIN = 128 * 1024
+_CONVERT_IN_LOOP_BYTES_MAX = 64 * 1024
 _WHOLE_BYTES_MAX = 4 * 1024 * 1024
 _PART_BYTES = 512 * 1024
 _BROWSERS = ("curl/", "Wget/", "Mozilla/")
@@ -30,6 +32,11 @@ async def document_response(
     ending = b""
     if shape.is_yaml:
         body = content_negotiation.to_yaml(body)
+    elif shape.is_protobuf and len(body) > _CONVERT_IN_LOOP_BYTES_MAX:
+        # A long list takes seconds. The thread takes turns with the event loop, so other requests go on.
+        body = await asyncio.to_thread(protobuf_responses.from_json, body)
+    elif shape.is_protobuf:
+        body = protobuf_responses.from_json(body)
     elif wants_pretty(http):
         body = indent_json(body)
     else:
@@ -67,13 +74,15 @@ async def _compress_chunks(parts: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
 
 
 def error_response(http: web.Request, error: StatusError) -> web.Response:
-    """Returns the response for an error: a Status as JSON or YAML, or plain text for paths outside the API."""
+    """Returns the response for an error: a Status, or plain text for paths outside the API."""
     if error.code == 404 and error.message == "404 page not found":
         return web.Response(status=404, text="404 page not found\n")
     shape = content_negotiation.negotiate_error_format(http.headers.get("Accept", ""))
     body = _encode(error.status())
     if shape.is_yaml:
         body = content_negotiation.to_yaml(body)
+    elif shape.is_protobuf:
+        body = protobuf_responses.from_json(body)
     else:
         body = indent_json(body) if wants_pretty(http) else body + b"\n"
     headers = {"Content-Type": shape.content_type}

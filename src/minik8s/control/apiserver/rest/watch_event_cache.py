@@ -1,6 +1,6 @@
-"""Caches encoded watch events for tables and metadata-only objects, which several clients may request.
+"""Caches encoded watch events for tables, metadata-only objects and protobuf, which several clients may request.
 
-Used by `content_negotiation`. Whole objects are not cached, because copying their bytes is cheaper than a lookup.
+Used by `content_negotiation`. Whole objects in JSON are not cached, as copying them is cheaper than a lookup.
 Limits: 64 events and 4 MB; the oldest go first.
 """
 

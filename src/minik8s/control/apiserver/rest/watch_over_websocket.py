@@ -11,6 +11,7 @@ from collections.abc import AsyncIterator
 import msgspec
 from aiohttp import web
 
+from minik8s.control.apiserver.bodies.protobuf_responses import FRAME_LENGTH
 from minik8s.control.apiserver.streams import subprotocols
 from minik8s.control.apiserver.streams.relay import run_until_first_ends
 from minik8s.control.apiserver.streams.websocket import WebSocketStream
@@ -25,6 +26,7 @@ class MessageFormat(msgspec.Struct, frozen=True):
 
 _BASE64 = subprotocols.Subprotocol("base64.binary.k8s.io", 1, is_text=True)
 EVENTS = MessageFormat((subprotocols.Subprotocol("", 1),), is_text=True)
+PROTOBUF_EVENTS = MessageFormat((subprotocols.Subprotocol("", 1),))
 BYTES = MessageFormat((subprotocols.Subprotocol("", 1), subprotocols.Subprotocol("binary.k8s.io", 1), _BASE64))
 
 
@@ -59,3 +61,13 @@ async def split_lines(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
     async for chunk in chunks:
         for line in chunk.splitlines(keepends=True):
             yield line
+
+
+async def split_frames(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    """Splits chunks of complete frames of protobuf into their events. As upstream, a message has no length prefix."""
+    async for chunk in chunks:
+        end = 0
+        while end < len(chunk):
+            start = end + FRAME_LENGTH.size
+            end = start + FRAME_LENGTH.unpack_from(chunk, end)[0]
+            yield chunk[start:end]

@@ -1,0 +1,165 @@
+"""Converts JSON documents of built-in kinds to protobuf, for clients that accept nothing else. Pure.
+
+Called by `rest`. This is the reverse of `protobuf`, with the same tables of messages. Every field that the JSON has is
+written, also with a zero value, so a Go client decodes the same object from both. As in Go, unknown fields are dropped.
+"""
+
+import base64
+import struct
+from collections.abc import Callable
+from datetime import UTC, datetime, timedelta
+from functools import cache
+from typing import Any
+
+import msgspec
+
+from minik8s.api.syntax.duration import parse_duration_ns
+from minik8s.control.apiserver.bodies.protobuf import MAGIC, UNIONS, ProtobufField, message_fields, message_name
+
+FRAME_LENGTH = struct.Struct(">I")
+"""The length that precedes each event of a watch."""
+
+_VARINT, _FIXED64, _BYTES = 0, 1, 2  # wire types
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+_META_KINDS = ("Status", "PartialObjectMetadata")
+_ONE_BYTE = tuple(bytes([number]) for number in range(128))
+
+_ValueEncoder = Callable[[Any], bytes]
+
+
+class _DocumentHead(msgspec.Struct, frozen=True):
+    """The top level of a document. The items of a list are decoded one at a time, which saves memory."""
+
+    apiVersion: str
+    kind: str
+    metadata: Any = None
+    items: list[msgspec.Raw] | None = None
+
+
+_decode = msgspec.json.Decoder().decode
+_decode_head = msgspec.json.Decoder(_DocumentHead).decode
+_encode_json = msgspec.json.Encoder().encode
+
+
+def from_json(body: bytes) -> bytes:
+    """Converts an object, a list or a Status to protobuf: `k8s\\0`, and a runtime.Unknown with the kind and message."""
+    head = _decode_head(body)
+    kind = head.kind.removesuffix("List")
+    message = f"meta.v1.{kind}" if kind in _META_KINDS else message_name(head.apiVersion, kind)
+    raw = _encode_message(message, _decode(body)) if kind == head.kind else _encode_list(message, head)
+    type_meta = _encode_message("runtime.TypeMeta", {"apiVersion": head.apiVersion, "kind": head.kind})
+    return MAGIC + _bytes_field(1, type_meta) + _bytes_field(2, raw)
+
+
+def watch_event_frame(event_type: str, body: bytes) -> bytes:
+    """Returns a watch event with a JSON object as a frame: its length, and a WatchEvent without an envelope."""
+    event = _bytes_field(1, event_type.encode()) + _bytes_field(2, _bytes_field(1, from_json(body)))
+    return FRAME_LENGTH.pack(len(event)) + event
+
+
+def _encode_list(item_message: str, head: _DocumentHead) -> bytes:
+    # All lists have the same two fields, but this one has them in the other order.
+    metadata_number, item_number = (2, 1) if head.apiVersion == "meta.k8s.io/v1beta1" else (1, 2)
+    fields = [_bytes_field(metadata_number, _encode_message("meta.v1.ListMeta", head.metadata or {}))]
+    fields += (_bytes_field(item_number, _encode_message(item_message, _decode(item))) for item in head.items or ())
+    return b"".join(fields)
+
+
+def _encode_message(message: str, document: dict[str, Any]) -> bytes:
+    named, inlined = _field_encoders(message)
+    fields = [named[name](value) for name, value in document.items() if value is not None and name in named]
+    for encode in inlined:
+        fields.append(encode(document))
+    return b"".join(fields)
+
+
+@cache
+def _field_encoders(message: str) -> tuple[dict[str, _ValueEncoder], list[_ValueEncoder]]:
+    """Returns the encoders of a message's fields by name, and those of the fields that JSON has in the outer object."""
+    fields = message_fields(message).items()
+    return (
+        {field.name: _field_encoder(number, field) for number, field in fields if not field.is_inline},
+        [_field_encoder(number, field) for number, field in fields if field.is_inline],
+    )
+
+
+def _field_encoder(number: int, field: ProtobufField) -> _ValueEncoder:
+    if field.many == "map:":
+        encode_value = _single_field_encoder(2, field.type)
+        return lambda entries: b"".join(
+            _bytes_field(number, _bytes_field(1, key.encode()) + (b"" if value is None else encode_value(value)))
+            for key, value in entries.items()
+        )
+    encode = _single_field_encoder(number, field.type)
+    return (lambda items: b"".join(map(encode, items))) if field.many else encode
+
+
+def _single_field_encoder(number: int, type_: str) -> _ValueEncoder:
+    """Returns a function that encodes one value of a type, with its tag."""
+    if type_ in ("bool", "int32", "int64"):
+        tag = _varint(number << 3 | _VARINT)
+        return lambda value: tag + _varint(int(value or 0))
+    if type_ == "double":
+        tag = _varint(number << 3 | _FIXED64)
+        return lambda value: tag + struct.pack("<d", value)
+    encode = _content_encoder(type_)
+    # As in Go, null in a list is the zero value.
+    return lambda value: _bytes_field(number, b"" if value is None else encode(value))
+
+
+def _content_encoder(type_: str) -> _ValueEncoder:
+    if type_ in _SPECIAL_ENCODERS:
+        return _SPECIAL_ENCODERS[type_]
+    if type_.endswith(".ExtraValue"):
+        return lambda items: _encode_message(type_, {"items": items})
+    if type_ in UNIONS:
+        first, second, _ = UNIONS[type_]
+        # A schema also sets `allows`, in the one union that has this field.
+        return lambda value: _encode_message(
+            type_, {first: value, "allows": True} if isinstance(value, dict) else {second: value}
+        )
+    return lambda document: _encode_message(type_, document)
+
+
+def _encode_timestamp(text: str) -> bytes:
+    seconds, rest = divmod(datetime.fromisoformat(text) - _EPOCH, timedelta(seconds=1))
+    return _encode_message("meta.v1.Timestamp", {"seconds": seconds, "nanos": rest.microseconds * 1000})
+
+
+def _encode_int_or_string(value: int | str) -> bytes:
+    parts = {"type": 1, "strVal": value} if isinstance(value, str) else {"type": 0, "intVal": value}
+    return _encode_message("intstr.IntOrString", parts)
+
+
+def _encode_embedded_document(document: Any) -> bytes:
+    return _bytes_field(1, _encode_json(document))
+
+
+_SPECIAL_ENCODERS: dict[str, _ValueEncoder] = {
+    "string": str.encode,
+    "bytes": base64.b64decode,
+    "resource.Quantity": lambda quantity: _bytes_field(1, str(quantity).encode()),
+    "intstr.IntOrString": _encode_int_or_string,
+    "meta.v1.Time": _encode_timestamp,
+    "meta.v1.MicroTime": _encode_timestamp,
+    "meta.v1.Duration": lambda text: _encode_message("meta.v1.Duration", {"duration": parse_duration_ns(text)}),
+    "meta.v1.FieldsV1": _encode_embedded_document,
+    "runtime.RawExtension": _encode_embedded_document,
+    "apiextensions.v1.JSON": _encode_embedded_document,
+}
+
+
+def _bytes_field(number: int, data: bytes) -> bytes:
+    return _varint(number << 3 | _BYTES) + _varint(len(data)) + data
+
+
+def _varint(number: int) -> bytes:
+    if 0 <= number < 128:
+        return _ONE_BYTE[number]
+    number &= (1 << 64) - 1  # Negative numbers are written as their two's complement.
+    digits = bytearray()
+    while number > 127:
+        digits.append(number & 127 | 128)
+        number >>= 7
+    digits.append(number)
+    return bytes(digits)
