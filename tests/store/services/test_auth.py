@@ -3,15 +3,18 @@
 import asyncio
 import io
 import random
+import ssl
 from typing import Any
 
 import pytest
 
+from minik8s.kit.crypto.tls import CertificateAuthority
 from minik8s.store import errors
 from minik8s.store.backups import backup, restore_member_data
 from minik8s.store.errors import EtcdError, EtcdErrorKind
 from minik8s.store.in_process_store import LocalStore
 from minik8s.store.services.auth import AuthService
+from minik8s.store.services.callers import CallerIdentifier
 from minik8s.store.services.concurrency import ElectionService, LockService
 from minik8s.store.state import commands, snapshot
 from minik8s.wire.etcd import auth_pb2, election_pb2, lock_pb2
@@ -237,3 +240,15 @@ async def test_commands_have_no_user_while_authentication_is_disabled():
     log, request = record_commands(world), rpc.PutRequest(key=b"a").SerializeToString()
     await world.service.put(request, Call(metadata=(("token", "unknown"),)))
     assert log == [commands.PUT + request]
+
+
+@pytest.mark.parametrize(("accepts_certificates", "user"), [(True, "alice"), (False, "")])
+@scenario
+async def test_certificate_names_a_user_only_with_client_cert_auth(accepts_certificates, user, tmp_path):
+    service = World().service
+    await enable_auth(service)
+    certificate = CertificateAuthority(tmp_path).issue("alice", user="alice").cert_file.read_text()
+    callers = CallerIdentifier(
+        service.auth, service.read_index, clock=service.clock, token_ttl_s=1, accepts_certificates=accepts_certificates
+    )
+    assert await callers.user_of(Call(peer_certificate=ssl.PEM_cert_to_DER_cert(certificate))) == user

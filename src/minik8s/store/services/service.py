@@ -5,7 +5,7 @@ messages, for speed. Reads are linearizable through `consensus.read_index`, unle
 are proposed to consensus, and the response contains the result of the state machine.
 
 The `caller` of a request matters only while authentication is enabled. Reads check its permissions here, and writes in
-the state machine. Calls without a `caller` need no permission for keys: the server decides who may make them.
+the state machine. Calls that take no `caller` need no permission for keys: the server decides who may make them.
 """
 
 import random
