@@ -38,7 +38,7 @@ ALLOWED = {
     "ui": {"timeline", "cluster", "api", "kit"},
     "install": {"cluster", "kubectl", "node", "api", "kit"},
     "sweep": {"why", "testing", "install", "timeline", "cluster", "kubectl", "api", "kit"},
-    "rehearsal": {"sweep", "testing", "install", "why", "timeline", "cluster", "kubectl", "api", "kit"},
+    "rehearsal": {"sweep", "testing", "install", "why", "timeline", "cluster", "cluster_copy", "kubectl", "api", "kit"},
     "cli": {
         "cluster_copy",
         "rehearsal",

@@ -1,13 +1,14 @@
-"""`minik8s rehearse`: performs drains, losses and upgrades on a chart or manifests, and says what breaks."""
+"""`minik8s rehearse`: performs drains, losses and upgrades on a chart or a copied cluster, and says what breaks."""
 
 import signal
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
 import click
+from click.core import ParameterSource
 
 from minik8s.cli.options.extra_config import parse_extra_config
 from minik8s.cli.options.option_types import DURATION, exit_with_message_on_error
@@ -24,15 +25,54 @@ class _CommandWithProgram(click.Command):
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         place = args.index("--") if "--" in args else len(args)
-        return super().parse_args(ctx, [*args[:place], *(f"--program={word}" for word in args[place + 1 :])])
+        rest = super().parse_args(ctx, [*args[:place], *(f"--program={word}" for word in args[place + 1 :])])
+        if not ctx.resilient_parsing:
+            _separate_source_from_event(ctx)
+        return rest
 
     def collect_usage_pieces(self, ctx: click.Context) -> list[str]:
         return [*super().collect_usage_pieces(ctx), "[-- PROGRAM...]"]
 
 
+def _separate_source_from_event(context: click.Context) -> None:
+    """A live cluster is named by a flag, so that the first argument is the event. Raises click.UsageError."""
+    values = context.params
+    source = values["source"]
+    if values["context"] or values["kubeconfig"]:
+        if context.get_parameter_source("source") is ParameterSource.COMMANDLINE:
+            if source.exists() and source.name not in _event_names():
+                raise click.UsageError(
+                    f"name either {source} or a cluster. To try it on a cluster, use `apply {source}`"
+                )
+            values["event"] = (str(source), *values["event"])
+        values["source"] = None
+    elif source is None:
+        raise click.UsageError("name a chart, manifests or a dump as SOURCE, or a cluster with --context")
+    elif not source.exists():
+        hint = ". To rehearse on a copy of your cluster, add --context NAME" if str(source) in _event_names() else ""
+        raise click.UsageError(f"there is no file or directory {source}{hint}")
+
+
+def _event_names() -> Collection[str]:
+    from minik8s.rehearsal.events.catalog import EVENTS
+
+    return EVENTS
+
+
 @click.command(cls=_CommandWithProgram)
-@click.argument("source", type=_EXISTING)
+@click.argument("source", type=click.Path(path_type=Path), required=False)
 @click.argument("event", nargs=-1, metavar="[EVENT [TARGET]]")
+@click.option(
+    "--context",
+    metavar="NAME",
+    help="Rehearse on a copy of the cluster of this context, instead of SOURCE. The cluster is only read.  "
+    "[default: use SOURCE]",
+)
+@click.option(
+    "--kubeconfig",
+    type=_FILE,
+    help="File that has the context. Without --context, its current context is copied.  [default: as for kubectl]",
+)
 @click.option(
     "-f",
     "--values",
@@ -99,9 +139,8 @@ class _CommandWithProgram(click.Command):
 @click.option(
     "--runs",
     type=click.IntRange(1, 100),
-    default=3,
-    show_default=True,
-    help="How often SOURCE is installed. Each run places the pods anew, and tries all events.",
+    help="How often all events are tried. The scheduler places pods anew in each run.  [default: 3, and 1 for the copy "
+    "of a cluster]",
 )
 @click.option(
     "--install",
@@ -146,29 +185,37 @@ def command(
     is_json: bool,
     **flags: Any,
 ) -> None:
-    """Find out whether a chart survives a node upgrade, the loss of a zone, and its own next version.
+    """Find out whether a chart or your cluster survives a node upgrade, the loss of a zone, and a new version.
 
     SOURCE is a Helm chart, a kustomization or manifests. It is installed in a simulated cluster, which needs no image.
     Then each event is performed in a copy of that cluster. The events are upgrade-nodes, lose, restart, scale, upgrade
     and reinstall. The event drain is only tried if you name it.
+
+    If SOURCE is the dump of a cluster, or if you name a cluster with --context, the events are performed on a copy of
+    that cluster. There, the event `apply CHART` installs a chart or manifests.
 
     \b
     minik8s rehearse charts/web -f production.yaml
     minik8s rehearse charts/web --from web-1.4.0.tgz upgrade
     minik8s rehearse deploy/ lose local-a
     minik8s rehearse database.yaml --install config/default -- bin/manager
+    minik8s rehearse --context prod upgrade-nodes
+    minik8s rehearse support-bundle.tar.gz drain worker-3
 
     The exit code is 1 if there is a finding or no verdict, 3 if not all events could be tried, and 130 if the
     rehearsal was interrupted.
     """
     from minik8s.cli.rehearse_flags import RehearsalFlags, parse_event
     from minik8s.cli.rehearse_output import RehearsalOutput
+    from minik8s.cluster_copy.errors import CopyError
     from minik8s.install.errors import InstallError
     from minik8s.rehearsal.errors import RehearsalError
     from minik8s.rehearsal.rehearsal import CLUSTER_FAILURES
     from minik8s.testing.cluster_handle import KubectlError
 
-    with exit_with_message_on_error(RehearsalError, InstallError, KubectlError, ValueError, *CLUSTER_FAILURES):
+    with exit_with_message_on_error(
+        RehearsalError, InstallError, CopyError, KubectlError, ValueError, *CLUSTER_FAILURES
+    ):
         check_verdict_flags(file, save, accept)
         try:
             with _single_interrupt():

@@ -9,23 +9,31 @@ import click
 
 from minik8s.api.syntax import quantity
 from minik8s.cli.options.installation import InstallFlags, split_program_command_lines
-from minik8s.install.helm_charts import HelmRelease, api_versions_of
+from minik8s.cluster_copy.planning import plan_copy
+from minik8s.cluster_copy.sources.dumps import is_dump, read_dump
+from minik8s.cluster_copy.sources.live_cluster import read_live_cluster
+from minik8s.install.helm_charts import HelmRelease, RenderedSource, api_versions_of
 from minik8s.install.manifest_rendering import Document, render
+from minik8s.rehearsal.events.apply_chart import APPLY
 from minik8s.rehearsal.events.catalog import check_event_kind
 from minik8s.rehearsal.rehearsal import Rehearsal
 from minik8s.rehearsal.setup.nodes import DEFAULT_CAPACITY, DEFAULT_ZONES, described_nodes, uniform_nodes
 from minik8s.rehearsal.setup.outside_servers import refuse_outside_servers
-from minik8s.rehearsal.setup.source import render_versions
+from minik8s.rehearsal.setup.source import RenderedVersions, render_versions
 from minik8s.rehearsal.verdict.findings import EventName
-from minik8s.sweep.observation.secret_redaction import secrets_in
+from minik8s.sweep.observation.secret_redaction import SharedSecretRedactor, secrets_in
 from minik8s.sweep.setup.scenario import Scenario
+
+_RUNS = 3
 
 
 @dataclass(frozen=True, kw_only=True)
 class RehearsalFlags:
     """The flags that say what is rehearsed, and in which cluster."""
 
-    source: Path
+    source: Path | None
+    context: str | None
+    kubeconfig: Path | None
     values: Sequence[Path]
     set_values: Sequence[str]
     release: str
@@ -37,7 +45,7 @@ class RehearsalFlags:
     zones: str | None
     node_capacity: str | None
     node_file: Path | None
-    runs: int
+    runs: int | None
     install: Sequence[Path]
     recover_s: float
     extra_config: Mapping[str, str] | None
@@ -45,21 +53,16 @@ class RehearsalFlags:
 
     def rehearsal(self, only: EventName | None, accepted: Mapping[str, str], *, has_pages: bool) -> Rehearsal:
         """Read all files, and return the rehearsal. Raises InstallError, RehearsalError, ValueError."""
+        if self.source is None or is_dump(self.source):
+            return self._rehearsal_on_copy(only, accepted, has_pages=has_pages)
         if self.previous_values and not self.previous:
             raise click.UsageError("--from-values needs --from")
         nodes, operator = self._nodes(), self._operator()
         given = [each for path in self.given for each in render(path, namespace=self.namespace)]
         present = [*given, *(operator.installation.documents if operator.installation else ())]
-        release = HelmRelease(
-            name=self.release,
-            namespace=self.namespace,
-            values=self.values,
-            set_values=self.set_values,
-            api_versions=api_versions_of(present),
-        )
         secrets = secrets_in(self.given)
         secrets.add(present)
-        source = render_versions(self.source, release, self.previous, self.previous_values)
+        source = render_versions(self.source, self._release(present), self.previous, self.previous_values)
         others = [*present, *(each for version, _ in source.sources for each in version.objects)]
         refuse_outside_servers(given, others, self.namespace, has_programs=bool(operator.programs))
         return Rehearsal(
@@ -68,12 +71,64 @@ class RehearsalFlags:
             operator,
             adds_nodes=not (self.nodes or self.node_file),
             only=only,
-            runs=self.runs,
+            runs=self.runs or _RUNS,
             recover_s=self.recover_s,
             accepted=accepted,
             has_pages=has_pages,
             report=lambda line: _print_to_stderr(secrets.redact_text(line)),
             secrets=secrets,
+        )
+
+    def _rehearsal_on_copy(self, only: EventName | None, accepted: Mapping[str, str], *, has_pages: bool) -> Rehearsal:
+        """Read a dump or a live cluster, and return the rehearsal on its copy. Raises CopyError, too."""
+        chart = Path(only.target) if only and only.kind == APPLY.name and only.target else None
+        self._refuse_flags_for_charts(has_chart=chart is not None)
+        if chart and not chart.exists():
+            raise ValueError(f"there is no file or directory {chart}")
+        _print_to_stderr(f"reading {self.source or 'the cluster'}")
+        plan = plan_copy(read_dump(self.source) if self.source else read_live_cluster(self.kubeconfig, self.context))
+        versions = RenderedVersions([(RenderedSource([], []), False)], "default")
+        if chart:
+            versions = render_versions(chart, self._release(plan.objects))
+        secrets = SharedSecretRedactor()
+        return Rehearsal(
+            versions,
+            (),
+            Scenario((), (), extra_config=self.extra_config or {}),
+            copy=plan,
+            only=only,
+            runs=self.runs or 1,
+            accepted=accepted,
+            has_pages=has_pages,
+            report=lambda line: _print_to_stderr(secrets.redact_text(line)),
+            secrets=secrets,
+        )
+
+    def _refuse_flags_for_charts(self, *, has_chart: bool) -> None:
+        of_clusters = {
+            "--from": self.previous or self.previous_values,
+            "--given": self.given,
+            "--nodes": self.nodes,
+            "--zones": self.zones,
+            "--node-capacity": self.node_capacity,
+            "--node-file": self.node_file,
+            "--install": self.install,
+            "PROGRAM": self.program,
+        }
+        if flag := next((flag for flag, value in of_clusters.items() if value), ""):
+            raise click.UsageError(f"{flag} cannot be used with the copy of a cluster")
+        if not has_chart and (self.values or self.set_values or self.release or self.namespace != "default"):
+            raise click.UsageError(
+                "on the copy of a cluster, --values, --set, --release and --namespace are only for `apply CHART`"
+            )
+
+    def _release(self, present: Sequence[Document]) -> HelmRelease:
+        return HelmRelease(
+            name=self.release,
+            namespace=self.namespace,
+            values=self.values,
+            set_values=self.set_values,
+            api_versions=api_versions_of(present),
         )
 
     def _nodes(self) -> list[Document]:

@@ -45,7 +45,7 @@ class RehearsalOutput(NamedTuple):
     def _repeat_command(self, event: EventName) -> list[str]:
         """Return the command line with this event alone, and without the flags for the output."""
         values = self.context.params
-        words = ["minik8s", "rehearse", str(values["source"]), *filter(None, event)]
+        words = ["minik8s", "rehearse", *filter(None, (str(values["source"] or ""), *event))]
         for option in self.context.command.params:
             name = str(option.name)
             is_given = self.context.get_parameter_source(name) is ParameterSource.COMMANDLINE

@@ -16,11 +16,15 @@ from minik8s.cluster.clients.store_members import StoreCallError
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.faults.outage import FaultError
 from minik8s.cluster.startup.wait_until_ready import StartupError
+from minik8s.cluster_copy.copy_plan import CopyPlan
+from minik8s.cluster_copy.errors import CopyError
+from minik8s.cluster_copy.summary import summary_lines
 from minik8s.install.errors import InstallError
 from minik8s.rehearsal.errors import RehearsalError
-from minik8s.rehearsal.events.catalog import plan_events
+from minik8s.rehearsal.events.apply_chart import APPLY
+from minik8s.rehearsal.events.catalog import describe_omitted_events, plan_events
 from minik8s.rehearsal.events.event import InstalledSource, PlannedEvent
-from minik8s.rehearsal.observation.cluster_state import Document, ObjectName
+from minik8s.rehearsal.observation.cluster_state import ClusterState, Document, ObjectName
 from minik8s.rehearsal.observation.recording import StepKind
 from minik8s.rehearsal.reports.pages import record_timeline
 from minik8s.rehearsal.reports.text import describe_installation
@@ -30,8 +34,10 @@ from minik8s.rehearsal.runs.node_actions import add_nodes
 from minik8s.rehearsal.runs.object_writer import ObjectWriter
 from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
 from minik8s.rehearsal.setup.base_cluster import BaseCluster, base_cluster
-from minik8s.rehearsal.setup.source import RenderedVersions, secrets_to_hide
-from minik8s.rehearsal.verdict.findings import EventName, EventOutcome, RehearsalResult
+from minik8s.rehearsal.setup.source import RenderedVersions, SourceVersions, secrets_to_hide
+from minik8s.rehearsal.setup.versions import SourceVersion
+from minik8s.rehearsal.verdict.copy_limits import describe_copy_limits
+from minik8s.rehearsal.verdict.findings import CopiedSource, EventName, EventOutcome, RehearsalResult
 from minik8s.rehearsal.verdict.judgement import judge
 from minik8s.rehearsal.verdict.not_modelled import describe_not_modelled
 from minik8s.sweep.observation.secret_redaction import SharedSecretRedactor
@@ -49,6 +55,8 @@ CLUSTER_FAILURES = (StoreCallError, ClusterError, FaultError, StartupError, HTTP
 _ATTEMPTS = 2
 _NODE_ROUNDS = 4
 _PROGRESS_EVERY_S = 5.0
+_PODS_AT_ONCE = 10_000
+"""Beyond two forks, no more run at the same time than have this many pods together. That bounds the memory."""
 
 
 @dataclass
@@ -59,6 +67,8 @@ class Rehearsal:
     nodes: Sequence[Document]
     operator: Scenario = field(default_factory=lambda: Scenario((), ()))
     """What is installed before the source, and the programs that run beside it."""
+    copy: CopyPlan | None = None
+    """The cluster on whose copy the events are performed. `source` then only has what the event `apply` installs."""
     adds_nodes: bool = True
     """Whether nodes are added if the pods of the source do not fit on `nodes`."""
     only: EventName | None = None
@@ -80,17 +90,22 @@ class Rehearsal:
         begun_s = monotonic()
         for source, _ in self.source.sources:
             self.secrets.add(secrets_to_hide(source.objects, self.source))
-        self.report("starting the cluster")
-        with (
-            _bugs_as_errors(),
-            kill_at_exit() as mark,
-            base_cluster(self.source, self.nodes, self.operator) as base,
-            ExitStack() as stack,
-        ):
+        if self.copy:  # A wrong name of an event must not cost the start of a large copy.
+            plan_events(self.copied_source(SourceVersions(SourceVersion(()))), self.only)
+        self.report("starting the copy" if self.copy else "starting the cluster")
+        with _bugs_as_errors(), kill_at_exit() as mark, ExitStack() as stack:
+            base = stack.enter_context(base_cluster(self.source, self.nodes, self.operator, self.copy))
             result = _RehearsalRuns(self, base, mark).perform_all(stack)
         result.conclude(self.accepted, has_all_events=self.only is None)
         result.lasted_s = monotonic() - begun_s
         return result
+
+    def copied_source(self, versions: SourceVersions) -> InstalledSource:
+        """Return what the events on the copy are planned from."""
+        objects = self.copy.objects if self.copy else ()
+        state = ClusterState({str(index): each for index, each in enumerate(objects)})
+        applied = self.only.target if self.only and self.only.kind == APPLY.name else ""
+        return InstalledSource(versions, state, has_default_nodes=False, is_copy=True, applied=applied)
 
 
 @contextmanager
@@ -98,7 +113,7 @@ def _bugs_as_errors() -> Iterator[None]:
     """Raise an unexpected exception as a RehearsalError that names its place, so that Secrets are hidden in it."""
     try:
         yield
-    except (RehearsalError, InstallError, KubectlError, *CLUSTER_FAILURES):
+    except (RehearsalError, InstallError, CopyError, KubectlError, *CLUSTER_FAILURES):
         raise
     except Exception as error:
         frame = traceback.extract_tb(error.__traceback__)[-1]
@@ -117,20 +132,25 @@ class _RehearsalRuns:
         self._added_nodes: list[Document] = []
         self._schemas: dict[str, Document] = {}
         self._events: dict[EventName, PlannedEvent] = {}
-        self._forks = ThreadPoolExecutor(settings.clusters, "minik8s-rehearsal-event")
+        pods = sum(each["kind"] == "Pod" for each in settings.copy.objects) if settings.copy else 0
+        forks = min(settings.clusters, max(2, _PODS_AT_ONCE // (pods + 1)))
+        self._forks = ThreadPoolExecutor(forks, "minik8s-rehearsal-event")
         containers = settings.operator.installation.containers if settings.operator.installation else ()
         self._ignored = frozenset(ObjectName(each.kind, each.namespace, each.workload) for each in containers)
 
     def perform_all(self, stack: ExitStack) -> RehearsalResult:
         """Perform all events in all runs. `stack` keeps the saved state of the first installation."""
         settings, result = self._settings, self._result
-        installed, first = self._install_on_enough_nodes(stack)
+        if settings.copy:
+            installed, first = self._copied(settings.copy), None
+        else:
+            installed, first = self._install_on_enough_nodes(stack)
+            result.installed = describe_installation(installed.state)
+            has_programs = bool(settings.operator.programs)
+            result.not_modelled += describe_not_modelled(
+                installed.versions, installed.state, self._added_nodes, has_programs=has_programs
+            )
         self._events = plan_events(installed, settings.only)
-        result.installed = describe_installation(installed.state)
-        has_programs = bool(settings.operator.programs)
-        result.not_modelled += describe_not_modelled(
-            installed.versions, installed.state, self._added_nodes, has_programs=has_programs
-        )
         settings.report(result.installed)
         with self._forks, ThreadPoolExecutor(min(settings.runs, settings.clusters), "minik8s-rehearsal-run") as threads:
             runs = [
@@ -147,6 +167,17 @@ class _RehearsalRuns:
         result.outcomes.sort(key=lambda each: (order[each.event], each.run))
         result.not_tried = [*dict.fromkeys(result.not_tried)]
         return result
+
+    def _copied(self, plan: CopyPlan) -> InstalledSource:
+        """Return what the events on a copy are planned from, and note in the result what the copy lacks."""
+        installed = self._settings.copied_source(self._base.versions)
+        summary = [*summary_lines(plan, self._base.differences)]
+        lacks_budgets = any(kind.name == "PodDisruptionBudget" for kind in plan.missing_kinds)
+        self._result.installed = summary[0]
+        self._result.copy = CopiedSource(plan.node_autoscaler, plan.already_broken, summary, lacks_budgets)
+        self._result.not_modelled += describe_copy_limits(plan, self._base.versions.current)
+        self._result.not_modelled += () if self._settings.only else describe_omitted_events(installed)
+        return installed
 
     def _install_on_enough_nodes(self, stack: ExitStack) -> tuple[InstalledSource, ClusterSnapshot[Fork]]:
         """Try the installation, until the cluster has the nodes that it needs. Raises RehearsalError."""
@@ -170,7 +201,7 @@ class _RehearsalRuns:
 
     def _perform_run(self, run: int, saved: ClusterSnapshot[Fork] | None) -> None:
         """Perform all events of a run. `saved` is its installation, if that has been made."""
-        own = [name for name, each in self._events.items() if each.is_source_installed]
+        own = [name for name, each in self._events.items() if each.is_source_installed and not self._settings.copy]
         others = (name for name in self._events if name not in own)
         tasks = [self._forks.submit(self._try_event, name, run, self._base.snapshot) for name in others]
         with ExitStack() as stack:
@@ -193,13 +224,13 @@ class _RehearsalRuns:
             return installed, stack.enter_context(fork.snapshot().saved())
 
     def _try_event(self, name: EventName, run: int, snapshot: ClusterSnapshot[Fork]) -> None:
-        event = self._events[name]
+        event, is_copy = self._events[name], bool(self._settings.copy)
 
         def perform() -> EventOutcome:
             with snapshot.fork() as fork, self._rehearsed(fork, is_empty=not event.is_source_installed) as cluster:
                 event.perform(cluster)
                 problems, remarks = judge(cluster.recording, self._ignored)
-                timeline = record_timeline(fork) if problems and self._settings.has_pages else b""
+                timeline = record_timeline(fork, is_copy=is_copy) if problems and self._settings.has_pages else b""
             return EventOutcome(name, event.condition, run, problems, frozenset(remarks), timeline)
 
         if outcome := self._attempt(str(name), perform):
@@ -210,7 +241,7 @@ class _RehearsalRuns:
         """Record what happens in a fork. An empty one gets the nodes that the first installation has added."""
         with observe_fork(fork, self._settings.operator, self._mark, self._cancelled) as observer:
             writer = ObjectWriter(observer.api, self._base.served, self._schemas, Path(fork.kubeconfig))
-            cluster = RehearsedCluster(observer, writer, self._settings.recover_s)
+            cluster = RehearsedCluster(observer, writer, self._settings.recover_s, is_copy=bool(self._settings.copy))
             try:
                 if is_empty and self._added_nodes:
                     cluster.begin_step(StepKind.NODE_CHANGE, "the nodes that the source needs are added")

@@ -2,8 +2,9 @@
 
 import pytest
 
+from minik8s.api.nodes.simulation import LOST
 from minik8s.rehearsal.errors import RehearsalError
-from minik8s.rehearsal.events.catalog import check_event_kind, plan_events
+from minik8s.rehearsal.events.catalog import check_event_kind, describe_omitted_events, plan_events
 from minik8s.rehearsal.events.event import InstalledSource
 from minik8s.rehearsal.setup.nodes import DEFAULT_CAPACITY, DEFAULT_ZONES, uniform_nodes
 from minik8s.rehearsal.setup.source import SourceVersions
@@ -41,7 +42,7 @@ def test_an_event_can_be_named_alone(only: tuple[str, ...], expected: list[str])
 @pytest.mark.parametrize(
     ("only", "message"),
     [
-        (("lose", "eu-west"), "has no target `eu-west`; it has node-0, .*, local-c"),
+        (("lose", "eu-west"), "has no target `eu-west`; it has local-a, .*, node-3"),
         (("upgrade",), "needs the previous version in --from"),
         (("scale",), "no HorizontalPodAutoscaler"),
     ],
@@ -54,3 +55,18 @@ def test_an_event_that_cannot_be_planned_says_why(only: tuple[str, ...], message
 def test_a_misspelled_event_gets_a_suggestion() -> None:
     with pytest.raises(RehearsalError, match="did you mean `upgrade-nodes`"):
         check_event_kind("upgrade-node")
+
+
+def test_a_copy_gets_a_long_series_of_events_only_if_it_is_named() -> None:
+    objects = [*uniform_nodes(12, DEFAULT_ZONES, DEFAULT_CAPACITY), *web("Deployment", 1, ["node-0"])]
+    objects[0]["metadata"]["annotations"][LOST] = "true"
+    objects[-3]["spec"]["nodeName"] = "node-1"
+    copy = InstalledSource(SourceVersions(SourceVersion(())), state(objects), is_copy=True)
+    assert [*map(str, plan_events(copy))] == [
+        *("upgrade-nodes with-spare", "upgrade-nodes without-spare"),
+        *("lose local-a", "lose local-b", "lose local-c", "restart deployment/web"),
+    ]
+    assert [*describe_omitted_events(copy)] == [
+        "The 11 events for the loss of each node were not tried. Name the event `lose`, with or without a target."
+    ]
+    assert len(plan_events(copy, EventName("lose"))) == 11 + 3

@@ -1,8 +1,11 @@
 """Lists the kinds of events, and selects those that a command line names."""
 
+from collections import Counter
+from collections.abc import Iterator
 from difflib import get_close_matches
 
 from minik8s.rehearsal.errors import RehearsalError
+from minik8s.rehearsal.events.apply_chart import APPLY
 from minik8s.rehearsal.events.drain_node import DRAIN
 from minik8s.rehearsal.events.event import InstalledSource, PlannedEvent
 from minik8s.rehearsal.events.lose_nodes import LOSE
@@ -12,8 +15,11 @@ from minik8s.rehearsal.events.scale_to_maximum import SCALE
 from minik8s.rehearsal.events.upgrade_nodes import UPGRADE_NODES
 from minik8s.rehearsal.events.upgrade_release import UPGRADE
 from minik8s.rehearsal.verdict.findings import EventName
+from minik8s.rehearsal.verdict.not_modelled import format_names
 
-EVENTS = {each.name: each for each in (UPGRADE_NODES, DRAIN, LOSE, RESTART, SCALE, UPGRADE, REINSTALL)}
+EVENTS = {each.name: each for each in (UPGRADE_NODES, DRAIN, LOSE, RESTART, SCALE, UPGRADE, REINSTALL, APPLY)}
+SERIES_MAX = 10
+"""In a copy, a longer series of events is only tried if it is named. Each event needs a fork of the whole cluster."""
 
 
 def check_event_kind(name: str) -> None:
@@ -26,17 +32,34 @@ def check_event_kind(name: str) -> None:
 
 def plan_events(installed: InstalledSource, only: EventName | None = None) -> dict[EventName, PlannedEvent]:
     """Return the default events, or those that `only` names. Raises RehearsalError if it names none."""
-    kinds = [EVENTS[only.kind]] if only else EVENTS.values()
-    planned = {EventName(kind.name, each.target): each for kind in kinds for each in kind.plan(installed)}
+    planned = _all_events(installed, only)
     defaults = {name: each for name, each in planned.items() if each.is_default}
     if only is None:
-        return defaults
+        long = _long_series(installed)
+        return {name: each for name, each in defaults.items() if (name.kind, each.series) not in long}
     if not planned:
         raise RehearsalError(f"the event `{only.kind}` cannot be tried: {EVENTS[only.kind].requirement}")
     if not only.target:
         return defaults or planned
     named = {name: each for name, each in planned.items() if f"/{name.target}".endswith(f"/{only.target}")}
     if not named:
-        targets = ", ".join(name.target for name in planned)
+        targets = format_names([name.target for name in planned if name.target], at_most=20)
         raise RehearsalError(f"the event `{only.kind}` has no target `{only.target}`; it has {targets or 'none'}")
     return named
+
+
+def describe_omitted_events(installed: InstalledSource) -> Iterator[str]:
+    """Yield a sentence for each series of events that is too long to be tried by default."""
+    for (kind, series), count in _long_series(installed).items():
+        yield f"The {count} events for {series} were not tried. Name the event `{kind}`, with or without a target."
+
+
+def _all_events(installed: InstalledSource, only: EventName | None) -> dict[EventName, PlannedEvent]:
+    kinds = [EVENTS[only.kind]] if only else EVENTS.values()
+    return {EventName(kind.name, each.target): each for kind in kinds for each in kind.plan(installed)}
+
+
+def _long_series(installed: InstalledSource) -> dict[tuple[str, str], int]:
+    events = _all_events(installed, None).items() if installed.is_copy else ()
+    counts = Counter((name.kind, each.series) for name, each in events if each.is_default and each.series)
+    return {series: count for series, count in counts.items() if count > SERIES_MAX}

@@ -1,9 +1,11 @@
 """What each kind of event provides, and what it is planned from."""
 
-from collections.abc import Callable, Iterable
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable
 from typing import NamedTuple
 
-from minik8s.rehearsal.observation.cluster_state import ClusterState, ObjectName
+from minik8s.rehearsal.observation.cluster_state import ClusterState, Document, ObjectName
+from minik8s.rehearsal.observation.workloads import is_lost
 from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
 from minik8s.rehearsal.setup.source import SourceVersions
 
@@ -17,6 +19,15 @@ class InstalledSource(NamedTuple):
     """The workloads for which a program of this machine stands."""
     has_default_nodes: bool = True
     """Whether the nodes are the rehearsal's own choice, and not a description of the user's cluster."""
+    is_copy: bool = False
+    """Whether the source is a whole cluster. `versions` then only has what the event `apply` installs."""
+    applied: str = ""
+    """How the command line names what the event `apply` installs."""
+
+    @property
+    def responding_nodes(self) -> list[Document]:
+        """The nodes, without those that the source has lost already."""
+        return [each for each in self.state.of_kind("Node") if not is_lost(each)]
 
 
 class PlannedEvent(NamedTuple):
@@ -29,6 +40,8 @@ class PlannedEvent(NamedTuple):
     """Whether it is tried without being named. Events that equal another one are not."""
     is_source_installed: bool = True
     """Whether it begins in a cluster with the source. If not, it installs a version itself."""
+    series: str = ""
+    """What it does, if there is such an event for each node or workload: «the loss of each node»."""
 
 
 class EventKind(NamedTuple):
@@ -40,10 +53,8 @@ class EventKind(NamedTuple):
     """What is missing if the plan is empty."""
 
 
-def target_name(reference: ObjectName, others: Iterable[ObjectName]) -> str:
-    """Return how the command line names an object: `deployment/web`, with its namespace in front if that is needed."""
-    name = f"{reference.kind.lower()}/{reference.name}"
-    is_ambiguous = any(
-        each != reference and (each.kind, each.name) == (reference.kind, reference.name) for each in others
-    )
-    return f"{reference.namespace}/{name}" if is_ambiguous else name
+def target_names(references: Collection[ObjectName]) -> dict[ObjectName, str]:
+    """Return how the command line names objects: `deployment/web`, with the namespace in front if that is needed."""
+    names = {each: f"{each.kind.lower()}/{each.name}" for each in references}
+    counts = Counter(names.values())
+    return {each: f"{each.namespace}/{name}" if counts[name] > 1 else name for each, name in names.items()}

@@ -12,12 +12,12 @@ from minik8s.rehearsal.setup.nodes import zones_of
 
 
 def _plan(installed: InstalledSource) -> Iterator[PlannedEvent]:
-    nodes = {each["metadata"]["name"]: each for each in installed.state.of_kind("Node")}
+    nodes = {each["metadata"]["name"]: each for each in installed.responding_nodes}
     zones = zones_of(nodes.values())
     alone_in = {names[0]: zone for zone, names in zones.items() if len(names) == 1}
     for name, node in nodes.items() if len(nodes) > 1 else ():
         subject = f"{name}, the only node of the zone {alone_in[name]}," if name in alone_in else name
-        yield PlannedEvent(name, f"{subject} is lost", partial(_lose_node, node))
+        yield PlannedEvent(name, f"{subject} is lost", partial(_lose_node, node), series="the loss of each node")
     for zone, names in zones.items() if len(zones) > 1 else ():
         perform = partial(_lose_zone, zone, [nodes[name] for name in names])
         yield PlannedEvent(zone, f"the zone {zone} is lost", perform, is_default=len(names) > 1)

@@ -10,9 +10,9 @@ from minik8s.rehearsal.setup.versions import SourceVersion
 
 
 def _plan(installed: InstalledSource) -> Iterator[PlannedEvent]:
-    yield PlannedEvent(
-        "", "the source is uninstalled and installed again", partial(_reinstall, installed.versions.current)
-    )
+    if not installed.is_copy:
+        perform = partial(_reinstall, installed.versions.current)
+        yield PlannedEvent("", "the source is uninstalled and installed again", perform)
 
 
 def _reinstall(version: SourceVersion, cluster: RehearsedCluster) -> None:
@@ -20,4 +20,4 @@ def _reinstall(version: SourceVersion, cluster: RehearsedCluster) -> None:
         install(cluster, version, "it is installed again")
 
 
-REINSTALL = EventKind("reinstall", _plan)
+REINSTALL = EventKind("reinstall", _plan, "it needs a chart or manifests as the source, and not a cluster")

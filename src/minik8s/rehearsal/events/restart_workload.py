@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from functools import partial
 
-from minik8s.rehearsal.events.event import EventKind, InstalledSource, PlannedEvent, target_name
+from minik8s.rehearsal.events.event import EventKind, InstalledSource, PlannedEvent, target_names
 from minik8s.rehearsal.observation.cluster_state import ObjectName, node_of
 from minik8s.rehearsal.observation.recording import StepKind
 from minik8s.rehearsal.observation.workloads import ROLLED_OUT_KINDS, claims_of, workloads_of
@@ -13,10 +13,12 @@ from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
 from minik8s.rehearsal.setup.nodes import node_like, zones_of
 
 _ATTEMPTS_TO_MOVE = 6
+_SERIES = "the restart of each workload"
 
 
 def _plan(installed: InstalledSource) -> Iterator[PlannedEvent]:
     workloads = workloads_of(installed.state)
+    names = target_names(workloads)
     for reference, workload in sorted(workloads.items()):
         if (
             workload.pods
@@ -26,7 +28,7 @@ def _plan(installed: InstalledSource) -> Iterator[PlannedEvent]:
             and reference not in installed.ignored
         ):
             perform = partial(_restart, reference, may_add_node=installed.has_default_nodes)
-            yield PlannedEvent(target_name(reference, workloads), f"{reference} is restarted", perform)
+            yield PlannedEvent(names[reference], f"{reference} is restarted", perform, series=_SERIES)
 
 
 def _restart(reference: ObjectName, cluster: RehearsedCluster, *, may_add_node: bool) -> None:

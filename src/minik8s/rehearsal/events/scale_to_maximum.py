@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from functools import partial
 
 from minik8s.rehearsal.errors import RehearsalError
-from minik8s.rehearsal.events.event import EventKind, InstalledSource, PlannedEvent, target_name
+from minik8s.rehearsal.events.event import EventKind, InstalledSource, PlannedEvent, target_names
 from minik8s.rehearsal.observation.cluster_state import Document, ObjectName, reference_to
 from minik8s.rehearsal.observation.recording import FailedAction, StepKind
 from minik8s.rehearsal.runs.node_actions import add_nodes_while_they_help
@@ -17,9 +17,12 @@ _REPLICAS_MAX = 500
 
 def _plan(installed: InstalledSource) -> Iterator[PlannedEvent]:
     autoscalers = {reference_to(each): each for each in installed.state.of_kind(_KIND)}
+    names = target_names(autoscalers)
     for reference, autoscaler in sorted(autoscalers.items()):
         condition = f"{reference} goes to its maximum of {autoscaler['spec']['maxReplicas']} pods"
-        yield PlannedEvent(target_name(reference, autoscalers), condition, partial(_scale, autoscaler))
+        yield PlannedEvent(
+            names[reference], condition, partial(_scale, autoscaler), series="the maximum of each autoscaler"
+        )
 
 
 def _scale(autoscaler: Document, cluster: RehearsedCluster) -> None:
@@ -30,6 +33,10 @@ def _scale(autoscaler: Document, cluster: RehearsedCluster) -> None:
         raise RehearsalError(f"its maximum is above {_REPLICAS_MAX} pods: lower it for the rehearsal")
     cluster.begin_step(StepKind.SCALING, f"{reference} goes to its maximum")
     require_success(cluster.writer.patch(autoscaler, {"spec": {"minReplicas": maximum}}), f"change {reference}")
+    if cluster.recording.is_copy:  # Its autoscalers do not run.
+        if not (workload := cluster.state.get(target)):
+            raise RehearsalError(f"it scales {target}, which only an operator could do, or which does not exist")
+        require_success(cluster.writer.patch(workload, {"spec": {"replicas": maximum}}), f"scale {target}")
 
     def has_scaled() -> bool:
         status = (cluster.state.get(reference) or {}).get("status") or {}

@@ -1,8 +1,10 @@
 """The event `upgrade-nodes`: all nodes are drained and replaced in turn, with and without a spare one."""
 
 from collections.abc import Iterator
+from itertools import filterfalse
 
 from minik8s.rehearsal.events.event import EventKind, InstalledSource, PlannedEvent
+from minik8s.rehearsal.observation.workloads import is_lost
 from minik8s.rehearsal.runs.node_actions import delete_node, drain, start_replacement
 from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
 
@@ -13,7 +15,7 @@ def _plan(installed: InstalledSource) -> Iterator[PlannedEvent]:
 
 
 def _replace_with_spare(cluster: RehearsedCluster) -> None:
-    for node in cluster.nodes:
+    for node in filterfalse(is_lost, cluster.nodes):
         start_replacement(cluster, node)
         drain(cluster, node)
         delete_node(cluster, node)
@@ -22,7 +24,7 @@ def _replace_with_spare(cluster: RehearsedCluster) -> None:
 
 def _replace_without_spare(cluster: RehearsedCluster) -> None:
     """The next drain begins as soon as a new node is ready. Only budgets make it wait for the pods on that node."""
-    for node in cluster.nodes:
+    for node in filterfalse(is_lost, cluster.nodes):
         drain(cluster, node)
         delete_node(cluster, node)
         start_replacement(cluster, node)

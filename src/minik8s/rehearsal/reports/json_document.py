@@ -1,7 +1,7 @@
 """The result of a rehearsal as the document of `--json`. Pure."""
 
 from minik8s.rehearsal.reports.text import RepeatCommand
-from minik8s.rehearsal.verdict.findings import RehearsalFinding, RehearsalResult
+from minik8s.rehearsal.verdict.findings import CopiedSource, RehearsalFinding, RehearsalResult
 
 
 def result_as_json(result: RehearsalResult, command: RepeatCommand) -> dict[str, object]:
@@ -20,6 +20,16 @@ def result_as_json(result: RehearsalResult, command: RepeatCommand) -> dict[str,
         "accepted": [_finding_as_json(each, command) | {"reason": reason} for each, reason in result.accepted],
         "obsolete": result.obsolete,
         "not_modelled": result.not_modelled,
+        "copy": _copy_as_json(result.copy) if result.copy else None,
+    }
+
+
+def _copy_as_json(copy: CopiedSource) -> dict[str, object]:
+    return {
+        "summary": [*filter(None, copy.summary)],
+        "already_broken": [each._asdict() for each in copy.already_broken],
+        "node_autoscaler": copy.node_autoscaler or None,
+        "lacks_budgets": copy.lacks_budgets,
     }
 
 
@@ -35,6 +45,8 @@ def _finding_as_json(found: RehearsalFinding, command: RepeatCommand) -> dict[st
         "cause": found.problem.explanation.cause,
         "change": found.problem.explanation.change,
         "ends_with_more_nodes": found.problem.needs_node,
+        "depends_on_node_autoscaler": found.node_autoscaler or None,
+        "depends_on_operator_of": "/".join(found.problem.operator_resource or ()) or None,
         "alike": [each.id for each in found.alike],
         "command": command(found.event),
     }

@@ -9,7 +9,7 @@ from minik8s.sweep.reports.junit import JUnitCase, render_test_suite
 
 def render_junit(result: RehearsalResult, command: RepeatCommand, hide: Callable[[str], str]) -> str:
     """Return the document. `hide` removes the values of Secrets from a text."""
-    output = [result.installed, "Not modelled:", *result.not_modelled]
+    output = [result.installed, *(result.copy.summary if result.copy else ()), "Not modelled:", *result.not_modelled]
     return render_test_suite("minik8s rehearse", [*_cases(result, command)], result.lasted_s, output, hide)
 
 

@@ -7,6 +7,7 @@ from pathlib import Path
 import msgspec
 
 from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.rehearsal.reports.environment_redaction import hide_environment
 from minik8s.rehearsal.reports.text import RepeatCommand, format_finding
 from minik8s.rehearsal.verdict.findings import RehearsalResult
 from minik8s.rehearsal.verdict.problems import Problem
@@ -15,19 +16,22 @@ from minik8s.testing.cluster_handle import ClusterHandle
 from minik8s.timeline.collect import collect_timeline
 from minik8s.timeline.document import InitialPageFocus, Timeline, encode
 
+_PAGES_OF_A_COPY = 20
 
-def record_timeline(fork: ClusterHandle) -> bytes:
+
+def record_timeline(fork: ClusterHandle, *, is_copy: bool = False) -> bytes:
     """Return what has happened in a fork; nothing if that cannot be read, as no finding depends on its page."""
     try:
-        return encode(collect_timeline(fork.record, fork.directory))
+        timeline = encode(collect_timeline(fork.record, fork.directory))
     except (ClusterError, OSError):
         return b""
+    return msgspec.json.encode(hide_environment(msgspec.json.decode(timeline))) if is_copy else timeline
 
 
 def write_pages(file: Path, result: RehearsalResult, command: RepeatCommand, hide: Callable[[str], str]) -> list[Path]:
     """Write the pages, and return their paths. `hide` removes the values of Secrets from a text. Raises OSError."""
     written = []
-    for number, found in enumerate(result.findings, 1):
+    for number, found in enumerate(result.findings[: _PAGES_OF_A_COPY if result.copy else None], 1):
         if found.outcome.timeline:
             timeline = _focus_on(found.problem, msgspec.json.decode(found.outcome.timeline, type=Timeline))
             title, summary = shlex.join(command(found.outcome.event)[:5]), format_finding(found, number, command)

@@ -18,24 +18,46 @@ _ALL = 1000
 
 def format_report(result: RehearsalResult, command: RepeatCommand) -> str:
     """Return the whole report."""
+    copy = result.copy
     sections = [
-        *([format_finding(each, number, command)] for number, each in enumerate(result.findings, 1)),
-        list_with_heading("Remarks on what may be intended:", [*remark_lines(result.remarks)]),
+        *([each] for each in _finding_sections(result, command)),
+        list_with_heading(
+            "Remarks on what may be intended:", [*remark_lines(result.remarks, is_copy=bool(copy))], _ALL
+        ),
         list_with_heading("Accepted:", [f"{each.summary} Reason: {reason}" for each, reason in result.accepted]),
         list_with_heading("Accepted, but not found any more, so that you can remove them:", result.obsolete),
         [*summary_lines(result)],
+        copy.summary if copy else (),
         list_with_heading("Not modelled:", result.not_modelled, _ALL),
     ]
     return "\n\n".join("\n".join(lines) for lines in sections if lines)
 
 
+def _finding_sections(result: RehearsalResult, command: RepeatCommand) -> Iterator[str]:
+    """Yield the findings. Those of a copy have a heading for each namespace."""
+    before = None
+    for number, found in enumerate(result.findings, 1):
+        namespace = found.problem.subject.namespace
+        if result.copy and namespace != before:
+            heading = f"Namespace {namespace}" if namespace else "The whole cluster"
+            yield f"{heading}\n{'-' * len(heading)}"
+        before = namespace
+        yield format_finding(found, number, command)
+
+
 def format_finding(found: RehearsalFinding, number: int, command: RepeatCommand) -> str:
     """Return the report of a finding."""
     explanation, events = found.problem.explanation, [*found.runs_by_event]
-    others = f" It also happens with: {', '.join(map(str, events[1:]))}." if len(events) > 1 else ""
+    others = f" It also happens with: {format_names([*map(str, events[1:])])}." if len(events) > 1 else ""
     lines = [f"Seen in {found.seen} of {format_count(found.runs, 'run')}.{others}", f"Cause: {explanation.cause}"]
     if found.problem.needs_node:
         lines.append("It ends when nodes are added, so a node autoscaler may resolve it.")
+    if found.node_autoscaler:
+        lines.append(f"It depends on the node autoscaler {found.node_autoscaler}, which may add a node for the pod.")
+    if resource := found.problem.operator_resource:
+        lines.append(f"It depends on the operator of {resource}, which may react, and may undo a change of yours.")
+    if found.lacks_budgets:
+        lines.append("The source does not tell which PodDisruptionBudgets exist. One of yours may change this.")
     if explanation.change:
         lines.append(f"Change: {explanation.change}")
     lines += list_with_heading(
@@ -45,11 +67,14 @@ def format_finding(found: RehearsalFinding, number: int, command: RepeatCommand)
     return "\n".join([f"{number}. {found.summary}", *(f"   {line}" for line in lines)])
 
 
-def remark_lines(remarks: set[Remark]) -> Iterator[str]:
-    """Yield a line for each kind of remark, with its objects."""
+def remark_lines(remarks: set[Remark], *, is_copy: bool = False) -> Iterator[str]:
+    """Yield a line for each kind of remark, with its objects. For a copy, all that stay down are named."""
     for kind in RemarkKind:
         if names := {str(each.subject) for each in remarks if each.kind is kind}:
-            yield f"{kind}: {format_names(names)}."
+            if is_copy and kind is RemarkKind.STAYS_DOWN:
+                yield from (f"{kind}:", *(f"  {name}" for name in sorted(names)))
+            else:
+                yield f"{kind}: {format_names(names)}."
 
 
 def summary_lines(result: RehearsalResult) -> Iterator[str]:
@@ -62,6 +87,8 @@ def summary_lines(result: RehearsalResult) -> Iterator[str]:
     yield f"{format_count(len(result.events), 'event')} in {runs} and {result.lasted_s:.0f} s: {findings}{accepted}"
     if kinds := [each.kind for each in result.events]:
         yield f"tried: {', '.join(f'{kinds.count(kind)} {kind}' for kind in dict.fromkeys(kinds))}"
+    if result.copy and result.copy.lacks_budgets:
+        yield "not checked: whether a PodDisruptionBudget blocks a drain, as the source does not tell which ones exist"
     if result.is_interrupted:
         yield "interrupted: the other events were not tried"
     yield from list_with_heading("not tried:", [f"{each.name}: {each.reason}" for each in result.not_tried])

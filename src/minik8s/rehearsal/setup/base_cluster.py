@@ -8,6 +8,7 @@ from typing import NamedTuple
 from minik8s.api.kinds import ALL
 from minik8s.api.nodes.simulation import DISKS
 from minik8s.cluster.clients.api import ApiClient
+from minik8s.cluster_copy.copy_plan import CopyNote, CopyPlan
 from minik8s.install import apply_objects
 from minik8s.install.helm_charts import api_versions_of
 from minik8s.kubectl.connection.discovery import DiscoveredResource
@@ -36,23 +37,21 @@ class BaseCluster(NamedTuple):
     snapshot: ClusterSnapshot[Fork]
     served: ServedKinds
     versions: SourceVersions
+    differences: Sequence[CopyNote] = ()
+    """What the controllers of a copy have changed by themselves."""
 
 
 @contextmanager
-def base_cluster(rendered: RenderedVersions, nodes: Sequence[Document], operator: Scenario) -> Iterator[BaseCluster]:
-    """Start the snapshot for the block. `operator` has what is installed first. Raises RehearsalError, InstallError."""
-    settings = _SETTINGS | dict(operator.extra_config)
+def base_cluster(
+    rendered: RenderedVersions, nodes: Sequence[Document], operator: Scenario, copy: CopyPlan | None = None
+) -> Iterator[BaseCluster]:
+    """Start the snapshot for the block. Raises RehearsalError, InstallError, CopyError.
+
+    `operator` has what is installed first. With `copy`, the cluster is not empty, but the copy of another one.
+    """
     sources = [source for source, _ in rendered.sources]
     with ExitStack() as stack:
-        with Cluster(
-            stores=1,
-            apiservers=1,
-            nodes=0,
-            engine="fake",
-            simulation="realistic",
-            pod_lifecycle="short",
-            extra_config=settings,
-        ) as cluster:
+        with _new_cluster(dict(operator.extra_config), copy) as cluster:
             api = apply_objects.admin_client(cluster)
             for node in nodes:
                 _create(api, "/api/v1/nodes", node)
@@ -67,10 +66,24 @@ def base_cluster(rendered: RenderedVersions, nodes: Sequence[Document], operator
             served = _discover(api, {each["apiVersion"] for source in sources for each in source.objects} | defined)
             classes = api.get("/apis/storage.k8s.io/v1/storageclasses", apply_objects.REQUEST_S)["items"]
             given = [each["metadata"]["name"] for each in classes if each["provisioner"] != DISKS]
-            target = TargetOfSource(served, given, bool(operator.programs), "scheduler.config" in settings)
+            target = TargetOfSource(served, given, bool(operator.programs), "scheduler.config" in operator.extra_config)
             versions = rendered.prepared(target, Path(cluster.kubeconfig))
             saved = stack.enter_context(cluster.snapshot().saved())
-        yield BaseCluster(stack.enter_context(saved), served, versions)
+        yield BaseCluster(stack.enter_context(saved), served, versions, cluster.differences if copy else ())
+
+
+def _new_cluster(settings: dict[str, str], copy: CopyPlan | None) -> Cluster:
+    if copy:
+        return Cluster.copy_of(copy, extra_config=settings)
+    return Cluster(
+        stores=1,
+        apiservers=1,
+        nodes=0,
+        engine="fake",
+        simulation="realistic",
+        pod_lifecycle="short",
+        extra_config=_SETTINGS | settings,
+    )
 
 
 def _create(api: ApiClient, path: str, document: Document) -> None:

@@ -13,7 +13,11 @@ DEFAULT_ZONES = ("local-a", "local-b", "local-c")
 DEFAULT_CAPACITY = {"cpu": "32", "memory": "256Gi", "ephemeral-storage": "1Ti", "pods": "110"}
 _LABELS = {"kubernetes.io/os": "linux", "kubernetes.io/arch": "amd64"}
 _REGION = {"topology.kubernetes.io/region": "local"}
-_TAINTS_OF_A_STATE = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/")
+_TAINTS_OF_A_STATE = (
+    *("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/"),
+    *("ToBeDeletedByClusterAutoscaler", "DeletionCandidateOfClusterAutoscaler", "karpenter.sh/disrupt"),
+)
+_LABEL_LENGTH_MAX = 63
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
@@ -42,17 +46,13 @@ def node_like(node: Document, name: str, capacity: Mapping[str, str] = DEFAULT_C
     status, labels = node.get("status") or {}, dict(labels_of(node))
     if name != node["metadata"]["name"]:
         labels.pop(HOSTNAME_LABEL, None)
-    taints = [
-        each for each in (node.get("spec") or {}).get("taints") or () if not each["key"].startswith(_TAINTS_OF_A_STATE)
-    ]
     own = {key: str(value) for key, value in (status.get("allocatable") or status.get("capacity") or {}).items()}
-    return _node(name, labels, {**capacity, **own}, taints)
+    return _node(name, labels, {**capacity, **own}, _lasting_taints(node))
 
 
 def nodes_for(pods: Iterable[Document], nodes: Sequence[Document]) -> list[Document]:
     """Return a further node in each zone for each kind of node that these pods ask for."""
     zones = [*dict.fromkeys(labels_of(each).get(ZONE_LABEL, "") for each in nodes)]
-    models = {labels_of(each).get(ZONE_LABEL, ""): each for each in reversed(nodes)}
     pools: dict[tuple[tuple[str, str], ...], dict[str, str]] = {}
     for pod in pods:
         requests = pools.setdefault(tuple(sorted(_required_labels(pod["spec"]).items())), {})
@@ -61,7 +61,7 @@ def nodes_for(pods: Iterable[Document], nodes: Sequence[Document]) -> list[Docum
     names, added = _free_names(nodes), []
     for labels, resources in pools.items():
         for zone in zones:
-            new = node_like(models[zone], next(names))
+            new = node_like(_model(dict(labels), zone, nodes), next(names))
             new["metadata"]["labels"] |= dict(labels)
             for field in ("capacity", "allocatable"):
                 own = new["status"][field]
@@ -79,12 +79,25 @@ def zones_of(nodes: Iterable[Document]) -> dict[str, list[str]]:
     return dict(sorted(zones.items()))
 
 
+def _model(labels: Mapping[str, str], zone: str, nodes: Sequence[Document]) -> Document:
+    """Return the node of a zone that a further one should equal: if possible, it has these labels and no taint."""
+    return min(
+        (each for each in nodes if labels_of(each).get(ZONE_LABEL, "") == zone),
+        key=lambda node: (not labels.items() <= labels_of(node).items(), len(_lasting_taints(node))),
+    )
+
+
+def _lasting_taints(node: Document) -> list[Document]:
+    taints = (node.get("spec") or {}).get("taints") or ()
+    return [each for each in taints if not each["key"].startswith(_TAINTS_OF_A_STATE)]
+
+
 def _node(
     name: str, labels: Mapping[str, str], capacity: Mapping[str, str], taints: Sequence[Document] = ()
 ) -> Document:
     metadata = {
         "name": name,
-        "labels": {HOSTNAME_LABEL: name, **_LABELS, **labels},
+        "labels": {HOSTNAME_LABEL: name[-_LABEL_LENGTH_MAX:].lstrip("-."), **_LABELS, **labels},
         "annotations": {SIMULATED: "true"},
     }
     status = {"capacity": dict(capacity), "allocatable": dict(capacity)}

@@ -1,12 +1,16 @@
 """Combines the problems of all runs of a rehearsal into findings, and holds its result. Pure."""
 
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from minik8s.cluster_copy.copy_plan import CopyNote
 from minik8s.rehearsal.verdict.problems import Problem, ProblemKind, Remark
 from minik8s.sweep.observation.finding_ids import id_matches
 from minik8s.sweep.verdict.results import SkippedCheck
+
+_EVICTING_EVENTS = ("drain", "upgrade-nodes")
 
 
 class EventName(NamedTuple):
@@ -40,6 +44,10 @@ class RehearsalFinding:
     runs_by_event: dict[EventName, set[int]] = field(default_factory=dict)
     alike: list["RehearsalFinding"] = field(default_factory=list)
     """Those of other events and objects that the same change corrects."""
+    node_autoscaler: str = ""
+    """The node autoscaler of a copied cluster, if it might resolve the problem."""
+    lacks_budgets: bool = False
+    """Whether evictions have caused the problem, and a budget that the copy lacks might prevent them."""
 
     @property
     def id(self) -> str:
@@ -66,6 +74,17 @@ class RehearsalFinding:
         return first if len(self.runs_by_event[first]) == self.seen else EventName(first.kind)
 
 
+class CopiedSource(NamedTuple):
+    """What a verdict about the copy of a cluster says about its source."""
+
+    node_autoscaler: str = ""  # the workload that adds nodes; "" if none was found
+    already_broken: Sequence[CopyNote] = ()
+    summary: Sequence[str] = ()
+    """Lines about what was copied, was already broken, could not be read, was invented or was left out."""
+    lacks_budgets: bool = False
+    """Whether the source may have PodDisruptionBudgets that the copy does not have."""
+
+
 @dataclass
 class RehearsalResult:
     """The findings of a rehearsal, with what it has installed, tried and left out."""
@@ -80,6 +99,7 @@ class RehearsalResult:
     not_modelled: list[str] = field(default_factory=list)
     is_interrupted: bool = False
     lasted_s: float = 0.0
+    copy: CopiedSource | None = None
 
     @property
     def is_complete(self) -> bool:
@@ -98,10 +118,15 @@ class RehearsalResult:
 
     def conclude(self, accepted: Mapping[str, str], *, has_all_events: bool) -> None:
         """Derive the findings from the outcomes. `accepted`: ID → the reason why it is no finding."""
-        found = _findings_of(self.outcomes)
+        found, copy = _findings_of(self.outcomes), self.copy or CopiedSource()
+        for each in found:
+            each.node_autoscaler = copy.node_autoscaler if each.problem.lacks_node else ""
+            each.lacks_budgets = copy.lacks_budgets and each.outcome.event.kind in _EVICTING_EVENTS
         reasons = {each.id: reason for each in found for name, reason in accepted.items() if id_matches(name, each.id)}
         self.accepted = [(each, reasons[each.id]) for each in found if each.id in reasons]
         self.findings = _grouped_by_change(each for each in found if each.id not in reasons)
+        if self.copy:
+            self.findings = _by_namespace_and_workload(self.findings)
         if has_all_events and self.is_complete:
             self.obsolete = [name for name in accepted if not any(id_matches(name, each) for each in reasons)]
 
@@ -109,12 +134,22 @@ class RehearsalResult:
 def _findings_of(outcomes: Sequence[EventOutcome]) -> list[RehearsalFinding]:
     """Return the findings, the worst first."""
     findings: dict[str, RehearsalFinding] = {}
+    runs = Counter(kind for kind, _ in {(each.event.kind, each.run) for each in outcomes})
     for outcome in outcomes:
-        runs = len({each.run for each in outcomes if each.event.kind == outcome.event.kind})
         for problem in outcome.problems:
-            new = RehearsalFinding(problem, outcome, runs)
+            new = RehearsalFinding(problem, outcome, runs[outcome.event.kind])
             findings.setdefault(new.id, new).runs_by_event.setdefault(outcome.event, set()).add(outcome.run)
     return sorted(findings.values(), key=lambda each: ([*ProblemKind].index(each.problem.kind), -each.seen))
+
+
+def _by_namespace_and_workload(findings: Sequence[RehearsalFinding]) -> list[RehearsalFinding]:
+    """Group findings that are sorted with the worst first. Each group takes the place of its worst finding."""
+    places: dict[object, int] = {}
+    for index, each in enumerate(findings):
+        places.setdefault(each.problem.subject.namespace, index)
+        places.setdefault(each.problem.subject, index)
+    places[""] = -1  # What concerns the whole cluster comes first.
+    return sorted(findings, key=lambda each: (places[each.problem.subject.namespace], places[each.problem.subject]))
 
 
 def _grouped_by_change(findings: Iterable[RehearsalFinding]) -> list[RehearsalFinding]:
@@ -123,7 +158,8 @@ def _grouped_by_change(findings: Iterable[RehearsalFinding]) -> list[RehearsalFi
     for each in findings:
         change = each.problem.explanation.change
         names_a_field = "`" in change
-        first = groups.setdefault(change if names_a_field else (each.problem.subject, change or each.id), each)
+        subject = each.problem.subject
+        first = groups.setdefault((subject.namespace if names_a_field else subject, change or each.id), each)
         if first is not each:
             first.alike.append(each)
     return [*groups.values()]

@@ -6,6 +6,8 @@ from msgspec.structs import replace
 
 from minik8s.rehearsal.observation.cluster_state import ObjectName
 from minik8s.rehearsal.observation.recording import Recording, StepKind
+from minik8s.rehearsal.observation.workloads import operator_resource_of, scheduling_failure
+from minik8s.rehearsal.verdict.control_plane import check_control_plane
 from minik8s.rehearsal.verdict.failed_actions import check_failed_actions
 from minik8s.rehearsal.verdict.judged_moment import JudgedMoment, replay
 from minik8s.rehearsal.verdict.leftovers import check_leftovers
@@ -14,6 +16,7 @@ from minik8s.rehearsal.verdict.problems import Observation, Problem, ProblemKind
 from minik8s.rehearsal.verdict.stuck_workloads import check_stuck_workloads
 
 CHECKS: tuple[Callable[[JudgedMoment], Iterable[Observation]], ...] = (
+    check_control_plane,
     check_failed_actions,
     check_stuck_workloads,
     check_services,
@@ -37,7 +40,7 @@ def judge(recording: Recording, ignored: Collection[ObjectName] = ()) -> tuple[l
             if isinstance(found, Remark):
                 remarks.add(found)
             elif known is None or _is_worse(found, known, is_final=moment.is_final):
-                problems[found.subject] = replace(found, at_s=moment.at_s)
+                problems[found.subject] = _with_circumstances(found, moment)
         if moment.step.kind is StepKind.MORE_NODES and moment.is_final:
             for reference in (reference for reference, workload in moment.workloads.items() if workload.is_complete):
                 if (known := problems.get(reference)) and known.kind is ProblemKind.STUCK:
@@ -45,6 +48,20 @@ def judge(recording: Recording, ignored: Collection[ObjectName] = ()) -> tuple[l
     intended = [each.subject for each in problems.values() if each.needs_node and has_scaled]
     remarks |= {Remark(RemarkKind.MORE_NODES, each) for each in intended}
     return [each for each in problems.values() if each.subject not in intended], remarks
+
+
+def _with_circumstances(problem: Problem, moment: JudgedMoment) -> Problem:
+    """Return a problem with its time, and with what components that do not run could change about it."""
+    workload = moment.workloads.get(problem.subject)
+    if not (workload and moment.is_copy):
+        return replace(problem, at_s=moment.at_s)
+    is_lasting = moment.is_final or bool(moment.failures)
+    return replace(
+        problem,
+        at_s=moment.at_s,
+        lacks_node=is_lasting and any(map(scheduling_failure, workload.pods)),
+        operator_resource=operator_resource_of(problem.subject, workload),
+    )
 
 
 def _is_worse(found: Problem, known: Problem, *, is_final: bool) -> bool:

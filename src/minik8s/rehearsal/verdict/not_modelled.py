@@ -49,7 +49,7 @@ def describe_not_modelled(
         yield "No upgrade was tried. Name the previous version with --from."
 
 
-def format_names(names: Collection[str]) -> str:
+def format_names(names: Collection[str], at_most: int = _LISTED_MAX) -> str:
     """Return the first few of some names, and how many more there are."""
-    more = f" and {len(names) - _LISTED_MAX} more" if len(names) > _LISTED_MAX else ""
-    return ", ".join(sorted(names)[:_LISTED_MAX]) + more
+    more = f" and {len(names) - at_most} more" if len(names) > at_most else ""
+    return ", ".join(sorted(names)[:at_most]) + more

@@ -15,7 +15,7 @@ from minik8s.rehearsal.observation.cluster_state import (
 )
 from minik8s.rehearsal.observation.recording import StepKind
 from minik8s.rehearsal.observation.workloads import claims_of, is_ready, lost_nodes
-from minik8s.rehearsal.setup.nodes import HOSTNAME_LABEL, ZONE_LABEL
+from minik8s.rehearsal.setup.nodes import HOSTNAME_LABEL, ZONE_LABEL, zones_of
 from minik8s.rehearsal.verdict.failed_actions import budgets_of
 from minik8s.rehearsal.verdict.judged_moment import JudgedMoment
 from minik8s.rehearsal.verdict.not_modelled import format_names
@@ -72,8 +72,13 @@ def _explain_placement(reference: ObjectName, pods: list[Document], moment: Judg
     nodes = {node_of(pod) for pod in hit}
     node = moment.state.get(ObjectName("Node", "", min(nodes, default="")))
     zone = labels_of(node).get(ZONE_LABEL, "") if node else ""
-    place, key = (f"on {min(nodes)}", HOSTNAME_LABEL) if len(nodes) == 1 else (f"in the zone {zone}", ZONE_LABEL)
+    is_one_node = len(moment.step.nodes) == len(nodes) == 1
+    place, key = (f"on {min(nodes)}", HOSTNAME_LABEL) if is_one_node else (f"in the zone {zone}", ZONE_LABEL)
     cause = f"{len(hit)} of the {len(pods)} pods of {reference} run {place}"
+    if not is_one_node and len(hit) == len(pods) - len(hit) + 1 and len(zones_of(moment.state.of_kind("Node"))) == 2:
+        return Explanation(
+            f"{cause}. With two zones, one of them always has most of the pods.", "Add nodes in a third zone."
+        )
     if volumes := sorted({name for pod in hit for name in _given_pinned_volumes(pod, moment.state)}):
         return Explanation(
             f"{cause}, where their volumes are: {', '.join(volumes)}.",

@@ -19,7 +19,7 @@ class ProblemKind(StrEnum):
     OUTAGE = "outage"
     """A Service has no ready endpoint, although it had several."""
     MAJORITY = "majority"
-    """A StatefulSet or the workload of an operator loses most of its pods, and so perhaps its quorum."""
+    """A StatefulSet, the workload of an operator or the control plane loses most members, and so perhaps its quorum."""
 
 
 class RemarkKind(StrEnum):
@@ -54,6 +54,10 @@ class Problem(msgspec.Struct, frozen=True):
     at_s: float = 0.0  # when it was seen, in the time of the cluster
     needs_node: bool = False
     """Whether it has ended when nodes were added, as a node autoscaler would."""
+    lacks_node: bool = False
+    """Whether it lasts while a pod of the workload fits no node."""
+    operator_resource: ObjectName | None = None
+    """In a copy, the custom resource that the workload belongs to. Its operator does not run."""
 
 
 class Remark(msgspec.Struct, frozen=True, order=True):

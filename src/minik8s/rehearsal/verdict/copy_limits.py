@@ -1,0 +1,34 @@
+"""Lists what a rehearsal on the copy of a cluster cannot show, for the end of its report. Pure."""
+
+from collections.abc import Iterator
+
+from minik8s.cluster_copy.copy_plan import CopyPlan
+from minik8s.install.manifest_lookup import WEBHOOK_CONFIGURATIONS
+from minik8s.rehearsal.setup.versions import SourceVersion
+from minik8s.rehearsal.verdict.not_modelled import format_names
+
+_WITHOUT = {
+    "PersistentVolume": "a volume may keep its pod from moving in your cluster",
+    "ResourceQuota": "a quota may refuse a replacement pod in your cluster",
+}
+"""A kind that the source may lack → what the verdict then cannot know."""
+
+
+def describe_copy_limits(plan: CopyPlan, applied: SourceVersion) -> Iterator[str]:
+    """Yield a sentence for each thing that differs from the real cluster. `applied` is what `apply` installs."""
+    for kind in plan.missing_kinds:
+        if kind.name in _WITHOUT:
+            yield f"The source does not tell which {kind.name}s exist, so {_WITHOUT[kind.name]}."
+    yield "No image runs. Each new pod becomes ready after a fixed time, even if it replaces one that was not ready."
+    yield "Nothing is known about data, quorums, open connections or load."
+    yield "No operator, no autoscaler and no CronJob acts. Jobs that are under way are not judged."
+    yield "A new node equals the node that it replaces, but has another name, no local volumes and no static pods."
+    yield "The scheduler chooses randomly among equal nodes, so your cluster may place new pods differently."
+    if any(each.get("webhooks") for kind in WEBHOOK_CONFIGURATIONS for each in plan.of_kind(kind)):
+        yield "A webhook allows every request while its Service has a ready endpoint, and changes no object."
+    if applied.objects:
+        yield "What is applied runs the hooks of an installation. It changes objects that exist, and deletes none."
+    if applied.uncalled:
+        yield f"These webhooks and APIServices are not applied: {format_names(applied.uncalled)}."
+    if applied.unknown_kinds:
+        yield f"Objects of these kinds are not applied, as nothing defines them: {format_names(applied.unknown_kinds)}."
