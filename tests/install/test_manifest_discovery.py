@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.install.errors import InstallError
+from minik8s.install.image_command import module_folders
 from minik8s.install.manifest_discovery import find_manifests, find_program, find_sample
 from minik8s.install.manifest_rendering import render
 from minik8s.install.sample_candidates import sample_candidates
@@ -119,15 +120,24 @@ def test_plain_manifests_are_collected_from_anywhere_without_samples_and_variant
             {"Dockerfile": 'FROM a\nCMD ["greet"]', "pyproject.toml": '[project.scripts]\ngreet = "a:main"'},
             ".venv/bin/greet",
         ),
+        (
+            {
+                "op/Dockerfile": 'FROM a\nCOPY . /app/\nWORKDIR /app\nCMD ["-m", "kopf", "run", "start.py"]',
+                "op/requirements.txt": "",
+                "op/start.py": "",
+            },
+            ".venv/bin/python -m kopf run op/start.py",
+        ),
     ],
-    ids=["shell form", "working directory", "script", "variable", "only handlers", "package"],
+    ids=["shell form", "working directory", "script", "variable", "only handlers", "package", "own folder"],
 )
 def test_the_command_of_a_python_operator_is_found(
     root: Path, monkeypatch: pytest.MonkeyPatch, files: dict[str, str], command: str
 ) -> None:
     shutil.rmtree("bin")
     write_files({"src/main.py": "@kopf.on.create('a')\ndef a(): ...", "tools/kopf": "", ".venv/bin/greet": "", **files})
-    for name in ("tools/kopf", ".venv/bin/greet"):
+    for name in ("tools/kopf", ".venv/bin/greet", ".venv/bin/python"):
+        Path(name).touch()
         Path(name).chmod(0o755)
     monkeypatch.setenv("PATH", "tools")
     assert " ".join(find_program(root, [])) == command
@@ -148,3 +158,9 @@ def test_a_sample_of_a_document_comes_with_what_it_names_and_before_a_placeholde
         [{"name": "word"}, {"name": "real"}],
     )
     assert [each["spec"] for each in second.objects] == [{}]
+
+
+def test_a_package_in_a_folder_of_the_repository_is_found_by_its_module(root: Path) -> None:
+    write_files({"src/shop/handlers.py": ""})
+    assert module_folders(root, ["kopf", "run", "-m", "shop.handlers", "-m", "installed"]) == ["src"]
+    assert not module_folders(root, ["bin/manager", "-m", "shop"])

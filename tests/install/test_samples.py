@@ -67,3 +67,9 @@ def test_a_program_that_can_reach_other_machines_only_gets_examples(
     assert len(found_in(tmp_path, {name: TEXT.replace("world", name) for name in names})) == len(names)
     scenario = add_scenario_inputs(Scenario([], [], manifests=[Path(names[1])]), ["./operator"], None)
     assert {each["spec"]["to"] for each in scenario.samples} == {*names[:2]}
+
+
+def test_a_sample_in_a_document_keeps_the_fields_that_it_has_in_place_of_a_spec(tmp_path: Path) -> None:
+    text = "apiVersion: example.com/v1\nkind: Greeting\nmetadata:\n  name: a\nto: world\n\nnote: this is prose\n"
+    (sample,) = found_in(tmp_path, {"README.md": text})
+    assert (sample["to"], "note" in sample) == ("world", False)

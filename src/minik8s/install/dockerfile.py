@@ -25,6 +25,8 @@ _HERE_DOCUMENT = re.compile(r"""(?ms)^( *(?:RUN|COPY) [^\n]*?)<<-?["']?(\w+)["']
 """Its lines are no instructions, even if they begin with `from` or `env`."""
 _OF_THE_MACHINE = re.compile(r"PATH|HOME|USER|TMPDIR|LANG|LC_\w+|LD_\w+|PYTHONHOME|VIRTUAL_ENV|\w+_HOME|SSL_CERT_\w+")
 """Variables that describe the image's own installation, which the program does not use."""
+PROJECT_FILES = ("pyproject.toml", "setup.py", "requirements.txt", "Pipfile", "go.mod", "Cargo.toml", "package.json")
+"""A folder with one of these is a project of its own, and the context of its Dockerfile."""
 
 
 class ImageContent(msgspec.Struct, kw_only=True):
@@ -68,6 +70,9 @@ def read_dockerfile(file: Path, root: Path) -> ImageContent:
     image, stages, build_arguments = ImageContent(), dict[str, ImageContent](), dict[str, str]()
     text = re.sub(r"(?m)^\s*#.*\n", "", file.read_text(encoding="utf-8", errors="replace"))
     text = _HERE_DOCUMENT.sub(r"\1", text)
+    contexts = [root.resolve(), file.parent.resolve()]
+    if any((file.parent / name).is_file() for name in PROJECT_FILES):
+        contexts.reverse()
     for instruction, rest in re.findall(r"(?m)^ *(\w+)[ \t]+(.+)$", re.sub(r"\\[ \t]*\n", " ", text)):
         instruction, expanded = instruction.upper(), expand_variables(rest, build_arguments | image.variables)
         if instruction == "FROM":
@@ -86,7 +91,7 @@ def read_dockerfile(file: Path, root: Path) -> ImageContent:
             words = " ".join(re.findall(r"mkdir ([^;&|]+)", expanded)).split()
             image.directories |= set(map(posixpath.normpath, words))
         elif instruction in ("COPY", "ADD"):
-            image.files |= _copied_files(expanded, image, stages, [root.resolve(), file.parent.resolve()])
+            image.files |= _copied_files(expanded, image, stages, contexts)
         elif instruction in ("ENTRYPOINT", "CMD"):
             words = _json_words(rest) or ["sh", "-c", rest]
             if instruction == "CMD":
@@ -127,7 +132,7 @@ def _assignments(text: str) -> dict[str, str]:
 def _copied_files(
     text: str, image: ImageContent, stages: Mapping[str, ImageContent], contexts: Sequence[Path]
 ) -> dict[str, str]:
-    """Return what one `COPY` puts where. Sources outside of the repository, the first context, are left out."""
+    """Return what one `COPY` puts where. Sources outside of all contexts are left out."""
     stage = re.search(r"--from=(\S+)", text)
     text = re.sub(r"^(--\S+\s+)*", "", text)
     *names, target = _json_words(text) or shell_words(text) or [""]
@@ -138,7 +143,7 @@ def _copied_files(
             sources = [*filter(None, [earlier.source_of(posixpath.join("/", name))])]
         else:
             sources = next(filter(None, (_matching(context, name) for context in contexts)), [])
-        for source in (each for each in sources if each.resolve().is_relative_to(contexts[0])):
+        for source in (each for each in sources if any(map(each.resolve().is_relative_to, contexts))):
             is_into = target.endswith(("/", ".")) or len(names) > 1 or place in image.directories
             is_into = is_into or os.path.isdir(image.files.get(place, place))  # noqa: PTH112 - pathlib may raise
             copied[posixpath.join(place, source.name) if source.is_file() and is_into else place] = str(source)

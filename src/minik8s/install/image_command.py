@@ -7,6 +7,7 @@ machine, the source code tells which files have kopf's handlers.
 import re
 import shutil
 from collections.abc import Iterator, Sequence
+from itertools import pairwise
 from pathlib import Path
 
 from minik8s.install.dockerfile import ImageContent, expand_variables, project_images, shell_words
@@ -18,6 +19,7 @@ _PREFIX = re.compile(r"exec|env|tini|dumb-init|--|\w+=.*")
 _PROJECT_RUNNERS = ("uv", "poetry", "pipenv", "pdm")
 _RUNNER = re.compile(r"kopf|python[\d.]*|node|(ansible|helm)-operator")
 _ENVIRONMENTS = (".venv", "venv", "env")
+_PACKAGE_PLACES = ("", "*/", "*/src/")
 _PACKAGE_FILES = ("pyproject.toml", "setup.py", "setup.cfg")
 _NO_OPERATOR = re.compile(r"(^|/)(tests?|examples?|docs|integration|e2e|dev|hack|scripts)/|test_|conftest")
 _SCRIPTS_MAX = 3
@@ -42,9 +44,17 @@ def interpreted_command(root: Path, container: Document) -> list[str]:
     return _kopf_command(root)
 
 
+def module_folders(root: Path, command: Sequence[str]) -> list[str]:
+    """Return the folders with the packages that a command loads by `-m`. An image would have these installed."""
+    packages = {word.partition(".")[0] for flag, word in pairwise(command) if flag in ("-m", "--module")}
+    packages = {each for each in packages if each.isidentifier() and _RUNNER.fullmatch(Path(command[0]).name)}
+    found = (next(root.glob(f"{place}{each}/*.py"), None) for each in sorted(packages) for place in _PACKAGE_PLACES)
+    return [*dict.fromkeys(str(file.parents[1]) for file in found if file)]
+
+
 def _unwrapped(words: Sequence[str], image: ImageContent, container: Document, root: Path) -> list[str]:
     """Return the command that init processes, shells and scripts finally start."""
-    words = [*words]
+    words = ["python", *words] if words[:1] in (["-m"], ["-u"]) else [*words]  # The base image has the interpreter.
     for _ in range(_SCRIPTS_MAX):
         while words and (_PREFIX.fullmatch(words[0]) or _PREFIX.fullmatch(Path(words[0]).name)):
             del words[0]
@@ -98,7 +108,8 @@ def _is_script_of_package(root: Path, name: str) -> bool:
 def _installed_program(root: Path, name: str) -> str:
     """Return a program of the repository's own virtual environment, which has its dependencies, or else of $PATH."""
     names = [name, "python3"] if name.startswith("python") else [name]
-    own = [str(root / folder / "bin" / each) for folder in _ENVIRONMENTS for each in names]
+    folders = [*map(root.joinpath, _ENVIRONMENTS), *sorted(root.glob("*/.venv"))]
+    own = [str(folder / "bin" / each) for folder in folders for each in names]
     return next(filter(shutil.which, [*own, *names]), name)
 
 

@@ -24,6 +24,7 @@ from minik8s.install import pod_files
 from minik8s.install.apply_objects import FOLDER, REQUEST_S, TargetCluster, admin_client
 from minik8s.install.errors import InstallError
 from minik8s.install.helm_charts import helm_hooks
+from minik8s.install.image_command import module_folders
 from minik8s.install.installation_plan import InstallationPlan, ReplacedContainer
 from minik8s.install.manifest_lookup import Document, jobs_naming
 from minik8s.install.sandbox import ProgramSandbox, open_sandbox, why_no_sandbox
@@ -43,6 +44,7 @@ _API_NAMES = "kubernetes kubernetes.default kubernetes.default.svc kubernetes.de
 _API_PORT = 443
 _POD_S, _PROBE_S, _WATCH_S, _RETRY_S = 30, 1.0, 30, 0.5
 _LIVENESS_S = 5.0
+_NO_READINESS = "minik8s.io/ignore-readiness-probe"
 
 
 def host_network_fallback_reason(installation: InstallationPlan, engine: str) -> str:
@@ -117,18 +119,27 @@ class LocalPodEnvironment:
             return f"it does not listen on the port {min(missing)}, to which its manifests send webhooks"
         return ""
 
+    def ignore_readiness_probe(self) -> None:
+        """Let the program count as ready without its probe, also in later pods of this cluster and of its forks."""
+        self._container.readinessProbe = None
+        self._api.patch(self._workload_path, {"metadata": {"annotations": {_NO_READINESS: "true"}}}, REQUEST_S)
+
     def failed_liveness_probe(self) -> str:
         """Return how the liveness probe of the container fails; empty if it succeeds, or cannot be made."""
         return self._why_probe_fails(self._container.livenessProbe, "liveness", _LIVENESS_S)
 
-    def _read_pod(self) -> None:
+    @property
+    def _workload_path(self) -> str:
         own = self._replaced
-        workload = self._api.get(
-            f"/apis/apps/v1/namespaces/{own.namespace}/{own.kind.lower()}s/{own.workload}", REQUEST_S
-        )
+        return f"/apis/apps/v1/namespaces/{own.namespace}/{own.kind.lower()}s/{own.workload}"
+
+    def _read_pod(self) -> None:
+        workload = self._api.get(self._workload_path, REQUEST_S)
         self._pod, self._container = pod_files.single_container_pod(
-            workload, own, self._simulated_pod_metadata(workload)
+            workload, self._replaced, self._simulated_pod_metadata(workload)
         )
+        if _NO_READINESS in workload["metadata"].get("annotations", ()):
+            self._container.readinessProbe = None
         for reference in referenced_objects(self._pod) | env.referenced_objects(self._container):
             for document in self._api.get(self._api_path(reference), REQUEST_S)["items"]:
                 self._objects[reference] = _decode_object(reference, document)
@@ -243,8 +254,12 @@ class LocalPodEnvironment:
         self.command = [*self._sandbox.prefix, *command]
         # The image's PATH does not lead to the programs of this machine. The machine's TMPDIR is not the pod's.
         variables.pop("PATH", None)
-        self.environment = dict(self._replaced.image.variables if self._replaced.image else {})
-        self.environment |= {key: value for key, value in os.environ.items() if key != "TMPDIR"} | variables
+        of_build = self._replaced.image.variables if self._replaced.image else {}
+        self.environment = of_build | {key: value for key, value in os.environ.items() if key != "TMPDIR"} | variables
+        # Python searches the folders of the shell, of the container, and of the command's own modules.
+        paths = [os.environ.get("PYTHONPATH"), (of_build | variables).get("PYTHONPATH")]
+        if search_path := os.pathsep.join(filter(None, [*paths, *module_folders(Path.cwd(), command)])):
+            self.environment["PYTHONPATH"] = search_path
         self.environment |= {"KUBERNETES_SERVICE_HOST": api.hostname, "KUBERNETES_SERVICE_PORT": str(api.port)}
         self.environment |= {"HOSTNAME": name, "KUBECONFIG": str(self._write_kubeconfig())}
 

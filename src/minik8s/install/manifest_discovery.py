@@ -48,6 +48,9 @@ _PROGRAMS = (
     "*/bin/*",
     "bin/*/*",
     "_output/*",
+    "_output/bin/*",
+    "_out/*",
+    "build/bin/*",
     "out/*",
 )
 _MAINS = (
@@ -330,8 +333,14 @@ def _ranked_sample_files(folder: Path, kinds: Sequence[str], words: str) -> list
             if found := [kind.lower() for kind in mention.findall(text)]:
                 is_main = any(re.sub("(cluster|application|deployment)$", "", kind) in words for kind in found)
                 is_plain = re.search("minimal|simple|basic|hello|quick", str(file.relative_to(folder)))
-                ranked.append((not is_main, not is_plain, len(found), min(map(len, found)), len(text), file))
+                is_old = is_outdated_sample(file.relative_to(folder))
+                ranked.append((not is_main, is_old, not is_plain, len(found), min(map(len, found)), len(text), file))
     return [each[-1] for each in sorted(ranked)[:_SAMPLES_READ_MAX]]
+
+
+def is_outdated_sample(path: Path) -> bool:
+    """Whether the path of a sample says that it shows an earlier way to use the operator. Pure."""
+    return re.search(r"(?i)legacy|deprecated|(?<![a-z])old(?![a-z])", str(path)) is not None
 
 
 def _read_objects(path: Path) -> list[Document]:

@@ -78,8 +78,11 @@ class RunningOperator:
         self._is_stopped.set()
         self._thread.join()
 
-    def wait_until_ready(self) -> None:
-        """Wait for the readiness probe and the ports of webhooks. Raises InstallError with the end of the log."""
+    def wait_until_ready(self, *, needs_probe: bool = True) -> None:
+        """Wait for the readiness probe and the ports of webhooks. Raises InstallError with the end of the log.
+
+        Without `needs_probe`, a probe that never succeeds is only reported.
+        """
         clock, patience = SystemClock(), AdaptiveStartTimeout()
         begun_s = clock.monotonic_s()
         while reason := self._pod.unready_reason():
@@ -87,7 +90,11 @@ class RunningOperator:
             self.report_if_slow(reason)
             passed_s = clock.monotonic_s() - begun_s
             if patience.is_exhausted(passed_s, cpu_s(self._pid)):
-                raise self.error_with_log_tail(f"is not ready after {passed_s:.0f} s: {reason}")
+                if not needs_probe:
+                    self._pod.ignore_readiness_probe()
+                if needs_probe or self._pod.unready_reason():
+                    raise self.error_with_log_tail(f"is not ready after {passed_s:.0f} s: {reason}")
+                self._report(f"{self.container} runs, but would never be ready in a cluster: {reason}")
             self._is_stopped.wait(min(_POLL_EVERY_S + passed_s / 20, _POLL_MAX_S))
 
     @property
@@ -160,6 +167,8 @@ def run_operators(
     installation: InstallationPlan,
     variables: Mapping[str, str],
     report: Report = lambda line: None,
+    *,
+    needs_probes: bool = True,
 ) -> Iterator[Sequence[RunningOperator]]:
     """Run the programs of an applied installation for the block, which begins when they are ready.
 
@@ -174,7 +183,7 @@ def run_operators(
             stack.callback(operator.stop)
             operators.append(operator)
         for operator in operators:
-            operator.wait_until_ready()
+            operator.wait_until_ready(needs_probe=needs_probes)
         _inject_written_cas(cluster, installation, operators)
         yield operators
 

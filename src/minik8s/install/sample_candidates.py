@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from minik8s.install.errors import InstallError
-from minik8s.install.manifest_discovery import find_sample, operator_names
+from minik8s.install.manifest_discovery import find_sample, is_outdated_sample, operator_names
 from minik8s.install.manifest_lookup import CRD, Document, api_group_of, is_built_in
 from minik8s.install.manifest_rendering import render
 from minik8s.install.repository_files import own_texts
@@ -84,6 +84,7 @@ def _rank(sample: Sample, kinds: Collection[GroupKind], operator_words: str) -> 
         not any(
             re.sub("(cluster|application|deployment)$", "", each["kind"].lower()) in operator_words for each in own
         ),
+        is_outdated_sample(sample.path),
         not re.search("sample|example|readme", place),
         not re.search("minimal|simple|basic|hello|quick|readme", place),
         len(own),

@@ -22,6 +22,7 @@ GroupKind = tuple[str, str]
 MANIFEST_ENDINGS = (".yaml", ".yml", ".json")
 _TEXT_ENDINGS = (".md", ".mdx", ".rst", ".adoc", ".txt", ".sh", ".go", ".py", ".rs", ".java", ".j2", ".feature")
 _TOP_KEY = re.compile(r"(apiVersion|kind|metadata|spec|status|data|stringData|type):")
+_FIELD = re.compile(r"[a-z]\w*:( |$)")
 _PLACEHOLDER = re.compile(r"<[^<>]+>|\$\{?\w+\}?|\$?\(\$?\w+\)|\{\{.*\}\}|\{\w+\}|%[sdvq]|\.\.\.|…")
 _NAME = re.compile(r"[a-z0-9]([-a-z0-9.]*[a-z0-9])?")
 _NO_SAMPLE = re.compile(r"(?<![a-z])(assert|errors?\.ya?ml$|expected|invalid|patch)")
@@ -133,7 +134,8 @@ def _object_around(lines: Sequence[str], number: int, column: int) -> Document |
             break
         own.insert(0, line[column:])
     for line in lines[number + 1 :]:
-        if line.strip() and not (line.startswith(margin) and _continues_object(line[column:])):
+        is_own_field = own[-1].strip() and _FIELD.match(line[column:])  # Kinds without a spec have any fields here.
+        if line.strip() and not (line.startswith(margin) and (is_own_field or _continues_object(line[column:]))):
             break
         text, quote, _ = re.sub(r"(`|\"\"\"|''')[,)\s]*$", "\0", line[column:]).partition("\0")
         own.append(text)

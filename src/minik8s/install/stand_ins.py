@@ -14,11 +14,19 @@ _WATCHED_KIND = re.compile(r'kind"?[:=] ?"?(\w+)\.([a-z0-9.-]+)')
 _IS_NEEDED = "should be installed before calling Start"
 
 
-def operator_deployment(namespace: str) -> list[Document]:
-    """Return a Deployment for an operator that has none, whose ServiceAccount may do everything."""
+def operator_deployment(namespace: str, variables: Iterable[Document] = ()) -> list[Document]:
+    """Return a Deployment for an operator that has none, whose ServiceAccount may do everything.
+
+    It gets those of the `variables` that need no other object.
+    """
     metadata, labels = {"name": _NAME, "namespace": namespace}, {"app.kubernetes.io/name": _NAME}
     fields = {"POD_NAME": "name", "POD_NAMESPACE": "namespace", "OPERATOR_NAMESPACE": "namespace"}
-    env = [{"name": name, "valueFrom": {"fieldRef": {"fieldPath": f"metadata.{of}"}}} for name, of in fields.items()]
+    env: list[Document] = [
+        {"name": name, "valueFrom": {"fieldRef": {"fieldPath": f"metadata.{of}"}}} for name, of in fields.items()
+    ]
+    env.append({"name": "WATCH_NAMESPACE", "value": ""})  # The Operator SDK requires it. It means all namespaces.
+    own = [each for each in variables if each.get("value") or "fieldRef" in (each.get("valueFrom") or ())]
+    env = [*{each["name"]: each for each in (*env, *own)}.values()]
     pod = {"serviceAccountName": _NAME, "containers": [{"name": _NAME, "image": _NAME, "env": env}]}
     return [
         {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata},
@@ -35,6 +43,19 @@ def operator_deployment(namespace: str) -> list[Document]:
             "metadata": metadata,
             "spec": {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": pod}},
         },
+    ]
+
+
+def definitions_without_webhooks(documents: Iterable[Document]) -> list[Document]:
+    """Return the CustomResourceDefinitions of some manifests, so that they work without the other objects."""
+    return [
+        each
+        | {
+            "metadata": {key: each["metadata"][key] for key in ("name", "annotations") if each["metadata"].get(key)},
+            "spec": {key: value for key, value in each["spec"].items() if key != "conversion"},
+        }
+        for each in documents
+        if each["kind"] == CRD
     ]
 
 

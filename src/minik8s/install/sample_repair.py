@@ -1,0 +1,64 @@
+"""Makes a custom resource fit its schema, as samples fall behind their CustomResourceDefinition. Pure."""
+
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from minik8s.install.manifest_lookup import Document
+
+_OWN_FIELDS = ("apiVersion", "kind", "metadata")
+_NAME = "sample"
+
+
+def repaired(document: Document, definitions: Sequence[Document]) -> Document:
+    """Return an object in a served version, without unknown fields, and with the required ones."""
+    group, _, version = document["apiVersion"].partition("/")
+    for spec in (each["spec"] for each in definitions):
+        served = [each for each in spec["versions"] if each["served"]]
+        if served and (spec["group"], spec["names"]["kind"]) == (group, document["kind"]):
+            chosen = max(served, key=lambda each: (each["name"] == version, each["storage"]))
+            schema = chosen["schema"]["openAPIV3Schema"]
+            content = {name: value for name, value in document.items() if name not in _OWN_FIELDS}
+            content = {"spec": {}} | content if "spec" in schema.get("properties", ()) else content
+            own = {
+                "apiVersion": f"{group}/{chosen['name']}",
+                "kind": document["kind"],
+                "metadata": document["metadata"],
+            }
+            return {**_fitted(content, schema, ""), **own}
+    return document
+
+
+def least_samples(definitions: Sequence[Document]) -> Iterator[Document]:
+    """Yield an object of each kind with only its required fields."""
+    for spec in (each["spec"] for each in definitions):
+        kind = spec["names"]["kind"]
+        yield repaired({"apiVersion": f"{spec['group']}/", "kind": kind, "metadata": {"name": _NAME}}, definitions)
+
+
+def _fitted(value: Any, schema: Document, name: str) -> Any:
+    if value is None:
+        return _least_value(schema, name)
+    if isinstance(value, list):
+        return [_fitted(each, schema.get("items") or {}, name) for each in value]
+    if not (isinstance(value, dict) and (properties := schema.get("properties"))):
+        return value
+    is_open = schema.get("x-kubernetes-preserve-unknown-fields")
+    kept = {key: part for key, part in value.items() if part is not None and (is_open or key in properties)}
+    fields = dict.fromkeys(schema.get("required", ())) | kept
+    return {key: _fitted(part, properties.get(key, {}), key) for key, part in fields.items()}
+
+
+def _least_value(schema: Document, name: str) -> Any:
+    if "default" in schema or schema.get("enum"):
+        return schema["default"] if "default" in schema else schema["enum"][0]
+    match schema.get("type"):
+        case "object":
+            return _fitted({}, schema, name)
+        case "array":
+            return [_least_value(schema.get("items") or {}, name)]
+        case "integer" | "number":
+            return int(schema.get("minimum") or (8080 if name.lower().endswith("port") else 1))
+        case "boolean":
+            return False
+    is_amount = name.lower().endswith(("size", "storage", "memory"))
+    return "1Gi" if is_amount else f"example.com/{_NAME}:1" if name.lower().endswith("image") else _NAME

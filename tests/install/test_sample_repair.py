@@ -1,0 +1,18 @@
+"""Samples that their schema would refuse."""
+
+from minik8s.install.sample_repair import least_samples, repaired
+
+FIELDS = {"mode": {"type": "string", "enum": ["fast", "safe"]}, "size": {"type": "string"}, "text": {"type": "string"}}
+SCHEMA = {"properties": {"spec": {"type": "object", "required": ["mode", "size"], "properties": FIELDS}}}
+VERSION = {"name": "v2", "served": True, "storage": True, "schema": {"openAPIV3Schema": SCHEMA}}
+DEFINITIONS = [{"spec": {"group": "shop.example", "names": {"kind": "Cart"}, "versions": [VERSION]}}]
+CART = {"apiVersion": "shop.example/v2", "kind": "Cart", "metadata": {"name": "sample"}}
+
+
+def test_an_outdated_sample_keeps_its_known_fields_and_gets_the_required_ones() -> None:
+    old = CART | {"apiVersion": "shop.example/v1", "spec": {"mode": "safe", "size": None, "text": "a", "gone": 1}}
+    assert repaired(old, DEFINITIONS) == CART | {"spec": {"mode": "safe", "size": "1Gi", "text": "a"}}
+
+
+def test_a_kind_without_a_sample_gets_one_from_its_schema() -> None:
+    assert [*least_samples(DEFINITIONS)] == [CART | {"spec": {"mode": "fast", "size": "1Gi"}}]
