@@ -194,6 +194,7 @@ def test_each_disturbance_class_is_applied_without_findings_for_a_correct_operat
         "namespace-deleted",
         "foreground-deletion",
         "namesake",
+        "second-resource",
         "long-name",
         "node-lost",
     ]

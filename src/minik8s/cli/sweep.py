@@ -104,7 +104,8 @@ def _parse_shard(context: click.Context, parameter: click.Parameter, text: str) 
     help="Try only disturbances of this group or kind. The groups are requests (slow, lost, killed, error, conflict, "
     "stale, throttled, failing, conflicting, throttling, late, skipped, repeated, expired, restarted), releases "
     "(idle-restart, upgraded), others (deleted, edited, sidecar, labeled, defaulted, denied), user (namespace-deleted, "
-    "foreground-deletion, early-deletion, recreated, idle-recreated, early-change, namesake, long-name), "
+    "foreground-deletion, early-deletion, recreated, idle-recreated, early-change, namesake, second-resource, "
+    "long-name), "
     "cluster (pod-evicted, pod-crashed, pod-slow, node-lost, unreadable, timed-out), "
     "status (never-ready, pods-down, claim-unbound, always-denied) and spec (changed, updated, created, updated-to). "
     "`second-fault` adds faults during the recovery from the others. "
@@ -228,6 +229,7 @@ def command(
     from minik8s.sweep.reports.pages import record_timeline
     from minik8s.sweep.setup.scenario import Scenario, idle_step, manifest_steps
     from minik8s.sweep.sweep import Sweep, SweepError, parse_selection
+    from minik8s.sweep.verdict.results import SkippedCheck
     from minik8s.sweep.verdict.schedule import Shard
     from minik8s.testing.cluster_handle import KubectlError
 
@@ -243,7 +245,9 @@ def command(
             (), (), (), crds, given, namespace=namespace, engine=engine, extra_config=extra_config or {}
         )
         try:
-            project = sweep_project.infer_missing_flags(project, namespace, has_crds=bool(crds), base=scenario)
+            project = sweep_project.infer_missing_flags(
+                project, namespace, has_crds=bool(crds), base=scenario, has_changes=has_changes
+            )
         except KeyboardInterrupt:
             click.echo("interrupted before the first disturbance", err=True)
             sys.exit(INTERRUPTED)
@@ -272,6 +276,8 @@ def command(
             secrets=secrets_in([*given, *project.steps]),
             report=lambda line: click.echo(line, err=True),
         )
+        if project.install_problem:
+            sweep.result.not_tried.append(SkippedCheck("the operator's own manifests", project.install_problem))
         sweep.secrets.add(scenario.installation.documents if scenario.installation else ())
         if save:
             file.save(click.get_current_context())

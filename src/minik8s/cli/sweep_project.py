@@ -26,10 +26,10 @@ from minik8s.install.manifest_discovery import FoundManifests
 from minik8s.install.manifest_lookup import kinds_defined_by_crds
 from minik8s.install.manifest_rendering import Document, render
 from minik8s.install.sample_candidates import SampleCandidate, sample_candidates
-from minik8s.install.stand_ins import ADMINISTRATOR_BINDING, operator_deployment
+from minik8s.install.stand_ins import ADMINISTRATOR_BINDING, definitions_without_webhooks, operator_deployment
 from minik8s.kit.crypto.tls import write_private_file
 from minik8s.kubectl.connection.yaml_text import dump_yaml
-from minik8s.sweep.setup.sample_trial import choose_sample, no_sample_error
+from minik8s.sweep.setup.sample_trial import OperatorStartError, choose_sample
 from minik8s.sweep.setup.scenario import Scenario
 
 _CLUSTER_BYTES = 512 * 2**20
@@ -42,17 +42,19 @@ class ProjectUnderTest(NamedTuple):
     install: InstallFlags
     steps: Sequence[Path]
     program: Sequence[str]
+    install_problem: str = ""
+    """Why the manifests of the repository are replaced by generated ones, if they are."""
 
 
 def infer_missing_flags(
-    given: ProjectUnderTest, namespace: str, *, has_crds: bool, base: Scenario | None = None
+    given: ProjectUnderTest, namespace: str, *, has_crds: bool, base: Scenario | None = None, has_changes: bool = False
 ) -> ProjectUnderTest:
     """Find what the command line leaves out, and print the whole command. Raises InstallError with all that is missing.
 
     A program without --install is left as it is: it may be a script that needs no manifests. `base` has the other
     flags for the cluster in which samples are tried.
     """
-    install, steps, program = given
+    install, steps, program, _ = given
     if program and (steps or not install.paths):
         return given
     base = base or Scenario((), (), namespace=namespace)
@@ -76,15 +78,18 @@ def infer_missing_flags(
         missing.append(str(error))
     project, is_sample_saved = ProjectUnderTest(install, steps, program), False
     if missing:
-        missing += [str(no_sample_error(kinds))] if kinds and not (steps or candidates) else []
         likeliest = [each.source.path for each in candidates[:1] if each.is_unchanged]
         line = _command_line(given, project._replace(steps=steps or likeliest))
         raise InstallError("\n".join([*missing, f"The command so far: {line}"]))
     if not steps:
-        sample = candidates[0] if _is_certain(candidates, documents) else _try_samples(project, base)
+        if given.install.paths and _is_certain(candidates, documents):
+            sample = candidates[0]
+        else:
+            project, sample = _try_installations(project, base, () if given.install.paths else documents, has_changes)
         project, is_sample_saved = project._replace(steps=[_sample_path(sample)]), sample.is_unchanged
     click.echo(f"{_command_line(given, project)} -- {shlex.join(program)}", err=True)
     context = click.get_current_context()
+    install = given.install if project.install_problem else install  # Generated manifests are not worth saving.
     found = {"install": install.paths, "deployment": install.deployments, "program": program}
     for name, value in (found | {"applied": is_sample_saved and project.steps[0]}).items():
         if value and not context.params[name]:  # --save writes it, too.
@@ -144,10 +149,30 @@ def _is_certain(candidates: Sequence[SampleCandidate], documents: Sequence[Docum
     )
 
 
-def _try_samples(project: ProjectUnderTest, base: Scenario) -> SampleCandidate:
+def _try_installations(
+    project: ProjectUnderTest, base: Scenario, found: Sequence[Document], has_changes: bool
+) -> tuple[ProjectUnderTest, SampleCandidate]:
+    """Choose a sample. If the program does not start with the manifests that were `found`, try it without them."""
+    try:
+        return project, _try_samples(project, base, has_changes=has_changes)
+    except OperatorStartError as error:
+        if not (containers := all_containers(found)):
+            raise
+        _print_once(f"{error}\nthe program does not start with these manifests, so it is tried with generated ones")
+        variables = manifest_discovery.main_container(containers).container.get("env") or ()
+        documents = [*definitions_without_webhooks(found), *operator_deployment(base.namespace, variables)]
+        install = replace(project.install, paths=[_write_manifest("operator", documents)], values=(), deployments=())
+        other = project._replace(install=install, install_problem=str(error).partition("\n")[0])
+        try:
+            return other, _try_samples(other, base, has_changes=has_changes)
+        except InstallError:
+            raise error from None
+
+
+def _try_samples(project: ProjectUnderTest, base: Scenario, *, has_changes: bool) -> SampleCandidate:
     scenario = add_project_programs(base, project, 1)
     _print_once("starting the operator, to find a sample that it reacts to")
-    return choose_sample(scenario, Path())
+    return choose_sample(scenario, Path(), has_other_kinds=has_changes)
 
 
 def _sample_path(sample: SampleCandidate) -> Path:

@@ -64,12 +64,16 @@ class BaselineLearner:
     exemptions: Exemptions
     report: Callable[[str], None]
     has_programs: bool = True
+    is_hindered: Callable[[LearnedBaseline], bool] = lambda learned: False
+    """Whether the runs have an obstacle that the sweep removes. More runs with it would only take time."""
     _goal: NoProblemsGoal | None = field(default=None, init=False)
 
     def learn(self) -> LearnedBaseline:
         """Run the scenario until its usual end is known. Raises SweepError if its steps fail."""
         self.timeouts = replace(self.timeouts, script_s=self.recover_s)
         learned = self._evaluate_runs(self._run_undisturbed(UNDISTURBED_RUNS))
+        if self.is_hindered(learned):
+            return learned
         if self._has_recovered(learned):
             self.report("the program needs more time, so the undisturbed runs are repeated")
             learned = self._evaluate_runs(self._run_undisturbed(UNDISTURBED_RUNS))

@@ -72,6 +72,8 @@ class DisturbanceRunner:
         self._specs = [each for each in self.planned if self.shrinks_specs and each.kind in SPEC_KINDS]
         self._others = [each for each in self.planned if each not in self._specs]
         self._trials = ReproductionTracker(self.learned.baseline, self.learned.runs, self._others)
+        for each in self._others if self.deadline_s < inf else ():
+            self._trials.skip_disturbance(each)  # With a budget, no finding waits for a better explanation.
         self._shrinker = SpecShrinker(self.learned.baseline, self._specs)
         self._complete = self.learned.complete
         self._patient_runs: list[RunOutcome] = []
@@ -249,8 +251,8 @@ class DisturbanceRunner:
 
     def _postpone_similar(self, suspected: Disturbance) -> None:
         """With a budget, let the disturbances wait that would probably have the same effect."""
-        for each in self._schedule.postpone(partial(are_similar, suspected)) if self.deadline_s < inf else ():
-            self._trials.skip_disturbance(each)  # No finding waits for it as its better explanation.
+        if self.deadline_s < inf:
+            self._schedule.postpone(partial(are_similar, suspected))
 
     def _record_first_disturbed_run(self, disturbance: Disturbance, outcome: RunOutcome) -> None:
         result, moment = self.result, (disturbance.then or disturbance).moment

@@ -33,7 +33,7 @@ from minik8s.sweep.observation.finding_ids import WILDCARD, id_matches
 from minik8s.sweep.observation.secret_redaction import SharedSecretRedactor
 from minik8s.sweep.runs.cluster_pool import ClusterPool, cluster_pool
 from minik8s.sweep.runs.settling import RunTimeouts
-from minik8s.sweep.runs.sweep_cluster import SweepCluster
+from minik8s.sweep.runs.sweep_cluster import BaseStateAdditions, SweepCluster
 from minik8s.sweep.setup.clusters import NewCluster, cluster_factory
 from minik8s.sweep.setup.missing_reaction import awaited_by_program
 from minik8s.sweep.setup.scenario import Scenario
@@ -45,12 +45,15 @@ from minik8s.sweep.verdict.baseline_verdict import (
 )
 from minik8s.sweep.verdict.causes import explain_finding
 from minik8s.sweep.verdict.findings import Finding, describe_effect
+from minik8s.sweep.verdict.lasting_mistakes import lasting_mistakes
 from minik8s.sweep.verdict.permissions import Permissions
 from minik8s.sweep.verdict.results import SkippedCheck, SweepResult, describe_error
 from minik8s.sweep.verdict.schedule import Shard
+from minik8s.sweep.verdict.workarounds import Workaround, find_workaround, has_other_objects
 from minik8s.testing.exit_guard import kill_at_exit
 
 _ALREADY_FOUND = "the undisturbed runs have this finding, too"
+_WORKAROUNDS_MAX = 4
 
 
 @dataclass
@@ -86,6 +89,7 @@ class Sweep:
     """What the sweep has found so far."""
     _begun_s: float = field(default_factory=monotonic, init=False)
     _has_reaction: bool = field(default=True, init=False)
+    _additions: BaseStateAdditions = field(default_factory=BaseStateAdditions, init=False)
     _is_over: bool = field(default=False, init=False)
 
     def run(self) -> SweepResult:
@@ -104,7 +108,9 @@ class Sweep:
     def run_in_clusters(self, new_cluster: NewCluster, mark: str) -> SweepResult:
         """Run the sweep in clusters that a function starts. `mark`: see `exit_guard.kill_at_exit`."""
         cancelled = threading.Event()
-        make = partial(SweepCluster, self.scenario, new_cluster, mark, cancelled, self.secrets, self.exemptions)
+        make = partial(
+            SweepCluster, self.scenario, new_cluster, mark, cancelled, self.secrets, self.exemptions, self._additions
+        )
         with self._keep_partial_result(), cluster_pool(make, self.clusters, cancelled) as pool:
             self.run_with_pool(pool)
             self._is_over = True
@@ -115,13 +121,15 @@ class Sweep:
         """Run the sweep in a pool of clusters."""
         result, cpus = self.result, CpuIdleMeter()
         try:
-            learned = self._learn_baseline(pool)
+            learned = self._learn_past_obstacles(pool)
         except SweepError as error:
             raise SweepError(self.secrets.redact_text(str(error))) from error.__cause__
         self._record_undisturbed_runs(learned)
-        if learned.baseline.endless_changes or (result.findings and not self._go_on_despite_findings(learned)):
+        if learned.baseline.endless_changes or not self._go_on_despite_findings(learned):
             return result
         undisturbed = self._undisturbed_runs(pool, learned)
+        for found in lasting_mistakes(undisturbed, self.exemptions) if not (self.only or self.kinds) else ():
+            self._add_problem(found)
         permissions = Permissions(self._base_objects(pool, SweepCluster.roles), undisturbed.requests)
         planned = self._plan_disturbances(undisturbed, learned)
         has_second_faults = SECOND_FAULT in self.kinds or (bool(undisturbed.primary_objects) and not self.kinds)
@@ -195,17 +203,48 @@ class Sweep:
             else:
                 self.result.is_interrupted = True
 
+    def _learn_past_obstacles(self, pool: ClusterPool) -> LearnedBaseline:
+        """Learn the baseline. Report each obstacle that can be removed, and learn it again without that."""
+        learned = self._learn_baseline(pool)
+        while workaround := self._find_workaround(learned):
+            self.result.workarounds.append(workaround.description)
+            for found in workaround.findings:
+                self._report_line(f"Confirmed: without any disturbance, {describe_effect(found.differences)}")
+                self._add_problem(found)
+            self._report_line(f"the undisturbed runs are repeated {workaround.description}")
+            self._additions.objects += workaround.objects
+            self._additions.ignored += workaround.ignored
+            before, learned = learned, self._learn_baseline(pool)
+            for found in workaround.forbidden_reads if has_other_objects(before.baseline, learned.baseline) else ():
+                self._add_problem(found)
+        return learned
+
+    def _find_workaround(self, learned: LearnedBaseline) -> Workaround | None:
+        used = self.result.workarounds
+        workaround = find_workaround(learned.baseline, learned.runs, learned.problems)
+        if not workaround or workaround.description in used or len(used) >= _WORKAROUNDS_MAX:
+            return None
+        # Without a budget, a problem ends the sweep.
+        is_final = self.budget_s == inf and any(each in learned.problems for each in workaround.findings)
+        return None if is_final or monotonic() > self._begun_s + self.budget_s else workaround
+
     def _learn_baseline(self, pool: ClusterPool) -> LearnedBaseline:
-        has_programs = bool(self.scenario.programs)
         learning = BaselineLearner(
-            pool, self.timeouts, self.recover_s, self.exemptions, self._report_line, has_programs
+            pool,
+            self.timeouts,
+            self.recover_s,
+            Exemptions([*self.exemptions.ignored, *self._additions.ignored], self.exemptions.accepted),
+            self._report_line,
+            bool(self.scenario.programs),
+            is_hindered=lambda learned: self._find_workaround(learned) is not None,
         )
         kept = baseline_cache.load(self.runs_file) if self.runs_file and self.only else []
         if kept and (learned := learning.reuse_cached_runs(kept)):
             return learned
         learned = learning.learn()
         if self.runs_file:
-            baseline_cache.save(self.runs_file, learned.runs if learned.is_deterministic else [], self.secrets)
+            is_reusable = learned.is_deterministic and not (self.result.workarounds or self._find_workaround(learned))
+            baseline_cache.save(self.runs_file, learned.runs if is_reusable else [], self.secrets)
         return learned
 
     def _record_undisturbed_runs(self, learned: LearnedBaseline) -> None:
@@ -221,7 +260,8 @@ class Sweep:
 
     def _go_on_despite_findings(self, learned: LearnedBaseline) -> bool:
         """Whether to spend the rest of a budget on other bugs. Disturbed runs then leave out these findings."""
-        findings = self.result.findings
+        if not (findings := [each for each in self.result.findings if each in learned.problems]):
+            return True
         if not monotonic() < self._begun_s + self.budget_s < inf or any(
             len(each.outcome.exit_codes) > 1 for each in findings
         ):
@@ -229,10 +269,13 @@ class Sweep:
         for found in findings:
             self._report_line(f"Confirmed: without any disturbance, {describe_effect(found.differences)}")
         accepted = {**self.exemptions.accepted, **{each.id: _ALREADY_FOUND for each in findings}}
-        learned.baseline.exemptions = learned.complete.exemptions = Exemptions(self.exemptions.ignored, accepted)
+        ignored = learned.baseline.exemptions.ignored
+        learned.baseline.exemptions = learned.complete.exemptions = Exemptions(ignored, accepted)
         return True
 
     def _add_problem(self, found: Finding) -> None:
+        if any(not each.disturbance and each.id == found.id for each in self.result.findings):
+            return
         found.hide = self.secrets.redact_id
         explain_finding(found, ())
         if why := self.exemptions.acceptance_reason(found.id):

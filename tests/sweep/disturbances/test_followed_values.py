@@ -94,3 +94,15 @@ def test_false_must_not_return_to_its_default() -> None:
     stored = SAMPLE | {"spec": {"public": True}}
     (found,) = FollowedValues(SAMPLE, SCHEMA, ["spec.public=false"], stored, [], NamePatterns([["web"]])).lost_values()
     assert (found.id, found.actual) == ("dropped:Website:web:spec.public", "returns to its default true")
+
+
+def test_a_value_need_not_reach_the_pods_of_another_resource() -> None:
+    own, other = workload("web", value("tolerations")), workload("shop")
+    assert lost("tolerations", own, other)
+    assert not lost("tolerations", own, other, foreign=[other])
+
+
+@pytest.mark.parametrize("field", ["extraEnvVars", "additionalLabels", "initContainers"])
+def test_fields_with_a_variant_of_a_usual_name_are_followed(field: str) -> None:
+    assert lost(field, workload("web")) == [f"`spec.{field}` reaches no object"]
+    assert not lost(field, workload("web", value(field)))

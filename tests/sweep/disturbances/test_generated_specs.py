@@ -57,7 +57,21 @@ def test_a_sample_loses_its_optional_fields_and_gets_a_second_item() -> None:
     assert specs({"pools": [{"name": "a"}]}, pools=pools) == [
         {},
         {"pools": [{"name": "a"}, {"name": invented_name(("spec", "pools"))}]},
+        {"pools": [{"name": "a"}, {"name": f"{invented_name(('spec', 'pools'))}-".ljust(63, "x")}]},
     ]
+
+
+def test_an_item_without_the_optional_blocks_of_the_first_one_is_added() -> None:
+    pools = {"type": "array", "items": block("name", name=TEXT, disk=block())}
+    first = {"name": "a", "disk": {}}
+    assert {"pools": [first, {"name": invented_name(("spec", "pools"))}]} in specs({"pools": [first]}, pools=pools)
+
+
+def test_the_template_of_a_claim_gets_the_fields_without_which_no_claim_is_valid() -> None:
+    claim = block(accessModes={"type": "array"}, resources=block(requests=STRINGS), volumeMode=TEXT)
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "2Gi"}}}
+    assert {"volumeClaim": spec} in specs({}, volumeClaim=claim)
+    assert {"volumeClaim": {"spec": spec}} in specs({}, volumeClaim=block(metadata=block(), spec=claim))
 
 
 def test_parts_of_known_types_are_left_out_and_strings_of_the_sample_are_changed() -> None:

@@ -111,6 +111,7 @@ def test_allocated_addresses_of_a_service_are_ignored_but_not_that_it_is_headles
 
 def test_the_notes_of_controllers_and_of_kopf_are_ignored() -> None:
     notes = {"kopf.zalando.org/last-handled-configuration": "{}", "deployment.kubernetes.io/revision": "2"}
+    notes["shop.example/last-handled-configuration"] = "{}"
     spec = {"selector": {"matchLabels": {"pod-template-hash": "abc"}}, "claimRef": {"uid": "1", "resourceVersion": "2"}}
     assert comparable_fields({"metadata": {"annotations": notes}, "spec": spec, "status": {"kopf": {"a": 1}}}) == {}
 

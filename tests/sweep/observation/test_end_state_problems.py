@@ -5,6 +5,7 @@ import pytest
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.sweep.observation.differences import Exemptions
 from minik8s.sweep.observation.end_state_problems import find_problems_in_run
+from minik8s.sweep.observation.failures import is_passed_to_pod
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
 
 _WEBSITE = {
@@ -64,3 +65,18 @@ def test_custom_resources_are_checked_also_in_groups_of_the_kubernetes_project(g
     status = {"conditions": [{"type": "Programmed", "status": "False"}]}
     gateway = {"apiVersion": f"{group}/v1", "kind": "Gateway", "metadata": {"name": "a"}, "status": status}
     assert kinds(RunOutcome(phases=[[gateway], []], steps=["apply"]), Exemptions()) == expected
+
+
+def test_a_host_outside_of_the_cluster_limits_a_sweep_and_keeps_the_id_of_its_error() -> None:
+    line = "ERROR dial tcp: lookup vault.example: no such host"
+    run = RunOutcome(phases=[[_WEBSITE], []], steps=["apply"], errors={0: [line]})
+    (problem,) = find_problems_in_run(run, Baseline([run]).names, Exemptions())
+    assert (problem.kind, problem.id.partition(":")[0]) == ("needs", "errors")
+
+
+@pytest.mark.parametrize(("code", "kind"), [(503, "waiting"), (403, "refused")])
+def test_a_simulated_pod_does_not_answer_through_the_proxy(code: int, kind: str) -> None:
+    request = LoggedRequest("get", "services/proxy", code=code)
+    run = RunOutcome(phases=[[_WEBSITE], []], steps=["apply"], refused={0: [request]}, errors={0: ["ERROR no stats"]})
+    run.has_simulated_exec = is_passed_to_pod(request)
+    assert kinds(run, Exemptions()) == [kind]

@@ -64,3 +64,14 @@ def test_an_exception_that_the_program_has_turned_into_another_one_is_no_mistake
     chain = "The second line of the message\n\nDuring handling of the above exception, another exception occurred:\n\n"
     (trace,) = find_stack_traces((traceback("a.py") + chain + traceback("b.py", error="Retry: wait")).splitlines())
     assert (trace.place, trace.is_mistake) == ("b.py:5", False)
+
+
+def test_a_handled_exception_with_a_long_message_is_left_out() -> None:
+    def trace(line: int, *message: str) -> list[str]:
+        return ["Traceback (most recent call last):", f'  File "/app/main.py", line {line}, in run', *message]
+
+    handled = trace(1, "ApiException: (404)", "Reason: Not Found", "headers", "body", "", "", "")
+    chain = ["During handling of the above exception, another exception occurred:", ""]
+    assert [each.place for each in find_stack_traces([*handled, *chain, *trace(2, "KeyError: 'a'")])] == [
+        "/app/main.py:2"
+    ]

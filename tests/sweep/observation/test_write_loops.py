@@ -6,7 +6,7 @@ from functools import partial
 from minik8s.sweep.observation.changes import ChangedObjects, ChangeLog, StoreChange
 from minik8s.sweep.observation.comparable_objects import NamePatterns
 from minik8s.sweep.observation.differences import Exemptions
-from minik8s.sweep.observation.write_loops import find_write_loops, is_ignored_change
+from minik8s.sweep.observation.write_loops import find_write_loops, is_ignored_change, state_fingerprint
 from minik8s.sweep.verdict.findings import describe_effect
 
 NAMES = NamePatterns([["shop"]])
@@ -39,3 +39,11 @@ def test_field_path_reported_for_a_write_loop_works_as_an_ignore_pattern() -> No
     objects = ChangedObjects(watch, {}, partial(is_ignored_change, exemptions=Exemptions([f"Website:{loop.path}"])))
     watch.changes += [*map(beat, range(6)), beat(6, "False"), beat(7, "False")]
     assert [each.revision for each in objects.new_changes()] == [0, 6]
+
+
+def test_a_list_that_grows_by_equal_items_reaches_no_new_state() -> None:
+    def state(*names: str) -> tuple[str, int]:
+        document = {"kind": "Website", "metadata": {}, "status": {"pools": [{"name": each} for each in names]}}
+        return state_fingerprint(StoreChange("websites/shop", json.dumps(document).encode(), False, 1, 0.0))
+
+    assert state("a", "a") == state("a", "a", "a") != state("a", "a", "b")

@@ -109,3 +109,14 @@ def test_leader_is_killed_and_its_lease_is_deleted_only_if_it_has_no_standby(tmp
         assert deleted == ([] if pods[1:] else paths)
     finally:
         programs.stop()
+
+
+def test_only_repeated_losses_of_the_lease_count_as_failures(tmp_path: Path) -> None:
+    command = [sys.executable, "-c", "raise SystemExit('ERROR leader election lost')"]
+    programs = ProgramSupervisor([ProgramUnderTest(command, {}, tmp_path / "log")])
+    programs.start()
+    try:
+        wait_until(lambda: restarted(programs).exit_codes)
+        assert ([event.type for event in programs.events].count("exit"), programs.exit_codes) == (3, [1])
+    finally:
+        programs.stop()

@@ -9,12 +9,15 @@ from pathlib import Path
 import pytest
 
 from minik8s.install.sandbox import why_no_sandbox
+from minik8s.sweep.setup.sample_trial import can_combine
+from tests.install.test_operator_runner import deployment, write_manifests
 
 CART = "```yaml\napiVersion: shop.example/v1\nkind: Cart\nmetadata:\n  name: a\nspec:\n  %s\n```\n"
 
 
 @pytest.mark.slow
-def test_a_bare_sweep_starts_an_operator_that_has_no_manifests(tmp_path: Path) -> None:
+@pytest.mark.parametrize("has_manifests", [False, True], ids=["no manifests", "manifests that need a Secret"])
+def test_a_bare_sweep_starts_an_operator_without_working_manifests(tmp_path: Path, has_manifests: bool) -> None:
     if reason := why_no_sandbox():
         pytest.skip(reason)
     root = tmp_path / "repository"
@@ -22,6 +25,10 @@ def test_a_bare_sweep_starts_an_operator_that_has_no_manifests(tmp_path: Path) -
     shutil.copy(Path(__file__).with_name("bare_operator.py"), root / "main.py")
     (root / "Dockerfile").write_text('FROM python\nCOPY main.py /shop/\nCMD ["python", "/shop/main.py"]\n')
     (root / "README.md").write_text(CART % "old: 1" + CART % "gpus: 1")
+    if has_manifests:
+        (root / "deploy").mkdir()
+        write_manifests(root / "deploy/a.json", deployment({"envFrom": [{"secretRef": {"name": "credentials"}}]}))
+    files = sorted(root.iterdir())
     variables = {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}", "XDG_DATA_HOME": str(tmp_path)}
     line = [Path(sys.executable).with_name("minik8s"), "sweep", "--budget=1s", "--clusters=5"]
     done = subprocess.run(line, cwd=root, env=os.environ | variables, capture_output=True, text=True, check=False)
@@ -29,5 +36,18 @@ def test_a_bare_sweep_starts_an_operator_that_has_no_manifests(tmp_path: Path) -
     assert "the sample is made from README.md:11" in done.stderr
     # The one ConfigMap is that of the namespace's CA, and the pod has got its GPU.
     assert "1 Cart, 1 ConfigMap, 1 Namespace, 1 Pod (1 ready)" in done.stdout, done.stdout + done.stderr
-    assert "all disturbances: the budget ended" in done.stdout
-    assert sorted(each.name for each in root.iterdir()) == ["Dockerfile", "README.md", "main.py"]
+    assert "the budget did not suffice" in done.stdout
+    assert ("the operator's own manifests: the container" in done.stdout) is has_manifests
+    assert sorted(root.iterdir()) == files
+
+
+@pytest.mark.parametrize(
+    ("other", "expected"),
+    [("Order/b", True), ("Cart/a Order/b", True), ("Cart/a", False), ("Cart/b", False), ("Order/a", False)],
+)
+def test_samples_are_combined_if_they_have_other_kinds_and_names(other: str, expected: bool) -> None:
+    def objects(text: str) -> list[dict[str, object]]:
+        pairs = (each.split("/") for each in text.split())
+        return [{"apiVersion": "shop.example/v1", "kind": kind, "metadata": {"name": name}} for kind, name in pairs]
+
+    assert can_combine(objects("Cart/a"), objects(other)) is expected

@@ -136,3 +136,11 @@ def test_a_finding_shows_the_run_that_has_waited_for_the_recovery() -> None:
     ((trial, _),) = tried.next_repetitions()
     tried.add_repetition(trial, patient)
     assert repeat(tried) and trial.outcome is patient
+
+
+@pytest.mark.parametrize(("place", "count"), [("main.go:7", 1), ("", 0)])
+def test_a_crash_in_the_programs_own_code_needs_no_repetition(place: str, count: int) -> None:
+    tried, crashed = trials(*["Running"] * 5), run()
+    crashed.judged = {0: [Difference("panicked", path=place)]}
+    tried.add_first_run(SLOW, crashed)
+    assert len(tried.confirmed_causes) == count

@@ -35,6 +35,7 @@ from minik8s.sweep.disturbances.namespaces_and_long_names import (
 )
 from minik8s.sweep.disturbances.restarts import ControllerReleaseUpgrade, IdleControllerRestart
 from minik8s.sweep.disturbances.schema_changes import split_changes
+from minik8s.sweep.disturbances.second_resource import SecondResource
 from minik8s.sweep.disturbances.timed_out_writes import TimedOutWrite
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.disturbances.updated_specs import SPEC_KINDS, UPDATED, UpdatedSpec
@@ -56,6 +57,7 @@ CLASSES: tuple[type[DisturbanceInjection], ...] = (
     IdleRecreation,
     SpecChangeDuringReconcile,
     SameNameInOtherNamespace,
+    SecondResource,
     LongResourceNameInjection,
     PodEvictionInjection,
     FailingPods,
@@ -76,8 +78,8 @@ GROUPS = {each.group: [kind for kind in ALL_KINDS if INJECTIONS[kind].group == e
 _SELECTED_BY = {**GROUPS, "changed": GROUPS["spec"], **dict.fromkeys(SPEC_KINDS, SPEC_KINDS)}
 """Only a run shows which kind of a generated spec has a problem. Those specs also change numbers and switches."""
 _LIKELIEST = (
-    *("upgraded", "idle-restart", "namespace-deleted", "long-name", "namesake", "sidecar", "deleted", "edited"),
-    *("never-ready", "pods-down", "claim-unbound", "always-denied"),
+    *("upgraded", "idle-restart", "pods-down", "never-ready", "claim-unbound"),
+    *("namespace-deleted", "long-name", "second-resource", "namesake", "sidecar", "deleted", "always-denied", "edited"),
     *("foreground-deletion", "defaulted", "timed-out", "idle-recreated"),
     *("error", "lost", "killed", "conflict", "pod-evicted", "early-deletion", "recreated", "changed"),
     *("slow", "node-lost", "pod-crashed", "failing", "late", "restarted"),

@@ -21,8 +21,9 @@ from minik8s.sweep.observation.differences import Difference
 _OF_PODS = (
     *("tolerations", "affinity", "nodeAffinity", "nodeSelector", "topologySpreadConstraints", "priorityClassName"),
     *("imagePullSecrets", "serviceAccountName", "podLabels", "podAnnotations", "podSecurityContext", "hostAliases"),
+    *("dnsConfig", "volumes", "initContainers", "sidecars"),
 )
-_OF_CONTAINERS = ("resources", "env", "envFrom", "securityContext", "containerSecurityContext")
+_OF_CONTAINERS = ("resources", "env", "envFrom", "securityContext", "containerSecurityContext", "volumeMounts")
 _OF_METADATA = ("labels", "annotations")
 _JUDGED = (*_OF_PODS, *_OF_CONTAINERS, *_OF_METADATA)
 _LOSSES_MAX = 3
@@ -52,6 +53,8 @@ class FollowedValues:
     """Whether Secrets have changed. A value may have arrived in them."""
     is_finished: bool = True
     """Whether the programs have made all their objects, and do not wait for their pods."""
+    foreign: Sequence[Document] = ()
+    """The objects of other resources. A value may reach them, but need not."""
 
     def lost_values(self) -> list[Difference]:
         """Return a difference for each field whose value has not arrived everywhere. `expected` names a witness."""
@@ -66,7 +69,7 @@ class FollowedValues:
         ]
 
     def _is_judged(self, path: Path) -> bool:
-        name = path[-1]
+        name = _usual_name(path)
         may_be_hidden = self.has_hidden_changes and name in (*_OF_METADATA, "env")
         is_overridden = any(
             other != path and other[-1].lower().endswith(name.lower())
@@ -79,7 +82,7 @@ class FollowedValues:
 
     def _losses(self, path: Path) -> Iterator[tuple[str, Path]]:
         """Yield how a value is lost, each time with the field that shows that its component is switched on."""
-        values, name = self._values[path], path[-1]
+        values, name = self._values[path], _usual_name(path)
         reached, workloads = self._objects_with(values), self._workloads_with(values)
         if not reached:
             yield from self._total_loss(path)
@@ -89,17 +92,17 @@ class FollowedValues:
             if name in _OF_PODS or re.search(r"\bpods?\b", self._description(path), re.IGNORECASE):
                 yield f"reaches {owners[0]}, but not its pods", ()
         elif workloads and name in _NEEDED_BY_EACH_POD and len(path) == 2 and self._is_only_field_of_its_name(name):
-            for other in (each for each in self._in_pods if each not in workloads):
+            for other in (each for each in self._own_workloads if each not in workloads):
                 yield f"reaches the pods of {workloads[0]}, but not those of {other}", ()
 
     def _total_loss(self, path: Path) -> Iterator[tuple[str, Path]]:
-        name = path[-1]
-        if len(path) == 2 and self.is_finished and (self.objects if name in _OF_METADATA else self._in_pods):
+        name = _usual_name(path)
+        if len(path) == 2 and self.is_finished and (self._own_objects if name in _OF_METADATA else self._own_workloads):
             yield "reaches no object", ()
         for other in (each for each in self._values if each[:-1] == path[:-1]):
             # A block can describe a sidecar, and also pods that start later, such as those of backups.
             witnesses = _OF_PODS if name in _OF_PODS else (*_OF_PODS, *_OF_METADATA)
-            if name in _OF_CONTAINERS or other[-1] in witnesses:
+            if name in _OF_CONTAINERS or _usual_name(other) in witnesses:
                 find = self._objects_with if name in _OF_METADATA else self._workloads_with
                 for each in find(self._values[other]):
                     yield f"reaches no object, although `{'.'.join(other)}` reaches {each}", other
@@ -113,7 +116,7 @@ class FollowedValues:
 
     def _ignored_zeros(self) -> Iterator[tuple[str, str, str]]:
         """Yield `replicas` if it is 0, and the only workload has pods. Programs often take 0 for unset."""
-        replicas = [value_at(each, ("spec", "replicas")) for each in self.objects if each["kind"] in _SCALED_KINDS]
+        replicas = [value_at(each, ("spec", "replicas")) for each in self._own_objects if each["kind"] in _SCALED_KINDS]
         if "spec.replicas=0" in self.changes and len(replicas) == 1 and replicas[0]:
             yield "spec.replicas", "", f"is 0, but its workload gets {replicas[0]}"
 
@@ -128,6 +131,14 @@ class FollowedValues:
 
     def _is_only_field_of_its_name(self, name: str) -> bool:
         return sum(each[-1].lower().endswith(name.lower()) for each in _field_paths(self.schema, ())) == 1
+
+    @cached_property
+    def _own_objects(self) -> list[Document]:
+        return [each for each in self.objects if each not in self.foreign]
+
+    @cached_property
+    def _own_workloads(self) -> list[str]:
+        return [name for name in self._in_pods if name in map(_name_of, self._own_objects)]
 
     @cached_property
     def _values(self) -> dict[Path, set[str]]:
@@ -161,7 +172,13 @@ def _most_important(lost: Sequence[Path]) -> Iterator[Path]:
     """Yield the lost fields. Of a block with many, yield only one."""
     for block in dict.fromkeys(path[:-1] for path in lost):
         own = [path for path in lost if path[:-1] == block]
-        yield from own if len(own) <= _LOSSES_MAX else [min(own, key=lambda path: _JUDGED.index(path[-1]))]
+        yield from own if len(own) <= _LOSSES_MAX else [min(own, key=lambda path: _JUDGED.index(_usual_name(path)))]
+
+
+def _usual_name(path: Path) -> str:
+    """Return the name that Kubernetes has for a field, without a prefix such as `extra`."""
+    name = re.sub(r"^(?:extra|additional|common)([A-Z])", lambda match: match[1].lower(), path[-1])
+    return "env" if name in ("envs", "envVars") else name
 
 
 def _name_of(document: Document) -> str:

@@ -13,7 +13,7 @@ from itertools import groupby, zip_longest
 from typing import Any, NamedTuple
 
 from minik8s.sweep.disturbances.invented_values import invented_name
-from minik8s.sweep.disturbances.kubernetes_values import kubernetes_value, lookalike_value
+from minik8s.sweep.disturbances.kubernetes_values import claim_value, kubernetes_value, lookalike_value
 from minik8s.sweep.disturbances.scalar_values import (
     guessed_string,
     limit_values,
@@ -53,7 +53,7 @@ _CHANGES_MAX = {_Purpose.PODS: 48, _Purpose.FEATURES: 16, _Purpose.RISKY: 8}
 _CHANGES_USUAL_MAX = 32
 _UNSET_DEPTH_MAX = 3
 """How many blocks that are not set may lie above a field."""
-_OPTIONS_MAX = 4
+_OPTIONS_MAX, _LABEL_MAX = 4, 63
 _SWITCH = re.compile(r"enabled?|create|deploy|install")
 _LEFT_ALONE = re.compile(
     r"pause|suspend|hibernat|unmanaged|^managed$|managementstate|dryrun|skip|ignore|stop|shutdown|maintenance|"
@@ -190,6 +190,7 @@ class _SchemaWalk:
             if isinstance(first.get("name"), str) and not {"port", "containerPort", "mountPath"} & first.keys():
                 second = first | {"name": invented_name(field.path)}
                 self._add(_Purpose.LIMITS, format_addition(field.path, [second]), 1)
+                self._add_other_items(field, first, second)
         elif not field.value:
             first, second = (_required_value((*field.path, each), field.schema.get("items") or {}) for each in "01")
             items = format_addition(field.path, [first] if first == second else [first, second])
@@ -198,6 +199,18 @@ class _SchemaWalk:
             if first and isinstance(first, dict) and field.unset_depth < _UNSET_DEPTH_MAX:
                 self.prerequisites.append(items)
                 self.visit_block(field.child("0", first)._replace(unset_depth=_UNSET_DEPTH_MAX - 1, is_optional=True))
+
+    def _add_other_items(self, field: _Field, first: Document, second: Document) -> None:
+        """Add an item without the optional blocks of the first one, and an item with a name as long as a label."""
+        schema = field.schema.get("items") or {}
+        optional = {name for name, part in first.items() if isinstance(part, dict)} - {*schema.get("required", ())}
+        if optional:
+            bare = {name: part for name, part in second.items() if name not in optional}
+            self._add(_Purpose.BARE_BLOCKS, format_addition(field.path, [bare]), 1)
+        length = min(field_schema(schema, ["name"]).get("maxLength", _LABEL_MAX), _LABEL_MAX)
+        if length > len(second["name"]):
+            long = first | {"name": f"{second['name']}-".ljust(length, "x")}
+            self._add(_Purpose.LIMITS, format_addition(field.path, [long]), 2)
 
     def _visit_boolean(self, field: _Field) -> None:
         effective = field.schema.get("default") if field.value is None else field.value
@@ -243,6 +256,8 @@ def _required_value(path: Path, schema: Document) -> Any:
         return schema["default"]
     if (known := reference_value(path, schema)) is not None:
         return known
+    if claim := claim_value(schema):
+        return claim
     if schema.get("type") == "object":
         properties = schema.get("properties") or {}
         is_item = path[-1].isdecimal()

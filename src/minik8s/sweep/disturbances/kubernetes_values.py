@@ -49,6 +49,15 @@ def lookalike_value(path: Path, schema: Document) -> Any:
     return entries if known and known.value is _string_map else None
 
 
+def claim_value(schema: Document) -> Document | None:
+    """Return the fields that a claim or its spec needs, although no schema requires them; None for other types."""
+    properties = schema.get("properties") or {}
+    if properties.keys() >= {"accessModes", "resources", "volumeMode"}:
+        return {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "2Gi"}}}
+    is_whole = "spec" in properties and "metadata" in properties and not schema.get("required")
+    return {"spec": spec} if is_whole and (spec := claim_value(properties["spec"])) else None
+
+
 def _is_string_map(schema: Document) -> bool:
     """Whether a schema describes a map of strings."""
     return isinstance(values := schema.get("additionalProperties"), dict) and values.get("type") == "string"

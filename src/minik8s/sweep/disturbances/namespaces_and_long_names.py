@@ -169,14 +169,13 @@ class LongResourceNameInjection(ExternalChangeInjection):
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
-        # Several may refer to each other by name.
-        if len(undisturbed.primary_objects) == 1 and undisturbed.created_objects:
+        if undisturbed.renamable_resource and undisturbed.created_objects:
             yield Disturbance("long-name")
 
     def run_step(self, phase: int, step: Callable[[], None]) -> None:
         self.is_over, undisturbed = True, self.run.undisturbed
         for each in undisturbed.manifest_objects:
-            if each not in undisturbed.primary_objects:
+            if each is not undisturbed.renamable_resource:
                 with suppress(RequestDeniedByCluster):  # It may exist in the base state.
                     self.run.client.create(each)
         self.mark_disturbed()

@@ -24,6 +24,7 @@ _ALWAYS_A_BUG = re.compile(
     r'cannot unmarshal (bool|number) into .* of type string|" cannot \w+ resource|attempting to grant'
 )
 """No spec excuses a string that has lost its quotes, or a request that the program's roles do not allow."""
+_TOO_LONG = "must be no more than 63"
 _EMPTY_VALUE = re.compile(r'Required value|Invalid value: (""|0|null|"null"|\[\]|\{\})|must specify|must be specified')
 _COMMON_WORDS = ("name", "spec", "enabled", "create", "value")
 _FIXED_NAME = re.compile(
@@ -116,6 +117,11 @@ def is_due_to_spec(refusal: Difference, changes: Sequence[str], resource: Docume
     is_zero = any(each.endswith("=0") for each in changes) and re.search(r"\b0\b", reason)
     is_incomplete = _EMPTY_VALUE.search(reason) and any(_has_gaps(each, resource, schema) for each in changes)
     return bool(changes_named_in(reason, changes) or is_zero or is_incomplete)
+
+
+def is_too_long(refusal: Difference) -> bool:
+    """Whether the program has made a name too long. No generated name is longer than a label may be."""
+    return _TOO_LONG in refusal.actual
 
 
 def _has_gaps(change: str, resource: Document, schema: Document) -> bool:

@@ -16,7 +16,7 @@ from minik8s.sweep.observation.comparable_objects import (
     object_id,
     values_in_most_runs,
 )
-from minik8s.sweep.observation.end_state_problems import custom_resources, is_ready
+from minik8s.sweep.observation.end_state_problems import custom_resources, is_custom_resource, is_ready
 from minik8s.sweep.observation.outcomes import RunOutcome
 from minik8s.sweep.setup.scenario import has_created_object
 
@@ -57,6 +57,15 @@ class UndisturbedRuns:
         return custom_resources(self.manifest_objects) or [
             each for each in self.manifest_objects if each["kind"] != "Namespace"
         ]
+
+    @cached_property
+    def renamable_resource(self) -> Document | None:
+        """The first of these objects, unless there are several and they may find each other by its name."""
+        if not self.primary_objects:
+            return None
+        first, *others = self.primary_objects
+        is_named = first["metadata"].get("name", "") in str(others)
+        return None if others and (is_named or not is_custom_resource(first)) else first
 
     @cached_property
     def requests(self) -> list[LoggedRequest]:

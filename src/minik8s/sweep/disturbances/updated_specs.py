@@ -37,6 +37,7 @@ from minik8s.sweep.disturbances.spec_problems import (
     allowed_changes,
     is_due_to_spec,
     is_fixed_at_creation,
+    is_too_long,
     may_break_references,
     refused_objects,
     rejections,
@@ -55,8 +56,10 @@ from minik8s.sweep.disturbances.update_differences import (
 from minik8s.sweep.observation.comparable_objects import Document, ObjectId, State, comparable_state, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, is_harmful
+from minik8s.sweep.observation.end_state_problems import custom_resources
 from minik8s.sweep.observation.failures import error_lines
 from minik8s.sweep.observation.outcomes import StateAfterStep
+from minik8s.sweep.observation.readiness_claims import dependents
 from minik8s.sweep.observation.stuck_workloads import stuck_objects
 from minik8s.testing.cluster_handle import KubectlError
 from minik8s.why.conditions import phase_of
@@ -302,6 +305,8 @@ class UpdatedSpec(ExternalChangeInjection):
     def _is_due_to_spec(self, refusal: Difference) -> bool:
         """A creation has worked with both specs of an update. So neither of them excuses a refusal then."""
         outcome = self.run.outcome
+        if is_too_long(refusal):  # As with a long name of the resource, the programs must work or report it.
+            return bool(self.new_failure_status_or_warning(self.run.state_after_step()))
         return not outcome.spec_updates and is_due_to_spec(
             refusal, outcome.spec_changes, self._changed_sample, self._schema
         )
@@ -333,6 +338,12 @@ class UpdatedSpec(ExternalChangeInjection):
             undisturbed.names,
             has_hidden_changes=any(each.object.kind == "Secret" for each in self._comparable(self.run.differences())),
             is_finished=undisturbed.is_finished,
+            foreign=[
+                each
+                for other in custom_resources(documents)
+                if other is not resource
+                for each in dependents(other, documents)
+            ],
         )
         is_checked = undisturbed.is_finished and not any(map(may_break_references, changes))
         broken = new_broken_references(documents, undisturbed.usual_documents, undisturbed.names, resource.get("spec"))

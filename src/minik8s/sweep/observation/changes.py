@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import lru_cache
 from http import HTTPStatus
 from itertools import dropwhile
+from math import inf
 from pathlib import Path
 from time import monotonic
 from typing import Any
@@ -110,6 +111,8 @@ class ChangedObjects:
         self._watch, self._base, self._is_ignored = watch, base, is_ignored
         self._first = self._seen = len(watch.changes)
         self._current: dict[str, bytes] = {}
+        self.last_ignored_s = -inf
+        """When the last change was seen that `new_changes` has left out."""
         self._decode = lru_cache(_DECODED_OBJECTS)(msgspec.json.decode)
 
     def new_changes(self) -> list[StoreChange]:
@@ -122,6 +125,8 @@ class ChangedObjects:
         for change in (each for each in found if self._is_compared(each.key)):
             if not self._is_ignored(self._current.get(change.key, self._base.get(change.key, b"")), change.value):
                 compared.append(change)
+            else:
+                self.last_ignored_s = change.at_s
             self._current[change.key] = change.value
         return compared
 

@@ -101,6 +101,8 @@ def _flatten_fields(
     elif isinstance(value, list) and value:
         if _UNORDERED.fullmatch(path) and all(isinstance(each, dict) and each.keys() & _RULE_KEYS for each in value):
             value = sorted(value, key=lambda each: json.dumps(each, sort_keys=True))
+        if path.startswith("status."):  # `lasting_mistakes` reports repeated items. Their number depends on the timing.
+            value = [alike[0] for alike in equal_named_items(value)]
         for name, part in list_items_by_merge_key(value):
             if path.lower().endswith("conditions") and isinstance(part, dict) and "status" in part:
                 # Programs often write a condition only when it is true for the first time.
@@ -108,6 +110,16 @@ def _flatten_fields(
             yield from _flatten_fields(kind, part, f"{path}[{comparable_key(path, name)}]", comparable_key)
     elif not _is_time(path, value) and value not in ({}, [], None, ""):
         yield path, json.dumps(value, ensure_ascii=False)
+
+
+def equal_named_items(items: list[Any]) -> list[list[Any]]:
+    """Group the items of a list that have a name or a type, and are equal except for times. Others stay alone."""
+    groups: dict[Hashable, list[Any]] = defaultdict(list)
+    for number, item in enumerate(items):
+        is_named = isinstance(item, dict) and item.keys() & {"name", "type"}
+        fields = {name: part for name, part in item.items() if not _is_time(name, part)} if is_named else number
+        groups[str(fields)].append(item)
+    return [*groups.values()]
 
 
 def _is_time(path: str, value: Any) -> bool:

@@ -23,6 +23,7 @@ REMARKS = (
 )
 """The kinds of differences that a program may intend. They are shown, and do not fail a sweep."""
 _ORDER = tuple(DifferenceKind)
+_KINDS_IN_ID = {DifferenceKind.CREATED: DifferenceKind.EXTRA, DifferenceKind.NEEDS: DifferenceKind.ERRORS}
 _WITH_PATH_IN_ID = (
     DifferenceKind.CHANGED,
     DifferenceKind.REFUSED,
@@ -31,8 +32,15 @@ _WITH_PATH_IN_ID = (
     DifferenceKind.UNTRUE,
     DifferenceKind.DANGLING,
     DifferenceKind.DROPPED,
+    DifferenceKind.REPEATED,
 )
-_OF_FIELDS = (DifferenceKind.CHANGED, DifferenceKind.OUTDATED, DifferenceKind.REWRITTEN, DifferenceKind.DROPPED)
+_OF_FIELDS = (
+    DifferenceKind.CHANGED,
+    DifferenceKind.OUTDATED,
+    DifferenceKind.REWRITTEN,
+    DifferenceKind.DROPPED,
+    DifferenceKind.REPEATED,
+)
 _OF_HELM_REVISIONS = (DifferenceKind.EXTRA, DifferenceKind.CREATED, DifferenceKind.CHANGED)
 _DERIVED = frozenset({"Pod", "ReplicaSet", "Job"})
 """Kinds that other objects usually create. If their owner is different, too, the owner is named."""
@@ -61,7 +69,7 @@ class Difference(msgspec.Struct, frozen=True):
     @property
     def id(self) -> str:
         """The name by which users accept it, such as `missing:Secret:web`. It has no namespace, and no value."""
-        kind = DifferenceKind.EXTRA if self.kind == DifferenceKind.CREATED else self.kind
+        kind = _KINDS_IN_ID.get(self.kind, self.kind)
         if not self.object.kind:
             exit_code = [self.actual] if kind in (DifferenceKind.CRASHED, DifferenceKind.CRASHING) else []
             return ":".join([kind, *exit_code, *([error_signature(self.error)] if self.error else [])])

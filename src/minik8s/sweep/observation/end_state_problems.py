@@ -11,19 +11,21 @@ from minik8s.api.kinds import ALL
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, ObjectId, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, Exemptions
-from minik8s.sweep.observation.failures import message_of_json_log_line
+from minik8s.sweep.observation.failures import is_passed_to_pod, message_of_json_log_line
 from minik8s.sweep.observation.finding_ids import error_signature
 from minik8s.sweep.observation.outcomes import RunOutcome, StateAfterStep
 from minik8s.why.conditions import conditions_of, overall_readiness, phase_of, readiness
 
-UNFINISHED = (DifferenceKind.WAITING, DifferenceKind.UNREADY, DifferenceKind.READ_ONLY)
+UNFINISHED = (DifferenceKind.WAITING, DifferenceKind.NEEDS, DifferenceKind.UNREADY, DifferenceKind.READ_ONLY)
 """The kinds of problems that may be due to the test itself. They limit a sweep, and are no findings."""
 _BUILT_IN_GROUPS = frozenset(kind.group for kind in ALL.values())
 _NO_ANSWER = re.compile(
     r"dial tcp|connection (refused|reset)|no such host|no route to host|unreachable|timed? ?out|deadline exceeded|"
-    r"name or service not known|name resolution|unable to upgrade connection",
+    r"name or service not known|name resolution|unable to upgrade connection|cannot connect|could not connect|"
+    r"connection ?error|max retries exceeded|could not translate host|error trying to reach|no endpoints available",
     re.IGNORECASE,
 )
+_UNKNOWN_KIND = re.compile(r"no matches for (kind|\S+, Resource=)")
 
 
 def find_problems_in_run(run: RunOutcome, names: NamePatterns, exemptions: Exemptions) -> list[Difference]:
@@ -62,16 +64,9 @@ def _unfinished_work_problems(end: StateAfterStep, names: NamePatterns, exemptio
     resources = custom_resources(end.documents)
     is_working = bool(resources) and all(overall_readiness(each).is_ready for each in resources)
     if end.errors and not is_working:
-        # In a simulated pod, a command prints nothing. The error that follows from this can be any.
-        kinds = {
-            line: DifferenceKind.WAITING
-            if end.has_simulated_exec or _is_unreachable_pod_error(line, end.documents)
-            else DifferenceKind.ERRORS
-            for line in end.errors
-        }
-        logged = (Difference(kind, end.phase, actual=line, error=line) for line, kind in kinds.items())
+        logged = (Difference(_kind_of_error(line, end), end.phase, actual=line, error=line) for line in end.errors)
         errors = [*{each.id: each for each in logged}.values()]
-        unanswered = [each for each in errors if each.kind == DifferenceKind.WAITING]
+        unanswered = [each for each in errors if each.kind in UNFINISHED]
         return errors if all(map(exemptions.is_exempt, unanswered)) else unanswered
     pods = [
         each for each in end.documents if each["kind"] == "Pod" and each.get("status", {}).get("phase") == "Pending"
@@ -81,6 +76,15 @@ def _unfinished_work_problems(end: StateAfterStep, names: NamePatterns, exemptio
         Difference(DifferenceKind.UNREADY, end.phase, object_id(each, names), actual=status_text(each))
         for each in unready[:1]
     ]
+
+
+def _kind_of_error(line: str, end: StateAfterStep) -> DifferenceKind:
+    # In a simulated pod, a command prints nothing, and no server answers. The error that follows from this can be any.
+    if end.has_simulated_exec or _is_unreachable_pod_error(line, end.documents):
+        return DifferenceKind.WAITING
+    message = message_of_json_log_line(line)
+    is_outside = _NO_ANSWER.search(message) or _UNKNOWN_KIND.search(message)
+    return DifferenceKind.NEEDS if is_outside else DifferenceKind.ERRORS
 
 
 def _unhandled_exceptions(run: RunOutcome, names: NamePatterns) -> list[Difference]:
@@ -103,7 +107,7 @@ def _unhandled_exceptions(run: RunOutcome, names: NamePatterns) -> list[Differen
 
 def _waits_for_pods(problem: Difference) -> bool:
     is_pod_unready = problem.kind == DifferenceKind.UNREADY and problem.object.kind == "Pod"
-    return is_pod_unready or problem.kind == DifferenceKind.WAITING
+    return is_pod_unready or problem.kind in (DifferenceKind.WAITING, DifferenceKind.NEEDS)
 
 
 def stuck_deletions(end: StateAfterStep, names: NamePatterns) -> Iterator[Difference]:
@@ -115,7 +119,7 @@ def stuck_deletions(end: StateAfterStep, names: NamePatterns) -> Iterator[Differ
 
 
 def _refused_requests(end: StateAfterStep, names: NamePatterns) -> Iterator[Difference]:
-    for request in end.refused:
+    for request in (each for each in end.refused if not (end.has_simulated_exec and is_passed_to_pod(each))):
         target = ObjectId((request.resource, request.namespace, names.name_pattern(request.name)))
         yield Difference(
             DifferenceKind.REFUSED, end.phase, target, request.verb, actual=f"{request.code} {request.message}".strip()

@@ -27,6 +27,7 @@ _RETRY_LATE_S = 5.0
 _CONFLICT = "the object has been modified"
 _USUAL_CODES = (0, 404, 409, 410, 429)
 """Working programs get these all the time: they ask whether an object exists, or create it in any case."""
+_FOR_CONTAINERS = ("pods/exec", "pods/proxy", "pods/portforward", "services/proxy")
 _RECENT = 3 / 4
 """A failure goes on if it has occurred in this last part of the time since the last change."""
 
@@ -35,6 +36,11 @@ def is_refused(request: LoggedRequest) -> bool:
     """Whether the cluster has refused a request for a reason that another attempt does not remove."""
     is_usual = request.code in _USUAL_CODES and (request.verb, request.code) != ("create", 404)
     return request.code >= 400 and not (is_usual or request.fault or request.resource == "events")
+
+
+def is_passed_to_pod(request: LoggedRequest) -> bool:
+    """Whether the API server has allowed a request that a container must answer."""
+    return request.resource in _FOR_CONTAINERS and not (400 <= request.code < 500 or request.fault)
 
 
 def error_lines(log: Iterable[str], usual: Iterable[str] = ()) -> list[str]:

@@ -115,7 +115,7 @@ class RunOutcome:
     failure: str = ""
     """The message of a failed assertion of the user's test."""
     has_simulated_exec: bool = False
-    """Whether the programs have run a command in a simulated pod, where it prints nothing."""
+    """Whether the programs have run a command in a simulated pod, or sent it a request. Neither gets a real answer."""
     exceptions: list[str] = field(default_factory=list)
     """The lines with errors of their own code that the programs have printed before such a command."""
     is_inactive: bool = False

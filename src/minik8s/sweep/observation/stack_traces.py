@@ -7,6 +7,7 @@ import json
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from itertools import takewhile
 from typing import NamedTuple
 
 _TRACES_MAX = 20
@@ -27,7 +28,7 @@ _GO_LIBRARY_FUNCTION = re.compile(
 _GO_HEADER_LINES_MAX = 6
 _PYTHON_START = "Traceback (most recent call last):"
 _PYTHON_CHAIN = ("During handling of the above exception", "The above exception was the direct cause")
-_PYTHON_MESSAGE_LINES_MAX = 4
+_PYTHON_MESSAGE_LINES_MAX = 12
 _PYTHON_FRAME = re.compile(r'\s+File "([^"]+\.py)", line (\d+)')
 _PYTHON_PACKAGE = re.compile(r"/(?:site|dist)-packages/([^/.]+)")
 _PYTHON_STANDARD = re.compile(r"/lib(64)?/python[\d.]+/")
@@ -102,9 +103,10 @@ def _go_frames(lines: Sequence[str], start: int) -> Iterator[tuple[str, str]]:
 
 def _python_trace(lines: Sequence[str], start: int) -> StackTrace | None:
     end = next((n for n in range(start + 1, len(lines)) if not lines[n].startswith(" ")), None)
-    if end is None or any(
-        line.startswith(_PYTHON_CHAIN) for line in lines[end + 1 : end + _PYTHON_MESSAGE_LINES_MAX + 2]
-    ):
+    if end is None:
+        return None
+    message = takewhile(lambda line: not line.endswith(_PYTHON_START), lines[end : end + _PYTHON_MESSAGE_LINES_MAX])
+    if any(line.startswith(_PYTHON_CHAIN) for line in message):
         return None  # The program has handled this exception, and has raised another one.
     frames = [f"{each[1]}:{each[2]}" for each in map(_PYTHON_FRAME.match, lines[start + 1 : end]) if each]
     packages = {each: package[1] for each in frames if (package := _PYTHON_PACKAGE.search(each))}

@@ -29,7 +29,7 @@ _OF_EACH_WRITE = ("metadata.resourceVersion", "metadata.generation", _NO_FIELD)
 
 
 def state_fingerprint(change: StoreChange) -> tuple[str, int]:
-    """Return what is equal if an object returns to an earlier state. Times and numbers do not count."""
+    """Return what is equal if an object returns to an earlier state. Times, numbers and repeated items do not count."""
     compared = comparable_fields(msgspec.json.decode(change.value)) if change.value else {}
     return change.key, hash(_NUMBER.sub("0", str(sorted(compared.items()))))
 

@@ -34,9 +34,11 @@ _WITHOUT_COMPARISON = (
     DifferenceKind.UNTRUE,
     DifferenceKind.SILENT,
     DifferenceKind.DROPPED,
+    DifferenceKind.DANGLING,
+    DifferenceKind.REPEATED,
 )
-_NOT_REPEATED = ("--only", "--shard", "--budget", "--accept")
-"""Flags with a value that the command for a single disturbance does not have."""
+_NOT_REPEATED = ("--only", "--shard", "--accept")
+"""Flags with a value that the command for one disturbance lacks. It needs the budget to get past other findings."""
 
 
 def format_report(result: SweepResult, command: Sequence[str] = ()) -> str:
@@ -45,6 +47,7 @@ def format_report(result: SweepResult, command: Sequence[str] = ()) -> str:
     remarks = [each for each in result.harmless if main_difference(each.differences).kind in REMARKS]
     sections = [
         list_with_heading("An undisturbed run ends in this way:", result.undisturbed),
+        list_with_heading("To get past obstacles of the undisturbed runs, the sweep went on", result.workarounds),
         *([each] for each in findings),
         _suspicion_lines(result.suspicions, command),
         list_with_heading("Remarks on what may be intended:", [*map(_finding_headline, remarks)]),

@@ -23,7 +23,7 @@ from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.changes import ChangedObjects, RequestLogReader, StoreChange, resource_of
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns
 from minik8s.sweep.observation.differences import Difference, is_harmful
-from minik8s.sweep.observation.failures import RepeatedFailures, error_lines, is_error_of_own_code
+from minik8s.sweep.observation.failures import RepeatedFailures, error_lines, is_error_of_own_code, is_passed_to_pod
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome, StateAfterStep, write_loop_differences
 from minik8s.sweep.observation.secret_redaction import SharedSecretRedactor
 from minik8s.sweep.observation.stack_traces import find_stack_traces
@@ -44,7 +44,7 @@ from minik8s.testing.fault_injection import FaultInjection
 _POLL_EVERY_S = 0.1
 _EXECUTED_S = 3.0
 """How long a killed program's last write may take until the store has it."""
-_PROBED_S = 30.0
+_PROBED_S, _LOOP_PAUSE_S = 30.0, 2.0
 _LOG_LINES = 40
 _TRACED_LINES = 5000
 """Stack traces are searched in this many last lines of a run."""
@@ -322,13 +322,18 @@ class ScenarioRun:
             self._environment.passed_s(),
             changes,
             is_synced=is_synced,
-            is_busy=not is_synced and self._programs.is_busy(),  # The sample before this one has measured it.
+            # The sample before a synced one has measured it.
+            is_busy=not is_synced and self._programs.is_busy() and not self._is_in_ignored_loop(),
             is_starting=self._missing is not None,
             is_disturbed=is_disturbed,
             has_script=self._is_script_running(),
             exits=len(self._programs.exit_codes),
             hits=self._hit_count() if self._programs.exit_codes else 0,
         )
+
+    def _is_in_ignored_loop(self) -> bool:
+        """Whether the programs use their CPU for changes that may go on for ever."""
+        return self._programs.are_running and monotonic() - self._objects.last_ignored_s < _LOOP_PAUSE_S
 
     def _is_script_running(self) -> bool:
         """Whether a script has yet to end. It may be idle between two of its steps."""
@@ -346,7 +351,7 @@ class ScenarioRun:
         new = self._objects.with_locks_as_leases(self._environment.requests.new_requests())
         self.requests += new
         if self.cluster.record.engine == "fake":
-            self.outcome.has_simulated_exec |= any(one.resource == "pods/exec" and one.code < 400 for one in new)
+            self.outcome.has_simulated_exec |= any(map(is_passed_to_pod, new))
         if any(each.verb == "watch" for each in new):
             self.outcome.is_inactive = False
         if self._missing is not None and self.requests:

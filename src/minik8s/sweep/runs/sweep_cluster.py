@@ -3,6 +3,7 @@
 import http.client
 import threading
 from contextlib import ExitStack, closing, suppress
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Self
 
@@ -14,6 +15,7 @@ from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.cluster.directory.certificates import ADMINISTRATOR, ClusterCertificates
 from minik8s.cluster.processes.supervisor_state import read_state
+from minik8s.install import apply_objects
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.object_client import ObjectClient
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
@@ -36,6 +38,15 @@ from minik8s.sweep.setup.scenario import Scenario
 _REQUEST_S = 30.0
 
 
+@dataclass
+class BaseStateAdditions:
+    """What a sweep adds to all of its clusters after they have started. It does so only between runs."""
+
+    objects: list[Document] = field(default_factory=list)
+    ignored: list[str] = field(default_factory=list)
+    """Further patterns for `Exemptions.ignored`."""
+
+
 class SweepCluster:
     """Runs a scenario in its own cluster, which it returns to the same base state after each run."""
 
@@ -47,15 +58,20 @@ class SweepCluster:
         cancelled: threading.Event,
         secrets: SharedSecretRedactor,
         exemptions: Exemptions | None = None,
+        additions: BaseStateAdditions | None = None,
     ) -> None:
         """Prepare runs of a scenario. `mark`: see `exit_guard.kill_at_exit`. Setting `cancelled` cancels runs."""
         self._scenario, self._new_cluster, self._mark, self._cancelled = scenario, new_cluster, mark, cancelled
         self._secrets, self._stack = secrets, ExitStack()
-        self._is_ignored = partial(is_ignored_change, exemptions=exemptions or Exemptions())
+        self._ignored = exemptions.ignored if exemptions else ()
+        self._additions = additions or BaseStateAdditions()
 
     def __enter__(self) -> Self:
         with ExitStack() as stack:
             self._cluster = cluster = stack.enter_context(self._new_cluster())
+            self._added = [*self._additions.objects]
+            if self._added:
+                apply_objects.apply(cluster, self._added, self._scenario.namespace)
             self._certificates = ClusterCertificates(cluster.record, cluster.directory / "pki")
             self._watch = stack.enter_context(watch_store(cluster.record, cluster.directory))
             self._api = stack.enter_context(
@@ -101,10 +117,14 @@ class SweepCluster:
 
         Brief runs use the programs of the run before, if that ended as expected. All others start them.
         """
+        if self._added != self._additions.objects:  # They must be in the base state, to which each run returns.
+            self._stack.close()
+            self.__enter__()
         if not timeouts.is_brief or (disturbance and disturbance.moment.is_at_start):
             self._programs.stop()
         self._programs.exit_codes, self._programs.failed, self._programs.events = [], frozenset(), []
-        objects = ChangedObjects(self._watch, self._base, self._is_ignored)
+        exemptions = Exemptions([*self._ignored, *self._additions.ignored])
+        objects = ChangedObjects(self._watch, self._base, partial(is_ignored_change, exemptions=exemptions))
         if not self._programs.are_running:
             self._leases.delete()
         run = ScenarioRun(self._environment, objects, timeouts, baseline, self._secrets, undisturbed)
@@ -118,7 +138,9 @@ class SweepCluster:
             if is_failure and self._scenario.on_unexpected:
                 self._scenario.on_unexpected(self._cluster, disturbance, outcome, outcome.lasted_s)
             is_harmed = outcome.failure or outcome.unsettled_changes or any(map(is_harmful, differences))
-            is_usual = not is_harmed and len(outcome.phases) > len(outcome.steps)
+            # Programs need no new start if the cluster has refused a generated spec, so that they have done nothing.
+            has_acted = not outcome.obstacle or bool(outcome.changes or outcome.exit_codes)
+            is_usual = not is_harmed and (len(outcome.phases) > len(outcome.steps) or not has_acted)
             return outcome
         finally:
             if not is_usual or (disturbance and disturbance.distorts_watches):

@@ -105,7 +105,9 @@ def started_operators(
         while True:
             failure, variables = None, scenario.environment | {VARIABLE: mark}
             try:
-                operators = running.enter_context(run_operators(cluster, installation, variables, report))
+                operators = running.enter_context(
+                    run_operators(cluster, installation, variables, report, needs_probes=False)
+                )
                 kinds = kinds_defined_by_crds(stand_ins.values())
                 started = StartedOperators(operators, ChangedObjects(watch, {}), requests, kinds)
                 _wait_until_idle(started)

@@ -26,6 +26,8 @@ _RESTART_S, _RESTART_MAX_S = 0.25, 5.0
 _CPU_SAMPLES = 4
 _BUSY = 0.4
 """Programs that use more of a CPU during `_CPU_SAMPLES` calls of `ProgramSupervisor.is_busy` are busy."""
+_LOST_LEASE = re.compile(r"leader ?election lost|lost (the )?lease|leadership lost|lost leadership", re.IGNORECASE)
+_LOST_LEASES_MAX = 2
 
 
 class ProgramUnderTest:
@@ -199,10 +201,11 @@ class ProgramSupervisor:
         """Start programs again that have failed, each time after a longer pause."""
         for number, program in enumerate(self.programs):
             if program.has_ended() and program.exit_codes[-1]:  # A script ends with 0 when it is complete.
-                self.exit_codes += program.exit_codes[-1:]
-                self.failed |= {number}
                 text = f"the program ended with the exit code {program.exit_codes[-1]}"
                 self.events.append(ProgramEvent(time(), "exit", text, program.last_error()))
+                if not _is_excused(self.events):
+                    self.exit_codes += program.exit_codes[-1:]
+                    self.failed |= {number}
                 self._due[number] = monotonic() + min(_RESTART_S * 2 ** len(self.exit_codes), _RESTART_MAX_S)
             if monotonic() >= self._due.get(number, inf):
                 del self._due[number]
@@ -247,3 +250,9 @@ def cpu_utilization(used_s: float, waited_s: float, passed_s: float) -> float:
     On a busy machine, a program that runs now and then waits for a CPU each time, and yet is idle.
     """
     return used_s / max(passed_s - waited_s, used_s, 1e-9)
+
+
+def _is_excused(events: Sequence[ProgramEvent]) -> bool:
+    """Whether the last event is the exit of a leader that could not renew its Lease in time, as on a busy machine."""
+    losses = [each for each in events if _LOST_LEASE.search(each.error)]
+    return events[-1] in losses[:_LOST_LEASES_MAX]

@@ -3,8 +3,9 @@
 Only then is it known which kinds the operator defines itself, what its webhooks accept, and which namespace it watches.
 """
 
+import json
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from enum import IntEnum
 from http import HTTPStatus
 from pathlib import Path
@@ -13,17 +14,32 @@ from time import monotonic, sleep
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.install import apply_objects
 from minik8s.install.errors import InstallError
-from minik8s.install.manifest_lookup import Document, api_group_of, is_built_in, namespace_and_name
+from minik8s.install.manifest_lookup import (
+    CRD,
+    Document,
+    api_group_of,
+    is_built_in,
+    kinds_defined_by_crds,
+    namespace_and_name,
+)
 from minik8s.install.sample_candidates import SampleCandidate, sample_candidates
-from minik8s.install.samples import GroupKind
+from minik8s.install.sample_repair import least_samples, repaired
+from minik8s.install.samples import GroupKind, Sample
+from minik8s.sweep.observation.end_state_problems import is_ready
+from minik8s.sweep.observation.failures import error_lines, is_routine_error
 from minik8s.sweep.setup.clusters import new_cluster
 from minik8s.sweep.setup.preparation import StartedOperators, install_manifests, kubectl_message, started_operators
 from minik8s.sweep.setup.scenario import Scenario, has_created_object, has_own_network, namespace_flags
 from minik8s.testing.cluster_handle import ClusterHandle, KubectlError
 
 _POLL_EVERY_S, _SILENT_S, _REACTION_S, _TRIAL_S = 0.1, 2.0, 8.0, 25.0
+_OTHER_KINDS_MAX = 2
 _WORKLOADS = ("pods", "deployments", "statefulsets", "daemonsets", "jobs", "cronjobs")
 _ROUTINE = ("events", "leases", "kopfpeerings", "clusterkopfpeerings")
+
+
+class OperatorStartError(InstallError):
+    """The cluster refuses the operator's manifests, or the program does not start with them."""
 
 
 class Reaction(IntEnum):
@@ -35,41 +51,62 @@ class Reaction(IntEnum):
     CREATES_PODS = 3
 
 
-def choose_sample(scenario: Scenario, root: Path) -> SampleCandidate:
-    """Return the first sample for which the operator creates pods, or else the best one. Raises InstallError."""
+def choose_sample(scenario: Scenario, root: Path, *, has_other_kinds: bool = False) -> SampleCandidate:
+    """Return the first sample for which the operator creates pods, or else the best one. Raises InstallError.
+
+    With `has_other_kinds`, it also has samples of other kinds that work beside it.
+    """
     assert scenario.installation
     documents = scenario.installation.documents
-    with new_cluster(scenario) as cluster:
-        before = _custom_kinds(cluster)
-        install_manifests(cluster, scenario)
-        with started_operators(cluster, scenario, scenario.installation) as started:
-            kinds = _custom_kinds(cluster) - before - started.stand_in_kinds
-            if not kinds:
-                raise started.operators[0].error_with_log_tail(
-                    "creates no CustomResourceDefinition, and its manifests have none: name a manifest with --apply"
-                )
-            if not (candidates := sample_candidates(root, documents, kinds)):
-                raise no_sample_error(kinds)
-            if not (allowed := [each for each in candidates if each.is_example or has_own_network(scenario)]):
-                raise InstallError(
-                    f"the only samples are in files such as {candidates[0].source}. They are not tried, as the program "
-                    "can reach the hosts that they name: choose a manifest with --apply"
-                )
-            return _best_candidate(cluster, scenario, started, allowed)
+    with new_cluster(scenario) as cluster, ExitStack() as stack:
+        before = _definitions(cluster)
+        try:
+            install_manifests(cluster, scenario)
+            started = stack.enter_context(started_operators(cluster, scenario, scenario.installation))
+        except (InstallError, KubectlError) as error:
+            raise OperatorStartError(str(error)) from error
+        definitions = [
+            each for kind, each in _definitions(cluster).items() if kind not in {*before, *started.stand_in_kinds}
+        ]
+        if not definitions:
+            raise started.operators[0].error_with_log_tail(
+                "creates no CustomResourceDefinition, and its manifests have none: name a manifest with --apply"
+            )
+        candidates = sample_candidates(root, documents, kinds_defined_by_crds(definitions))
+        allowed = [each for each in candidates if each.is_example or has_own_network(scenario)]
+        if candidates and not allowed:
+            raise InstallError(
+                f"the only samples are in files such as {candidates[0].source}. They are not tried, as the program "
+                "can reach the hosts that they name: choose a manifest with --apply"
+            )
+        best = _best_candidate(cluster, scenario, started, allowed, [*_repaired_candidates(allowed, definitions)])
+        return _with_other_kinds(cluster, scenario, started, best, allowed) if has_other_kinds else best
 
 
-def no_sample_error(kinds: set[GroupKind]) -> InstallError:
-    """Return the error for a repository without a sample of these kinds."""
-    names = ", ".join(sorted(kind for _, kind in kinds)[:5])
-    return InstallError(f"found no sample of {names} in manifests, documents or tests: name one with --apply")
+def _repaired_candidates(
+    candidates: Sequence[SampleCandidate], definitions: Sequence[Document]
+) -> Iterator[SampleCandidate]:
+    """Yield the samples that have needed a repair, and then one from the schema of each kind."""
+    for each in candidates:
+        if (objects := [repaired(one, definitions) for one in each.objects]) != each.objects:
+            yield SampleCandidate(each.source, objects)
+    for definition, sample in zip(definitions, least_samples(definitions), strict=True):
+        yield SampleCandidate(Sample(Path(f"the schema of {definition['metadata']['name']}"), [sample]), [sample])
 
 
 def _best_candidate(
-    cluster: ClusterHandle, scenario: Scenario, started: StartedOperators, candidates: Sequence[SampleCandidate]
+    cluster: ClusterHandle,
+    scenario: Scenario,
+    started: StartedOperators,
+    candidates: Sequence[SampleCandidate],
+    substitutes: Sequence[SampleCandidate],
 ) -> SampleCandidate:
     tried: list[tuple[Reaction, SampleCandidate]] = []
     refusals, deadline_s = [], monotonic() + _TRIAL_S
-    for candidate in [_in_watched_namespace(cluster, scenario, started, each) for each in candidates]:
+    placed = [_in_watched_namespace(cluster, scenario, started, each) for each in (*candidates, *substitutes)]
+    for number, candidate in enumerate(placed):
+        if number == len(candidates) and any(reaction is Reaction.CREATES for reaction, _ in tried):
+            break
         if any(reaction is Reaction.CREATES and _kinds_of(old) == _kinds_of(candidate) for reaction, old in tried):
             continue  # This is probably all that it does for these kinds.
         for variant in _variants(candidate, scenario):
@@ -92,6 +129,71 @@ def _best_candidate(
     if not tried:
         raise InstallError(f"the cluster refuses all samples: name one with --apply. The likeliest is {refusals[0]}")
     return max(tried, key=lambda pair: pair[0])[1]
+
+
+def _with_other_kinds(
+    cluster: ClusterHandle,
+    scenario: Scenario,
+    started: StartedOperators,
+    chosen: SampleCandidate,
+    candidates: Sequence[SampleCandidate],
+) -> SampleCandidate:
+    """Add a sample of each further kind for which the operator creates objects without any failure."""
+    flags, added, deadline_s = namespace_flags(scenario.namespace), 0, monotonic() + _TRIAL_S
+    others = [_in_watched_namespace(cluster, scenario, started, each) for each in candidates]
+    if not any(can_combine(chosen.objects, each.objects) for each in others):
+        return chosen
+    try:
+        cluster.kubectl("apply", *flags, "-f", "-", stdin=apply_objects.kubectl_input(chosen.objects))
+    except KubectlError:
+        return chosen
+    _watch_reaction(started, _SILENT_S, until_idle=True)
+    for other in others:
+        if added < _OTHER_KINDS_MAX and monotonic() < deadline_s and can_combine(chosen.objects, other.objects):
+            new = [each for each in other.objects if _identity(each) not in map(_identity, chosen.objects)]
+            if _works(cluster, flags, started, new):
+                scenario.report(f"{other.source} is applied, too, as it has another kind")
+                chosen, added = SampleCandidate(chosen.source, [*chosen.objects, *new]), added + 1
+            else:
+                _remove_objects(cluster, flags, [each for each in new if each["kind"] != "Namespace"])
+                _watch_reaction(started, _SILENT_S / 2, until_idle=True)
+    return chosen
+
+
+def can_combine(chosen: Sequence[Document], other: Sequence[Document]) -> bool:
+    """Whether a sample only adds custom resources of new kinds. With equal names, their objects might collide. Pure."""
+    own = [each for each in chosen if not is_built_in(each)]
+    new = [each for each in other if not is_built_in(each) and _identity(each) not in map(_identity, own)]
+    return bool(new) and not any(
+        kind == old_kind or name == old_name
+        for kind, name in map(_identity, new)
+        for old_kind, old_name in map(_identity, own)
+    )
+
+
+def _identity(document: Document) -> tuple[str, str]:
+    return document["kind"], document["metadata"].get("name", "")
+
+
+def _works(
+    cluster: ClusterHandle, flags: Sequence[str], started: StartedOperators, objects: Sequence[Document]
+) -> bool:
+    """Apply objects. Returns whether the operator creates others for them, logs no new error, and completes them."""
+
+    def log() -> list[str]:
+        return [line for each in started.operators for line in each.log.read_text(errors="replace").splitlines()]
+
+    earlier, text = log(), apply_objects.kubectl_input(objects)
+    started.new_requests()
+    try:
+        cluster.kubectl("apply", *flags, "-f", "-", stdin=text)
+        reaction = _watch_reaction(started, _SILENT_S, until_idle=True)
+        stored = json.loads(cluster.kubectl("get", *flags, "--output=json", "-f", "-", stdin=text))
+    except KubectlError:
+        return False
+    has_errors = not all(map(is_routine_error, error_lines(log(), earlier)))
+    is_unready = any(is_ready(each) is False for each in stored.get("items", [stored]))
+    return reaction >= Reaction.CREATES and not (has_errors or is_unready)
 
 
 def _kinds_of(candidate: SampleCandidate) -> set[str]:
@@ -141,10 +243,12 @@ def _try_objects(
     return reaction
 
 
-def _watch_reaction(started: StartedOperators, silent_s: float) -> Reaction:
-    """Return the most that the operator does until it creates pods, or has been idle for some time."""
+def _watch_reaction(started: StartedOperators, silent_s: float, *, until_idle: bool = False) -> Reaction:
+    """Return the most that the operator does until it has been idle for some time, or earlier if it creates pods."""
     reaction, begun_s, active_s = Reaction.NONE, monotonic(), monotonic()
-    while reaction is not Reaction.CREATES_PODS and monotonic() < min(active_s + silent_s, begun_s + _REACTION_S):
+    while monotonic() < min(active_s + silent_s, begun_s + _REACTION_S):
+        if reaction is Reaction.CREATES_PODS and not until_idle:
+            break
         sleep(_POLL_EVERY_S)
         requests = [each for each in started.new_requests() if each.resource not in _ROUTINE]
         reaction = max([reaction, *map(_reaction_in, requests)])
@@ -170,7 +274,7 @@ def _remove_objects(cluster: ClusterHandle, flags: Sequence[str], objects: Seque
         )
 
 
-def _custom_kinds(cluster: ClusterHandle) -> set[GroupKind]:
+def _definitions(cluster: ClusterHandle) -> dict[GroupKind, Document]:
     path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
-    specs = (each["spec"] for each in apply_objects.admin_client(cluster).get(path, apply_objects.REQUEST_S)["items"])
-    return {(spec["group"], spec["names"]["kind"]) for spec in specs}
+    items = apply_objects.admin_client(cluster).get(path, apply_objects.REQUEST_S)["items"]
+    return {(each["spec"]["group"], each["spec"]["names"]["kind"]): each | {"kind": CRD} for each in items}

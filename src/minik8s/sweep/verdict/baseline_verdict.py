@@ -84,6 +84,7 @@ def describe_untried_disturbances(found: Finding, engine: str) -> str:
     if problem.kind == DifferenceKind.READ_ONLY:
         return f"disturbances of its reaction, as {describe_difference(problem)}"
     has_simulated_pods = engine == "fake" and has_pods(found.outcome.phases[problem.phase])
+    has_simulated_pods &= problem.kind != DifferenceKind.NEEDS
     advice = " The pods are simulated, and answer nothing: --engine process runs them." if has_simulated_pods else ""
     is_unscheduled = problem.object.kind == "Pod"
     causes = "".join(f" Cause: {each.removesuffix('.')}." for each in found.causes)

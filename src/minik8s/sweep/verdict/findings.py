@@ -23,6 +23,7 @@ _CLAUSES = {
     DifferenceKind.INACTIVE: "the program does not start its watches again{actual}",
     DifferenceKind.UNHEALTHY: "the program does not recover: {actual}",
     DifferenceKind.UNTRUE: "the status of {object} says {expected} although {actual}",
+    DifferenceKind.NEEDS: "the program needs something that the test cluster does not have: {actual}",
     DifferenceKind.SILENT: "no status, event or log shows the failure",
     DifferenceKind.LOGGED: "only the log shows the failure, and no status or event",
     DifferenceKind.UNHANDLED: "{object} does not become ready, and the program logs an exception: {actual}",
@@ -38,6 +39,7 @@ _CLAUSES = {
     DifferenceKind.REPORTED: "the program does not reach the usual state, and reports this in {object}: {actual}",
     DifferenceKind.DANGLING: "`{path}` of {object} {actual}",
     DifferenceKind.DROPPED: "`{path}` of {object} {actual}",
+    DifferenceKind.REPEATED: "`{path}` of {object} has the same item {actual} times",
     DifferenceKind.INEFFECTIVE: "`{path}` of {object} shows in no other object",
 }
 """The kinds of differences that classes of disturbances find themselves."""

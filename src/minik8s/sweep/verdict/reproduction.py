@@ -18,7 +18,7 @@ from minik8s.sweep.verdict.findings import Finding, build_finding
 _CHANCE_MAX = 0.01
 """A cause is accepted if its repetitions would show the result by chance with less than this probability."""
 _REPETITIONS_MAX = 10
-_PROVEN_AT_ONCE = (DifferenceKind.FORBIDDEN, DifferenceKind.REASSIGNED, DifferenceKind.REVIVED)
+_PROVEN_AT_ONCE = (DifferenceKind.FORBIDDEN, DifferenceKind.REASSIGNED, DifferenceKind.REVIVED, DifferenceKind.INVALID)
 """Kinds of differences that have happened, so that neither a slow run nor a later recovery excuses them."""
 
 Effect = Hashable
@@ -38,6 +38,11 @@ def effect_key(difference: Difference) -> Effect:
         return difference.kind, target
     actual = difference.actual if difference.kind == DifferenceKind.CHANGED else ""
     return difference.kind, difference.phase, target, difference.path, actual
+
+
+def _is_proven_at_once(difference: Difference) -> bool:
+    """A crash in the program's own code has happened, too. A mere exit may be due to a busy machine."""
+    return difference.kind in _PROVEN_AT_ONCE or (difference.kind == DifferenceKind.PANICKED and bool(difference.path))
 
 
 def _group_key(disturbance: Disturbance, effect: Effect) -> tuple[Effect, bool]:
@@ -153,7 +158,7 @@ class ReproductionTracker:
             self._known.add((disturbance, effect))
             group = self._groups.setdefault(_group_key(disturbance, effect), _EffectGroup(self._by_chance[effect]))
             trial = ReproductionTrial(disturbance, effect, differences, outcome)
-            if main_difference(differences).kind in _PROVEN_AT_ONCE and not (group.cause or group.by_chance):
+            if _is_proven_at_once(main_difference(differences)) and not (group.cause or group.by_chance):
                 group.cause = trial
             else:
                 group.trials.append(trial)

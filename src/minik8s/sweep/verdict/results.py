@@ -54,6 +54,8 @@ class SweepResult:
     """A line for each resource with verbs that the programs' roles grant, and that no run has needed."""
     suspicions: list[Finding] = field(default_factory=list)
     """Harm that single runs have shown, and that the sweep had no time to confirm."""
+    workarounds: list[str] = field(default_factory=list)
+    """How the sweep has got past obstacles of the undisturbed runs, such as «with the permission …»."""
 
     @property
     def has_ended_early(self) -> bool:

@@ -1,0 +1,109 @@
+"""A second resource of the same kind lives in the same namespace for a while. The two must not disturb each other."""
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from typing import ClassVar
+
+from minik8s.api.syntax.selectors import label_selector_matches
+from minik8s.sweep.disturbances.disturbance import Disturbance
+from minik8s.sweep.disturbances.injection import ExternalChangeInjection
+from minik8s.sweep.disturbances.namespaces_and_long_names import renamed_copy
+from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
+from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
+from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, object_id
+from minik8s.sweep.observation.difference_kinds import DifferenceKind
+from minik8s.sweep.observation.differences import Difference
+from minik8s.sweep.observation.end_state_problems import custom_resources, is_custom_resource
+from minik8s.sweep.observation.outcomes import StateAfterStep
+from minik8s.sweep.observation.readiness_claims import dependents
+
+_NAME = "second"
+_WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet", "Job", "Pod")
+
+
+class SecondResource(ExternalChangeInjection):
+    """An earlier resource with another name, which is deleted when the scenario's own one is complete."""
+
+    kinds: ClassVar = {"second-resource": "the namespace has a second resource with another name for a while"}
+    group = "user"
+    _shared: Sequence[Difference] = ()
+
+    @classmethod
+    def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
+        resource, usual = undisturbed.renamable_resource, undisturbed.usual_documents
+        if not (resource and is_custom_resource(resource) and resource["metadata"]["namespace"]):
+            return
+        name = resource["metadata"]["name"]
+        stored = (each for each in custom_resources(usual) if each["metadata"]["name"] == name)
+        own = [each for one in stored for each in dependents(one, usual) if each["kind"] in _WORKLOADS]
+        # If the workloads have fixed names, or those of the spec, the program is made for one such resource.
+        if (
+            own
+            and all(name in each["metadata"]["name"] for each in own)
+            and repr(name) not in str(resource.get("spec"))
+        ):
+            yield from map(Disturbance, cls.kinds)
+
+    def run_step(self, phase: int, step: Callable[[], None]) -> None:
+        self.is_over, undisturbed = True, self.run.undisturbed
+        for each in undisturbed.manifest_objects:
+            if each is not undisturbed.renamable_resource:
+                with suppress(RequestDeniedByCluster):  # It may exist in the base state.
+                    self.run.client.create(each)
+        try:
+            self.run.client.create(self._second)
+            self.run.wait_until_settled()
+            if not any(each["kind"] in _WORKLOADS and _NAME in each["metadata"]["name"] for each in self._objects):
+                raise RequestDeniedByCluster("the program creates no workload with its name")
+            self.mark_disturbed()
+            self.run.client.create(undisturbed.primary_objects[0])
+        except RequestDeniedByCluster as error:
+            self.end_run_as_not_injectable(f"a second resource is not possible: {error}")
+
+    def poll(self, now_s: float) -> bool:
+        if not self.run.outcome.obstacle and any("is already allocated" in each.message for each in self.run.requests):
+            self.end_run_as_not_injectable("both resources need the same node port or cluster IP")
+        return False
+
+    def after_first_step(self) -> bool:
+        if not self.hit_count:
+            return False
+        self._shared = [*services_with_foreign_pods(self._objects, self.run.undisturbed.names)]
+        with suppress(RequestDeniedByCluster):
+            self.run.client.delete(self._second)
+        self.run.wait_until_settled()
+        return True
+
+    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
+        # Two resources may not fit on the node, so only the existence of objects counts.
+        missing = [each for each in differences if each.kind == DifferenceKind.MISSING]
+        return super().relevant_differences(end, missing)
+
+    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
+        pods = (each for each in end.documents if each["kind"] == "Pod")
+        if differences and not self._shared and any(each["status"].get("phase") == "Pending" for each in pods):
+            self.end_run_as_not_injectable("the pods of both resources do not run side by side")
+            return []
+        return [*self._shared[:1]] or super().judge_step(end, differences)
+
+    @property
+    def _second(self) -> Document:
+        return renamed_copy(self.run.undisturbed.primary_objects[0], name=_NAME)
+
+    @property
+    def _objects(self) -> list[Document]:
+        return self.run.changed_objects()
+
+
+def services_with_foreign_pods(documents: Sequence[Document], names: NamePatterns) -> Iterator[Difference]:
+    """Yield the Services of the scenario's resource that also select pods of the second one. Pure."""
+    resources = custom_resources(documents)
+    second = [each for one in resources if one["metadata"]["name"] == _NAME for each in dependents(one, documents)]
+    for resource in (each for each in resources if each["metadata"]["name"] != _NAME):
+        for service in (each for each in dependents(resource, documents) if each["kind"] == "Service"):
+            selector = service["spec"].get("selector")
+            is_own = resource["metadata"]["name"] in service["metadata"]["name"] and service not in second
+            pods = (each["metadata"].get("labels") for each in second if each["kind"] == "Pod")
+            if selector and is_own and any(label_selector_matches({"matchLabels": selector}, each) for each in pods):
+                text = "also selects the pods of the other resource"
+                yield Difference(DifferenceKind.DANGLING, 0, object_id(service, names), "spec.selector", actual=text)

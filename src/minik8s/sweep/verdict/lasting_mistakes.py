@@ -1,0 +1,82 @@
+"""Finds what is wrong in the objects of every undisturbed run, although the programs complete their work. Pure.
+
+No comparison shows these mistakes, as the baseline has them, too. They do not hinder the disturbed runs.
+"""
+
+import re
+from collections.abc import Iterator
+
+from minik8s.sweep.disturbances.broken_references import new_broken_references
+from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
+from minik8s.sweep.observation.comparable_objects import equal_named_items, object_id, values_in_most_runs
+from minik8s.sweep.observation.difference_kinds import DifferenceKind
+from minik8s.sweep.observation.differences import Difference, Exemptions
+from minik8s.sweep.observation.end_state_problems import custom_resources, is_custom_resource
+from minik8s.sweep.observation.outcomes import RunOutcome
+from minik8s.sweep.verdict.findings import Finding, last_requests
+
+_WITHOUT_DATA = (
+    *("Deployment", "StatefulSet", "DaemonSet", "CronJob", "Service", "Ingress", "NetworkPolicy"),
+    *("PodDisruptionBudget", "HorizontalPodAutoscaler", "Role", "RoleBinding", "ClusterRole", "ClusterRoleBinding"),
+    *("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration"),
+)
+"""The kinds that a program has no reason to keep. Claims, Secrets, ConfigMaps and Jobs hold data or results."""
+_EQUAL_ITEMS_MAX = 2
+_KEEPS_OBJECTS = re.compile(r"(?i)retain|orphan|keep(?!er|alive)|preserve")
+
+
+def lasting_mistakes(undisturbed: UndisturbedRuns, exemptions: Exemptions | None = None) -> list[Finding]:
+    """Return the repeated items, broken references and objects that outlive their resource, which most runs have."""
+    if not custom_resources(undisturbed.primary_objects):
+        return []
+    runs, exemptions = undisturbed.runs, exemptions or Exemptions()
+    checks = (_repeated_items, _broken_references, _left_objects) if undisturbed.is_finished else (_repeated_items,)
+    of_runs = [
+        {each.id: each for check in checks for each in check(run, undisturbed) if not exemptions.is_ignored(each)}
+        for run in runs
+    ]
+    names = values_in_most_runs(of_runs)
+    left = [name for name in names if name.startswith(DifferenceKind.LEFT)]
+    findings = []
+    for group in (*([name] for name in names if name not in left), *([left] if left else [])):  # One cause leaves all.
+        seen = [(found, run) for found, run in zip(of_runs, runs, strict=True) if group[0] in found]
+        found, run = seen[-1]
+        differences = [found[name] for name in sorted(group) if name in found]
+        findings.append(Finding(None, differences, last_requests(run), len(seen), len(runs), outcome=run))
+    return findings
+
+
+def _repeated_items(run: RunOutcome, undisturbed: UndisturbedRuns) -> Iterator[Difference]:
+    """Yield the lists of a status to which each reconciliation appends, instead of replacing an item."""
+    for each in filter(is_custom_resource, run.phases[0]):
+        for name, items in each["status"].items() if isinstance(each.get("status"), dict) else ():
+            count = max(map(len, equal_named_items(items)), default=0) if isinstance(items, list) else 0
+            if count > _EQUAL_ITEMS_MAX:
+                target = object_id(each, undisturbed.names)
+                yield Difference(DifferenceKind.REPEATED, 0, target, f"status.{name}", actual=str(count))
+
+
+def _broken_references(run: RunOutcome, undisturbed: UndisturbedRuns) -> Iterator[Difference]:
+    if len(run.steps) == 1:  # Otherwise, a later manifest may bring what is missing.
+        specs = [each.get("spec") for each in undisturbed.primary_objects]
+        broken = new_broken_references(run.phases[0], (), undisturbed.names, specs)
+        # A budget may be for pods that start later, or that get their labels when they answer.
+        yield from (
+            each for each in broken if each.object in undisturbed.created_objects and each.path != "spec.selector"
+        )
+
+
+def _left_objects(run: RunOutcome, undisturbed: UndisturbedRuns) -> Iterator[Difference]:
+    """Yield the objects that are named after a deleted resource. Others may be shared by all resources."""
+    resources, phase = custom_resources(undisturbed.primary_objects), len(run.steps)
+    left = [each for documents in run.phases[phase:] for each in documents if not each.get("isDeleted")]
+    is_deleting = any("deletionTimestamp" in each["metadata"] or undisturbed.is_in_manifest(each) for each in left)
+    stored = [each.get("spec") for each in run.phases[0] if is_custom_resource(each)]
+    if is_deleting or _KEEPS_OBJECTS.search(str(stored)):
+        return
+    named = re.compile(rf"(^|[-.:])({'|'.join(re.escape(each['metadata']['name']) for each in resources)})($|[-.:])")
+    for each in left:
+        target = object_id(each, undisturbed.names)
+        is_own = target in undisturbed.created_objects and named.search(each["metadata"]["name"])
+        if is_own and each["kind"] in _WITHOUT_DATA and not each["metadata"].get("ownerReferences"):
+            yield Difference(DifferenceKind.LEFT, phase, target, expected="0", actual="1")

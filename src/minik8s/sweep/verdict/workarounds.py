@@ -1,0 +1,132 @@
+"""Finds what keeps a program from its work in the undisturbed runs, and how a sweep gets past it. Pure.
+
+A missing permission or a write loop hides all bugs behind it. So the sweep reports it, removes it from its clusters,
+and learns the baseline again.
+"""
+
+import re
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.install.stand_ins import missing_definitions
+from minik8s.sweep.observation.comparable_objects import Document, ObjectId, values_in_most_runs
+from minik8s.sweep.observation.difference_kinds import DifferenceKind
+from minik8s.sweep.observation.differences import Difference, Exemptions
+from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
+from minik8s.sweep.verdict.findings import Finding, last_requests
+
+_RBAC = "rbac.authorization.k8s.io"
+_FORBIDDEN = re.compile(r'User "([^"]+)" cannot (\w+) resource "([^"]+)" in API group "([^"]*)"')
+_ESCALATION = re.compile(r'user "([^"]+)".* is attempting to grant RBAC permissions')
+
+
+class Workaround(NamedTuple):
+    """A change of the test clusters, or of the comparison, with which the programs get further."""
+
+    description: str  # completes «the sweep goes on …»
+    findings: Sequence[Finding] = ()
+    """What has made it necessary."""
+    objects: Sequence[Document] = ()
+    ignored: Sequence[str] = ()
+    forbidden_reads: Sequence[Finding] = ()
+    """Programs also read to find out what they may do. So these are only findings if the result depends on them."""
+
+
+class _Grant(NamedTuple):
+    user: str
+    verb: str
+    resource: str
+    group: str
+
+
+def find_workaround(baseline: Baseline, runs: Sequence[RunOutcome], problems: Sequence[Finding]) -> Workaround | None:
+    """Return the way past the first obstacle of some undisturbed runs; None if they have none that can be removed."""
+    return (
+        _granted_permissions(runs, problems, baseline.exemptions)
+        or _defined_kinds(problems, baseline.exemptions)
+        or _ignored_loops(problems, baseline.exemptions)
+    )
+
+
+def has_other_objects(before: Baseline, after: Baseline) -> bool:
+    """Whether a workaround has changed which objects exist after a step."""
+    return any(old.keys() != new.keys() for old, new in zip(before.phases, after.phases, strict=False))
+
+
+def _granted_permissions(
+    runs: Sequence[RunOutcome], problems: Sequence[Finding], exemptions: Exemptions
+) -> Workaround | None:
+    of_runs = [dict(_refused_for_permissions(run)) for run in runs]
+    grants, findings, reads = [], dict[str, Finding](), dict[str, Finding]()
+    for grant in values_in_most_runs(of_runs):
+        seen = [(refused[grant], run) for refused, run in zip(of_runs, runs, strict=True) if grant in refused]
+        request, run = seen[-1]
+        account = grant.user.removeprefix("system:serviceaccount:").replace(":", "/")
+        target = ObjectId((request.resource, request.namespace, ""))
+        forbidden = Difference(DifferenceKind.FORBIDDEN, 0, target, grant.verb, actual=account)
+        repeated = next((each for each in problems if _is_about(each.differences[0], request)), None)
+        found = repeated or Finding(None, [forbidden], last_requests(run), len(seen), len(runs), outcome=run)
+        if not exemptions.is_exempt(found.differences[0]):
+            grants.append(grant)
+            (reads if grant.verb in ("get", "list") and not repeated else findings).setdefault(found.id, found)
+    if not grants:
+        return None
+    names = ", ".join(dict.fromkeys(f"`{each.verb} {each.resource}`" for each in grants))
+    objects = [document for each in grants for document in _role_with_binding(each)]
+    return Workaround(f"with the permission {names}", [*findings.values()], objects, (), [*reads.values()])
+
+
+def _refused_for_permissions(run: RunOutcome) -> Iterator[tuple[_Grant, LoggedRequest]]:
+    """Yield what the roles have forbidden to the end of a run. A program may give itself further roles."""
+    last = {(each.verb, each.resource, each.namespace): each for each in (*run.start_requests, *run.requests)}
+    for request in (each for each in last.values() if each.code == 403):
+        if match := _FORBIDDEN.search(request.message):
+            yield _Grant(*match.groups()), request
+        elif match := _ESCALATION.search(request.message):
+            yield _Grant(match[1], "escalate", "roles", _RBAC), request
+
+
+def _is_about(problem: Difference, request: LoggedRequest) -> bool:
+    is_same = (problem.object.kind, problem.path) == (request.resource, request.verb)
+    return is_same and problem.kind == DifferenceKind.REFUSED
+
+
+def _role_with_binding(grant: _Grant) -> list[Document]:
+    """Return the objects that allow a request. A sweep does not judge bindings that begin with `system:`."""
+    # An informer watches what it has listed, and a program binds the roles that it has created.
+    verbs = {"list": ["list", "watch"], "escalate": ["escalate", "bind"]}.get(grant.verb, [grant.verb])
+    resources = ["roles", "clusterroles"] if grant.verb == "escalate" else [grant.resource]
+    name = f"system:minik8s:{':'.join(grant).replace('/', ':')}"
+    common = {"apiVersion": f"{_RBAC}/v1", "metadata": {"name": name}}
+    binding = {
+        "roleRef": {"apiGroup": _RBAC, "kind": "ClusterRole", "name": name},
+        "subjects": [{"apiGroup": _RBAC, "kind": "User", "name": grant.user}],
+    }
+    return [
+        common
+        | {"kind": "ClusterRole", "rules": [{"apiGroups": [grant.group], "resources": resources, "verbs": verbs}]},
+        common | {"kind": "ClusterRoleBinding"} | binding,
+    ]
+
+
+def _defined_kinds(problems: Sequence[Finding], exemptions: Exemptions) -> Workaround | None:
+    """A program that completes its work has only asked whether the cluster has a kind."""
+    lacks = (each.differences[0] for each in problems)
+    lines = [each.actual for each in lacks if each.kind == DifferenceKind.NEEDS and not exemptions.is_exempt(each)]
+    if not (definitions := missing_definitions(lines, (), has_ended=True)):
+        return None
+    names = ", ".join(each["metadata"]["name"] for each in definitions)
+    return Workaround(f"with a CRD without a schema for {names}", objects=definitions)
+
+
+def _ignored_loops(problems: Sequence[Finding], exemptions: Exemptions) -> Workaround | None:
+    loops = [each for each in problems if each.differences[0].kind == DifferenceKind.ENDLESS]
+    differences = [each.differences[0] for each in loops]
+    # Objects that are deleted and created again have no path. Without them, too little would be left to compare.
+    if not loops or not all(each.path for each in differences):
+        return None
+    paths = ((each.object.kind, path) for each in differences for path in each.path.split(", "))
+    patterns = (kind + ":" + re.sub(r"\[[^\]]*\]", "[*]", path) for kind, path in paths)
+    ignored = [each for each in dict.fromkeys(patterns) if each not in exemptions.ignored and " " not in each]
+    return Workaround(f"as with --ignore {' --ignore '.join(ignored)}", loops, ignored=ignored) if ignored else None

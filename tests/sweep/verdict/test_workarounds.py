@@ -1,0 +1,69 @@
+"""A sweep reports what hinders the undisturbed runs, and then looks for the bugs behind it."""
+
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.sweep.disturbances.disturbance import Disturbance
+from minik8s.sweep.observation.differences import Exemptions
+from minik8s.sweep.observation.outcomes import RunOutcome
+from minik8s.sweep.reports.text import format_report
+from minik8s.sweep.runs.settling import RunTimeouts
+from minik8s.sweep.verdict.results import SweepResult
+from tests.sweep.test_sweep import CREATE, STUCK_PHASE, broken_by_delay, looping, outcome, swept
+
+
+def forbidden(verb: str) -> LoggedRequest:
+    message = (
+        f'User "system:serviceaccount:shop:web" cannot {verb} resource "nodes" in API group "" at the cluster scope'
+    )
+    return LoggedRequest(verb, "nodes", code=403, message=message)
+
+
+def swept_after(hindered: RunOutcome, **settings: Any) -> SweepResult:
+    """Sweep a program whose first five runs are hindered, and which has a bug behind that."""
+    first = [hindered] * 5
+
+    def program(disturbance: Disturbance | None, timeouts: RunTimeouts) -> RunOutcome:
+        return first.pop() if first else broken_by_delay(disturbance, timeouts)
+
+    return swept(program, **{"budget_s": 600} | settings)
+
+
+def refused(verb: str, *, has_objects: bool = True) -> RunOutcome:
+    run = replace(outcome(), requests=[CREATE, forbidden(verb)])
+    return run if has_objects else replace(run, phases=[[], []])
+
+
+def without_kind() -> RunOutcome:
+    return replace(outcome(""), errors={0: ['ERROR no matches for kind "Route" in version "route.example/v1"']})
+
+
+@pytest.mark.parametrize(
+    ("hindered", "ids", "how"),
+    [
+        (looping, ["endless:Website:web"], "as with --ignore Website:status.count"),
+        (lambda: refused("patch"), ["forbidden:nodes:patch"], "with the permission `patch nodes`"),
+        (lambda: refused("list", has_objects=False), ["forbidden:nodes:list"], "with the permission `list nodes`"),
+        (lambda: refused("list"), [], "with the permission `list nodes`"),
+        (without_kind, [], "with a CRD without a schema for routes.route.example"),
+    ],
+    ids=["loop", "write", "needed read", "optional read", "kind"],
+)
+def test_an_obstacle_hides_no_other_bug(hindered: Callable[[], RunOutcome], ids: list[str], how: str) -> None:
+    result = swept_after(hindered())
+    assert ([each.id for each in result.findings], result.is_complete) == ([*ids, STUCK_PHASE], True)
+    assert f"the sweep went on\n  {how}\n" in format_report(result)
+
+
+def test_an_accepted_refusal_is_not_granted() -> None:
+    exemptions = Exemptions(accepted={"forbidden:nodes:patch": "optional"})
+    assert not swept_after(refused("patch"), exemptions=exemptions).workarounds
+
+
+def test_a_workaround_that_does_not_help_is_tried_once() -> None:
+    result = swept(looping, budget_s=600)
+    assert ([each.id for each in result.findings], len(result.workarounds)) == (["endless:Website:web"], 1)
