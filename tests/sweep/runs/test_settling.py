@@ -128,3 +128,8 @@ def test_far_more_creations_than_usual_are_a_loop(usual: int, end: tuple[WaitDec
         return {"changes": [StoreChange(str(now_s), b"{}", True, 1, now_s)]} if now_s < 25 else {}
 
     assert settle(create, usual_creations=usual) == end
+
+
+def test_a_loop_that_a_busy_machine_slows_down_is_detected_in_real_time() -> None:
+    decision, end_s = settle(lambda now_s: {} if now_s % 3 else change(now_s, count=int(now_s)), running_share=0.1)
+    assert (decision, end_s) == (WaitDecision.ENDLESS, 60)

@@ -24,7 +24,7 @@ _BUSY_S = 120.0
 """How long a program may use the CPU without changing any object, and how long a script may work."""
 _COMPARE_EVERY_S = 2.0
 """Programs can also reach a goal by no longer failing, which changes no object."""
-_LOOP_CHANGES = 25
+_LOOP_CHANGES, _SLOW_LOOP_CHANGES = 25, 8
 _LOOP_CREATIONS, _LOOP_CREATIONS_FACTOR = 100, 20
 """New objects count as progress, until there are this many of them, and this many times the usual number."""
 _USUAL_CHANGES = 8
@@ -187,5 +187,8 @@ class SettleDetector:
             if state not in self._states and self._creations_left >= 0:
                 self._states.add(state)
                 self._repeated, self._progress_s = 0, sample.now_s
-        is_long = sample.now_s - self._progress_s >= self._timeouts.loop_s
-        return bool(sample.changes) and is_long and self._repeated >= _LOOP_CHANGES
+        passed_s = sample.now_s - self._progress_s
+        is_fast = passed_s >= self._timeouts.loop_s and self._repeated >= _LOOP_CHANGES
+        # On a busy machine, a loop is slow. Waiting for its running time would take minutes.
+        is_slow = passed_s >= self._long_s + self._timeouts.endless_s and self._repeated >= _SLOW_LOOP_CHANGES
+        return bool(sample.changes) and (is_fast or is_slow)
