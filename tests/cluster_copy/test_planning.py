@@ -68,6 +68,9 @@ def test_no_address_of_the_source_is_left_and_services_have_endpoints() -> None:
 def test_old_versions_are_converted_and_unknown_kinds_are_listed() -> None:
     backend = {"serviceName": "web", "servicePort": 80}
     ingress = dump.document("Ingress", "web", apiVersion="extensions/v1beta1", spec={"backend": backend})
+    spec = {"maxReplicas": 5, "scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}}
+    autoscaler = dump.document("HorizontalPodAutoscaler", "web", apiVersion="autoscaling/v1", spec=spec)
+    assert one(plan_of(autoscaler), "HorizontalPodAutoscaler")["apiVersion"] == "autoscaling/v2"
     plan = plan_of(ingress, dump.document("PodSecurityPolicy", "old", "", apiVersion="policy/v1beta1"))
     assert one(plan, "Ingress")["spec"] == {"defaultBackend": {"service": {"name": "web", "port": {"number": 80}}}}
     assert list(reasons(plan.left_out, "PodSecurityPolicy")) == ["old"]
@@ -236,6 +239,31 @@ def test_only_webhooks_in_pods_of_the_copy_are_kept() -> None:
     plan = plan_of(A, dump.pod("web", A), dump.service("web"), manual, configuration)
     assert [each["name"] for each in one(plan, kind)["webhooks"]] == ["web.example.com"]
     assert len(reasons(plan.left_out, "Webhook")) == 3
+
+
+def test_webhook_behind_the_api_server_of_the_source_is_left_out() -> None:
+    client = {"service": {"namespace": "default", "name": "kubernetes"}}
+    webhook = {
+        "name": "w.example.com",
+        "admissionReviewVersions": ["v1"],
+        "sideEffects": "None",
+        "clientConfig": client,
+    }
+    kind, version = "ValidatingWebhookConfiguration", "admissionregistration.k8s.io/v1"
+    service = dump.document("Service", "kubernetes", spec={"ports": [{"port": 443}]})
+    configuration = dump.document(kind, "hooks", "", apiVersion=version, webhooks=[webhook])
+    assert one(plan_of(A, dump.pod("web", A), service, configuration, complete="Service Pod"), kind)["webhooks"] == []
+
+
+def test_definition_cannot_store_objects_as_another_kind() -> None:
+    version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}
+    spec = {"group": "apiregistration.k8s.io", "names": {"kind": "Toy", "plural": "apiservices"}, "scope": "Cluster"}
+    name, kind = "apiservices.apiregistration.k8s.io", "CustomResourceDefinition"
+    definition = dump.document(
+        kind, name, "", apiVersion="apiextensions.k8s.io/v1", spec=spec | {"versions": [version]}
+    )
+    plan = plan_of(definition, dump.document("Toy", "v1.example.com", "", apiVersion="apiregistration.k8s.io/v1"))
+    assert [note.kind for note in plan.left_out] == [kind, "Toy"]
 
 
 def test_anonymous_users_get_no_rights() -> None:

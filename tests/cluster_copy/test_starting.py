@@ -151,6 +151,12 @@ def test_pods_of_a_lost_node_are_unready_until_it_returns(fork: Fork) -> None:
     wait_until(lambda: readiness() == before and is_ready(fork.objects("nodes")["node-b"]))
 
 
+def test_copied_pod_says_that_it_has_no_log_and_no_program(fork: Fork) -> None:
+    for arguments in (("logs", "db-0"), ("exec", "db-0", "--", "id")):
+        with pytest.raises(KubectlError, match="is copied from another cluster"):
+            fork.kubectl(*arguments)
+
+
 def test_webhook_fails_once_its_pod_is_gone(fork: Fork) -> None:
     fork.kubectl("create", "configmap", "accepted")
     fork.kubectl("delete", "pod", "policy-5d8f7-0", "--wait=false")

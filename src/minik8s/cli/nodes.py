@@ -233,7 +233,8 @@ Example:
     default=False,
     show_default=True,
     help="For the copy of a cluster: start pods whatever they require of their machine or image, such as an operating "
-    "system, sysctls or a runtime class, and ignore their readiness gates.",
+    "system, sysctls or a runtime class, and ignore their readiness gates. These nodes have no Leases, "
+    "so the controllers need --trust-simulated-nodes.",
 )
 @as_component_command
 def command(

@@ -7,6 +7,7 @@ from time import monotonic, sleep
 
 from msgspec.structs import replace
 
+from minik8s.api.nodes.simulation import LOST
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.clients.health import check_readyz
 from minik8s.cluster.directory.certificates import ClusterCertificates
@@ -16,11 +17,13 @@ from minik8s.cluster.faults.clock_skip import ClusterClock
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.cluster_copy.copy_plan import CopyNote, CopyPlan
 from minik8s.cluster_copy.differences import COMPARED_KINDS, differences
+from minik8s.cluster_copy.documents import annotations_of
 from minik8s.cluster_copy.errors import CopyError
 
 _REQUEST_S, _BUSY_S_MAX = 120.0, 180.0
 _LOOK_EVERY_S, _IDLE_LOOKS = 0.03, 12
-_SKIP_S, _SKIPS_MAX = 35.0, 20  # In each step, the pods that were created in the last one become ready.
+_STEP_S_MIN = 45.0  # longer than the start of a pod, and than the grace period of a node
+_SETTLING_S = 900.0  # longer than default tolerations and progress deadlines; some retries never end
 
 
 def copy_settings(plan: CopyPlan, settings: RequestedSettings) -> RequestedSettings:
@@ -44,29 +47,28 @@ def copy_settings(plan: CopyPlan, settings: RequestedSettings) -> RequestedSetti
 
 
 def wait_until_at_rest(plan: CopyPlan, cluster: Cluster, directory: Path) -> list[CopyNote]:
-    """Let the controllers of a new copy finish, and return how it then differs from its source. Raises CopyError."""
+    """Let the controllers of a new copy finish, and return how it then differs from its source.
+
+    The clock is moved over what was under way, such as the evictions from a lost node. Raises CopyError.
+    """
     identity = ClusterCertificates(cluster, directory / "pki").admin_identity()
     with closing(ApiClient(cluster.api_url, identity, keep_alive=True)) as api:
-        found: list[CopyNote] = []
-        revision = _wait_until_idle(api, cluster, directory)
-        for _ in range(_SKIPS_MAX):
-            before, found = found, _current_differences(plan, api)
-            if found == before:
-                break
-            ClusterClock(cluster, directory).skip(_SKIP_S)
-            revision_before, revision = revision, _wait_until_idle(api, cluster, directory)
-            if revision == revision_before:
-                break
-        return found
+        clock, skipped_s = ClusterClock(cluster, directory), 0.0
+        _wait_until_idle(api, cluster, directory)
+        # The grace period of a silent node is no timer.
+        has_silent_node = any(LOST in annotations_of(node) for node in plan.of_kind("Node"))
+        due_s = 0.0 if has_silent_node else clock.seconds_until_next_timer()
+        while skipped_s + due_s < _SETTLING_S:
+            step_s = max(due_s, _STEP_S_MIN, skipped_s / 2)
+            clock.skip(step_s)
+            _wait_until_idle(api, cluster, directory)
+            skipped_s, due_s = skipped_s + step_s, clock.seconds_until_next_timer()
+        lists = ((kind, api.get(path, _REQUEST_S)["items"]) for kind, path in COMPARED_KINDS.items())
+        return [note for kind, objects in lists for note in differences(plan, kind, objects)]
 
 
-def _current_differences(plan: CopyPlan, api: ApiClient) -> list[CopyNote]:
-    lists = ((kind, api.get(path, _REQUEST_S)["items"]) for kind, path in COMPARED_KINDS.items())
-    return [note for kind, objects in lists for note in differences(plan, kind, objects)]
-
-
-def _wait_until_idle(api: ApiClient, cluster: Cluster, directory: Path) -> str:
-    """Wait until no component works or waits for a CPU, and nothing is written. Returns the store's revision."""
+def _wait_until_idle(api: ApiClient, cluster: Cluster, directory: Path) -> None:
+    """Wait until no component works or waits for a CPU, and nothing is written. Raises CopyError."""
     deadline_s, revision = monotonic() + _BUSY_S_MAX, ""
     while monotonic() < deadline_s:
         state = read_state(directory)
@@ -78,7 +80,7 @@ def _wait_until_idle(api: ApiClient, cluster: Cluster, directory: Path) -> str:
         before, revision = revision, api.get("/api/v1/namespaces?limit=1", _REQUEST_S)["metadata"]["resourceVersion"]
         ports = (cluster.ports[f"{name}/health"] for name in ("controllers", "scheduler"))
         if before == revision and busy_looks <= _IDLE_LOOKS // 3 and all(check_readyz(port) == "ok" for port in ports):
-            return revision
+            return
     raise CopyError(f"the copy does not come to rest: its controllers still work after {_BUSY_S_MAX:g} s")
 
 

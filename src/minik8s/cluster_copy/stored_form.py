@@ -58,6 +58,8 @@ class StoredForms:
             spec = definition["spec"]
             if definition["metadata"]["name"] != f"{spec['names']['plural']}.{spec['group']}":
                 raise UnstorableObjectError("metadata.name is invalid")
+            if "." not in spec["group"] or resources.is_builtin_group(spec["group"]):
+                raise UnstorableObjectError("spec.group is invalid")  # Its objects could have the keys of other kinds.
             for resource in build_resources(definition, NoConversion(), ConversionCache()):
                 self._resources.setdefault((resource.api_version, resource.kind), resource)
         except (*_MALFORMED, StopIteration):
@@ -73,7 +75,7 @@ class StoredForms:
             stored, _ = check_document(document, resource)
             if conversion := resource.conversion:
                 resource, stored = conversion.stored, conversion.to_stored(stored)
-                stored["apiVersion"] = resource.api_version
+                stored |= {"apiVersion": resource.api_version, "kind": resource.kind}
             _complete(stored, resource, now)
             return stored, _remove_invalid_fields(stored, resource)
         except (StatusError, *_MALFORMED):

@@ -3,8 +3,6 @@
 OMITTED_COMMANDS = frozenset({"proxy", "dns", "ingress", "cloud", "metrics"})
 """These components would listen at, or connect to, the addresses and ports in objects."""
 
-_NEVER = "87600h"
-
 FLAGS = {
     "apiserver.proxy-to-pods": "false",
     "apiserver.enable-priority-and-fairness": "false",
@@ -17,7 +15,6 @@ FLAGS = {
     "nodes.imitate-machines": "true",
     "nodes.missing": "ignore",  # A copy has no Secrets.
     "nodes.startup-seconds": "30",  # A node must pull the image first.
-    "nodes.node-lease-duration": _NEVER,
-    "nodes.node-status-report-frequency": _NEVER,
+    "nodes.node-status-report-frequency": "87600h",  # In effect never, however far the clock moves.
 }
 """Flags in the form of --extra-config, which takes precedence."""

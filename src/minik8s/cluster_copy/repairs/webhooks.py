@@ -44,8 +44,10 @@ def leave_out_policies_without_parameters(draft: CopyDraft) -> None:
 def _why_left_out(draft: CopyDraft, client: Document) -> str:
     if "url" in client or "service" not in client:
         return "a copy calls no URL"
-    namespace = client["service"]["namespace"]
-    service = draft.get("Service", client["service"]["name"], namespace)
+    namespace, name = client["service"]["namespace"], client["service"]["name"]
+    service = draft.get("Service", name, namespace)
+    if any(note[:3] == ("Service", namespace, name) for note in draft.left_out):
+        return "its Service is left out"
     if service is None:
         return "" if draft.is_complete("Service") and _has_pods(draft, namespace) else "the source lacks its Service"
     selector = service["spec"].get("selector")

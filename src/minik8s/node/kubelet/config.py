@@ -57,4 +57,4 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     loads_certificate_lazily: bool = False  # the HTTPS server reads `identity` at its first connection
     # with a fake runtime: pods take this time to start and to end, and wait for the attachment of their volumes
     realistic_delays: PodDelays | None = None
-    is_in_copy: bool = False  # with a fake runtime: the node has whatever pods require of the machine that it imitates
+    is_in_copy: bool = False  # with a fake runtime: the node has whatever pods require of their machine, and no Lease

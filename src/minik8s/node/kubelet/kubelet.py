@@ -106,6 +106,7 @@ class Kubelet:
             status_s=config.status_report_s,
             check_s=parts.check_s,
             is_simulated=config.has_fake_runtime,
+            renews_lease=not config.is_in_copy,
             client=client,
             cri=self._cri,
             node=node,

@@ -1,9 +1,13 @@
 """What every cluster has from the start, whoever makes it."""
 
+import json
+
+import pytest
+
 from minik8s.api import errors
 from minik8s.api.request import Request
 from minik8s.control.apiserver.builtin_objects.bootstrap import create_builtin_objects
-from minik8s.control.apiserver.request.users import ADMIN
+from minik8s.control.apiserver.request.users import ADMIN, SERVER
 from tests.control.apiserver.harness import local_core, scenario
 
 
@@ -29,3 +33,20 @@ async def test_concurrent_api_servers_bootstrap_without_conflicts():
             handler, service_cidr=core.config.service_cidr, bind_address="", secure_port=1, grpc_port=2, now=""
         )
         assert handler.has_looked
+
+
+@scenario
+async def test_failing_webhook_does_not_keep_an_api_server_from_starting():
+    rules = [{"apiGroups": ["*"], "apiVersions": ["*"], "operations": ["*"], "resources": ["*"]}]
+    webhook = {"name": "all.example.com", "admissionReviewVersions": ["v1"], "sideEffects": "None", "rules": rules}
+    webhook["clientConfig"] = {"service": {"namespace": "default", "name": "missing"}}
+    body = json.dumps({"metadata": {"name": "all"}, "webhooks": [webhook]}).encode()
+    async with local_core() as core:
+        admin, cidr = core.api.as_user(ADMIN), core.config.service_cidr
+        kind = ("admissionregistration.k8s.io", "v1", "validatingwebhookconfigurations")
+        await admin.call(Request("create", *kind, body=body))
+        await core.api.reader.wait_until_current()
+        settings = {"service_cidr": cidr, "bind_address": "", "secure_port": 1, "grpc_port": 2, "now": ""}
+        with pytest.raises(errors.StatusError, match="failed calling webhook"):
+            await create_builtin_objects(admin, **settings)
+        await create_builtin_objects(core.api.as_user(SERVER), **settings)

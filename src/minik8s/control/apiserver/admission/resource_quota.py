@@ -44,7 +44,7 @@ class ResourceQuota:
         """Returns the quota updates to write together with the object, within the block. Raises StatusError
         Forbidden.
         """
-        is_charged = _can_increase_usage(document, attributes)
+        is_charged = _can_increase_usage(document, attributes) and not attributes.is_bootstrap
         quotas = await attributes.reader.list("resourcequotas", attributes.namespace) if is_charged else []
         if is_charged and self._limits:
             limited_resources.check_limited_resources(

@@ -10,10 +10,12 @@ import msgspec
 from minik8s.api.errors import Cause, StatusError, forbidden
 from minik8s.api.request import Request
 from minik8s.control.apiserver.request.subresource_views import OBJECT, SubresourceView
+from minik8s.control.apiserver.request.users import SERVER
 from minik8s.control.apiserver.request.warnings import Warnings
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.storage.stored_object import StoredObject
 
+_BOOTSTRAPPED = ("namespaces", "priorityclasses", "servicecidrs", "services", "endpointslices", "ipaddresses")
 _OPERATIONS = {"delete": "DELETE", "deletecollection": "DELETE", "connect": "CONNECT"}
 
 
@@ -75,6 +77,12 @@ class AdmissionAttributes(msgspec.Struct, frozen=True):
     def operation(self) -> str:
         """The operation as webhooks and policies name it: CREATE, UPDATE, DELETE or CONNECT."""
         return _OPERATIONS.get(self.verb) or ("CREATE" if self.old is None or self.verb == "create" else "UPDATE")
+
+    @property
+    def is_bootstrap(self) -> bool:
+        """Whether an API server writes one of its built-in objects. It is not ready before it has done so."""
+        is_server = self.user_name == SERVER.name and "system:masters" in self.groups
+        return is_server and self.resource.plural in _BOOTSTRAPPED
 
     @property
     def audit_annotations(self) -> dict[str, str]:

@@ -76,7 +76,9 @@ class NodeHeartbeatSender:
         status_s: float = STATUS_S,
         check_s: float = CHECK_S,
         is_simulated: bool = False,
+        renews_lease: bool = True,
     ) -> None:
+        self._renews_lease = renews_lease
         self._lease_duration_s = lease_duration_s
         self._renew_s = RENEW_S * lease_duration_s / LEASE_DURATION_S
         self._status_s = status_s
@@ -120,6 +122,8 @@ class NodeHeartbeatSender:
     async def run(self) -> None:
         """Registers the node, then sends heartbeats until cancelled."""
         await self._register_node()
+        if not self._renews_lease:
+            return await self._run_status_updates()
         with cluster_timers.heartbeat_before_each_skip(self._renew_lease_ahead):
             async with TaskGroup() as group:
                 group.create_task(self._run_status_updates())

@@ -138,11 +138,7 @@ class KubeletHttpServer:
 
             return await _send_log(request, stream_log(component_log, replace(selection, is_plain=True), exists))
         if uid in self._copied_pods:
-
-            async def is_copied() -> bool:
-                return uid in self._copied_pods
-
-            return await _send_log(request, stream_simulated_log(self._clock.now_s(), selection, is_copied))
+            raise web.HTTPBadRequest(text=f'pod "{name}" is copied from another cluster, without its logs\n')
         view = await self._find_container_attempt(pod, container_name, previous=_query_flag(request, "previous"))
 
         async def is_running() -> bool:

@@ -20,11 +20,11 @@ EXEMPT = frozenset(
 
 
 def is_exempt_from_admission(attributes: AdmissionAttributes) -> bool:
-    """Whether a request changes the configuration of admission itself.
+    """Whether a request changes the configuration of admission itself, or is part of an API server's start.
 
     Webhooks and policies do not apply to these requests, so that mistakes in them can be corrected.
     """
-    return attributes.resource.group == GROUP and attributes.resource.plural in EXEMPT
+    return attributes.is_bootstrap or (attributes.resource.group == GROUP and attributes.resource.plural in EXEMPT)
 
 
 def find_matching_version(
