@@ -33,6 +33,7 @@ LONG = (
     # Whole sweeps and rehearsals, and all situations of `minik8s why`.
     "tests/sweep/",
     "tests/rehearsal/",
+    "tests/cluster_copy/test_up_copy.py",
     "tests/install/",
     "tests/why/",
     # Tutorials, browsers, Java and benchmarks.
