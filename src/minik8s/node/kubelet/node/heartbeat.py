@@ -123,7 +123,8 @@ class NodeHeartbeatSender:
         """Registers the node, then sends heartbeats until cancelled."""
         await self._register_node()
         if not self._renews_lease:
-            return await self._run_status_updates()
+            await self._run_status_updates()
+            return
         with cluster_timers.heartbeat_before_each_skip(self._renew_lease_ahead):
             async with TaskGroup() as group:
                 group.create_task(self._run_status_updates())
