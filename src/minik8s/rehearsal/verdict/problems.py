@@ -33,7 +33,7 @@ class RemarkKind(StrEnum):
     MORE_NODES = "These need more nodes when their autoscaler is at its maximum"
     NEEDS_OPERATOR = "The pods of these only come back if their operator, which does not run in a copy, creates them"
     ON_DELETE = "With the strategy OnDelete, a rollout does not replace the pods of these"
-    UNUSED_BUDGET = "These budgets select no pod, and so protect nothing"
+    UNUSED_BUDGET = "These budgets select no pod, and so protect nothing, unless an operator creates their pods"
     LEFT = "These are left after the uninstallation"
 
 
