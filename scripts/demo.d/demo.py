@@ -1,6 +1,7 @@
 """The demonstration behind scripts/demo: each step says what it shows, proves it, and says how long it took.
 
     scripts/demo [--kills 5] [--keep] [--report FILE.html]
+    scripts/demo --partition        # a second run: the store's leader and a node are cut off
 
 Exits with 0 only if every proof held; a figure beyond its bar is marked «slow», for that may be the machine.
 Whatever happens, Ctrl-C included, its cluster is gone afterwards.
@@ -15,46 +16,28 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 from statistics import median
 
+from guided_run import GuidedRun
+from partition import PartitionDemo
 from tools import Cluster, DemoError, Load, indent, until
 
 from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.cluster.faults.faults import ClusterFaultInjector, FaultError
 from minik8s.cluster.teardown import stop_cluster
-from minik8s.testing.html_report import write_report
 
-HERE = Path(__file__).parent
 IN_FLIGHT = 210
 PER_SECOND = 60
 IDLE_S = 3.0
 
 
 @dataclass(slots=True)
-class Proof:
-    """One line of the summary; a timed one says how fast this machine was, and fails nothing."""
-
-    claim: str
-    measured: str
-    holds: bool
-    timed: bool = False
-
-    @property
-    def verdict(self) -> str:
-        return "yes" if self.holds else "slow" if self.timed else "NO"
-
-
-@dataclass(slots=True)
-class Demo:
+class Demo(GuidedRun):
     """The steps, in order, on one cluster."""
 
-    cluster: Cluster
-    kills: int
-    report: Path | None = None
-    proofs: list[Proof] = field(default_factory=list)
-    loads: list[Load] = field(default_factory=list)
+    kills: int = 5
 
     def steps(self) -> list[tuple[str, Callable[[], None]]]:
         return [
@@ -76,13 +59,6 @@ class Demo:
         print(indent(self.cluster.minik8s("status", check=False)))
         ready = self.cluster.kubectl("get", "nodes", "--no-headers").count(" Ready")
         self.prove("both nodes are Ready", f"{ready} of 2", ready == 2)
-
-    def deploy(self) -> None:
-        self.cluster.show("apply", "-f", str(HERE / "web.yaml"))
-        self.cluster.show("rollout", "status", "deployment/web", "--timeout=60s")
-        self.cluster.show("get", "pods", "-o", "wide")
-        nodes = {pod["spec"]["nodeName"] for pod in self.pods()}
-        self.prove("pods run on both nodes", f"{len(self.pods())} pods on {len(nodes)} nodes", len(nodes) == 2)
 
     def spread(self) -> None:
         with self.service_load() as found:
@@ -186,33 +162,6 @@ class Demo:
         self.measure("the idle cluster stays below 10 % of a core", f"{percent:.1f} %", percent < 10)
         print(f"   memory of everything, shared pages counted once: {sum(memory.values()):.0f} MiB")
 
-    def write_report(self, error: str = "") -> None:
-        """Write the page of the whole run, if the cluster still runs."""
-        cluster = load_cluster(self.cluster.directory)
-        if self.report and cluster:
-            failed = [f"{proof.claim}: {proof.measured}" for proof in self.proofs if not (proof.holds or proof.timed)]
-            summary = "\n".join([*failed, *filter(None, [error])])
-            write_report(self.report, cluster, self.cluster.directory, title="scripts/demo", summary=summary)
-            print(f"\nreport: {self.report} ({self.report.stat().st_size / 2**20:.1f} MiB)")
-
-    def stop(self) -> None:
-        self.write_report()
-        processes = self.cluster.processes()
-        print(indent(self.cluster.minik8s("down", "--delete")))
-        left = [name for name, process in processes.items() if process.is_alive()] + strays(self.cluster.directory)
-        self.prove("no process is left", ", ".join(left) or "none", not left)
-
-    def pods(self) -> list[dict]:
-        """The web server's pods that are not on their way out."""
-        items = self.cluster.kubectl_json("get", "pods", "-l", "app=web")["items"]
-        return [pod for pod in items if "deletionTimestamp" not in pod["metadata"]]
-
-    def ready_replicas(self) -> int:
-        return self.cluster.kubectl_json("get", "deployment", "web").get("status", {}).get("readyReplicas", 0)
-
-    def nodes_ready(self) -> bool:
-        return self.cluster.kubectl("get", "nodes", "--no-headers", check=False).count(" Ready") == 2
-
     def is_replaced(self, component: str, old: object) -> bool:
         with contextlib.suppress(DemoError):
             return self.cluster.process(component) != old
@@ -234,14 +183,6 @@ class Demo:
         found.update(load.finish())
         self.loads.remove(load)
 
-    def prove(self, claim: str, measured: str, holds: bool) -> None:
-        self.proofs.append(Proof(claim, measured, holds))
-        print(f"   {'proved' if holds else 'FAILED'}: {claim}: {measured}", flush=True)
-
-    def measure(self, claim: str, figure: str, holds: bool) -> None:
-        self.proofs.append(Proof(claim, figure, holds, timed=True))
-        print(f"   {'measured' if holds else 'SLOW'}: {claim}: {figure}", flush=True)
-
     def prove_no_fault(self, claim: str, measured: str, found: dict) -> None:
         faults = [f"{what}: {number}" for what, number in found["faults"].items() if number]
         self.prove(claim, "; ".join([measured, *faults]), not faults)
@@ -257,18 +198,7 @@ def container_ids(pod: dict) -> list[tuple[str, int]]:
     return [(status.get("containerID", ""), status["restartCount"]) for status in statuses]
 
 
-def strays(directory: Path) -> list[str]:
-    """Processes that still work below the cluster's directory, or belong to containers there."""
-    found, mark = [], f"MINIK8S_CONTAINER={directory}/".encode()
-    for path in Path("/proc").glob("[0-9]*"):
-        with contextlib.suppress(OSError):
-            is_member = mark in (path / "environ").read_bytes()
-            if is_member or str((path / "cwd").readlink()).startswith(str(directory)):
-                found.append(f"{path.name} ({(path / 'comm').read_text().strip()})")
-    return found
-
-
-def summary(demo: Demo, times_s: list[tuple[str, float]]) -> None:
+def summary(demo: GuidedRun, times_s: list[tuple[str, float]]) -> None:
     print("\nSummary")
     for number, (title, took_s) in enumerate(times_s, 1):
         print(f"  {number:2}. {took_s:6.1f} s  {title}")
@@ -279,7 +209,7 @@ def summary(demo: Demo, times_s: list[tuple[str, float]]) -> None:
         print(f"  {proof.verdict:4}  {proof.claim:{width}}  {proof.measured}")
 
 
-def run(demo: Demo) -> bool:
+def run(demo: GuidedRun) -> bool:
     """Every step until one fails; whether all proofs held."""
     times_s: list[tuple[str, float]] = []
     finished = False
@@ -292,7 +222,7 @@ def run(demo: Demo) -> bool:
             times_s.append((title, time.monotonic() - started))
             print(f"   ({times_s[-1][1]:.1f} s)", flush=True)
         finished = True
-    except DemoError as error:
+    except (DemoError, FaultError) as error:
         print(f"   FAILED: {error}", flush=True)
         demo.write_report(str(error))
     finally:
@@ -305,13 +235,15 @@ def run(demo: Demo) -> bool:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--kills", type=int, default=5, help="leaders to kill in a row")
+    parser.add_argument("--partition", action="store_true", help="show network partitions instead")
     parser.add_argument("--keep", action="store_true", help="keep the directory with all logs")
     parser.add_argument("--report", type=Path, metavar="FILE.html", help="write a page that shows the whole run")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     data_directory = Path(tempfile.mkdtemp(prefix="minik8s-demo-"))
     try:
-        demo = Demo(Cluster(data_directory, "demo"), options.kills, options.report)
+        cluster, report = Cluster(data_directory, "demo"), options.report
+        demo = PartitionDemo(cluster, report) if options.partition else Demo(cluster, report, kills=options.kills)
         held = run(demo)
         options.keep |= not held
     except KeyboardInterrupt:

@@ -116,7 +116,7 @@ def until(condition: Callable[[], object], what: str, timeout_s: float = 30) -> 
     while not condition():
         if time.monotonic() - started > timeout_s:
             raise DemoError(f"waited {timeout_s:g} s for {what}")
-        time.sleep(0.02)
+        time.sleep(0.02 if time.monotonic() - started < 3 else 0.25)
     return time.monotonic() - started
 
 

@@ -50,8 +50,9 @@ def test_readme_figures_are_on_the_performance_page() -> None:
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("kubectl_or_skip")
-def test_demo_passes_all_its_checks() -> None:
-    line = [sys.executable, str(ROOT / "scripts/demo.d/demo.py"), "--kills", "1"]
+@pytest.mark.parametrize("flag", ["--kills=1", "--partition"])
+def test_demo_passes_all_its_checks(flag: str) -> None:
+    line = [sys.executable, str(ROOT / "scripts/demo.d/demo.py"), flag]
     done = subprocess.run(line, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=600)
     assert done.returncode == 0, done.stdout
     assert done.stdout.rstrip().endswith("Every proof held.")
