@@ -127,8 +127,8 @@ ORDER = {
         verify
     """,
     "store/raft": """
-        errors cluster_configuration config election frames snapshots journal messages pysyncobj_loader peers
-        replication_pacing core * node
+        errors cluster_configuration config leader_silence election frames snapshots journal messages pysyncobj_loader
+        peers replication_pacing core * node
     """,
     "sweep": """
         observation setup disturbances runs verdict reports

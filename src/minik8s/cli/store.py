@@ -192,9 +192,9 @@ Example, a cluster of one without certificates:
     default=1000,
     show_default=True,
     help="Time, in milliseconds, without a message from the leader after which a member starts an election. Each "
-    "member waits a random time from this to twice this, or less if its connection to the leader closes. Must be at "
-    "least five times --heartbeat-interval: for a value below 500, set that flag, too. Leases of clients get a TTL of "
-    "at least 1.5 times this time.",
+    "member waits a random time from this to twice this; about half of it if heartbeats have been punctual, and less "
+    "if its connection to the leader closes. Must be at least five times --heartbeat-interval: for a value below 500, "
+    "set that flag, too. Leases of clients get a TTL of at least 1.5 times this time.",
 )
 @click.option(
     "--max-request-bytes",

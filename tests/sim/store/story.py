@@ -112,6 +112,36 @@ async def harm(world: World) -> None:
                     group.create_task(_transfer(world, leader))
 
 
+async def harm_leader(world: World) -> None:
+    """Beside `harm`: a leader that is deaf, mute, delayed or has a slow disk, and a member that loses only it."""
+    rng = random.Random(world.seed + 2)
+    while True:
+        await sleep(rng.expovariate(1 / (3 * world.faults.mean_between_s)))
+        if not (leader := world.leader()):
+            continue
+        outgoing = {(leader.name, peer) for peer in world.names}
+        incoming = {(peer, leader.name) for peer in world.names}
+        follower, disk = rng.choice(world.names), world.seats[leader.name].disk
+        match rng.choice(("deaf", "mute", "lose leader", "delay", "slow disk", "slow disk")):
+            case "deaf":
+                await _cut(world, incoming)
+            case "mute":
+                await _cut(world, outgoing)
+            case "lose leader":
+                await _cut(world, {(follower, leader.name), (leader.name, follower)})
+            case kind:
+                world.tally.slowdowns += 1
+                if kind == "delay":
+                    ways = rng.choice((outgoing, incoming, outgoing | incoming))
+                    world.delays_s = dict.fromkeys(ways, rng.uniform(0.05, 1.5))
+                else:
+                    disk.delay_s = rng.uniform(0.1, 3)
+                try:
+                    await sleep(rng.uniform(0.5, 5))
+                finally:
+                    world.delays_s, disk.delay_s = {}, 0.0
+
+
 async def _crash(world: World, names: list[str]) -> None:
     for name in names:
         await world.crash(name)
@@ -187,7 +217,7 @@ async def tell(world: World, duration_s: float) -> None:
     for name in world.names:
         world.start(name)
     tasks = [asyncio.ensure_future(clients.work()) for _ in range(8)]
-    troubles = [asyncio.ensure_future(work) for work in (harm(world), restart(world), change_members(world))]
+    troubles = [asyncio.ensure_future(work(world)) for work in (harm, harm_leader, restart, change_members)]
     done, _ = await asyncio.wait([*tasks, *troubles], timeout=duration_s, return_when=asyncio.FIRST_EXCEPTION)
     for task in done:
         task.result()

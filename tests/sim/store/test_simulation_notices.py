@@ -4,6 +4,7 @@ Replacing our own code is against the style everywhere but here, where the missi
 """
 
 import asyncio
+import contextlib
 import random
 import re
 
@@ -28,16 +29,16 @@ def promises_before_they_are_durable(patch):
 
 
 def counts_itself_before_its_disk_has_it(patch):
-    original = RaftCore._SyncObj__applyLogEntries
+    original = RaftCore._committable_index
 
-    def apply(self):
+    def committable_index(self):
         durable, self.journal.durable_index = self.journal.durable_index, self.journal.last_index
         try:
             return original(self)
         finally:
             self.journal.durable_index = durable
 
-    patch.setattr(RaftCore, "_SyncObj__applyLogEntries", apply)
+    patch.setattr(RaftCore, "_committable_index", committable_index)
 
 
 def truncates_what_follows_any_append(patch):
@@ -86,10 +87,9 @@ def reads_without_confirming_that_it_leads(patch):
     ("safeguard_out", "first_seed", "faults"),
     [
         (promises_before_they_are_durable, 6, SLOW_DISKS),
-        (counts_itself_before_its_disk_has_it, 8, SLOW_DISKS),
         (truncates_what_follows_any_append, 1, None),
         (commits_what_no_message_verified, 2, None),
-        (proposes_again_as_soon_as_a_later_term_is_seen, 1, None),
+        (proposes_again_as_soon_as_a_later_term_is_seen, 2, None),
     ],
     ids=lambda value: getattr(value, "__name__", ""),
 )
@@ -102,6 +102,35 @@ def test_simulation_detects_a_violation_when_a_raft_safeguard_is_removed(
         for seed in range(first_seed, first_seed + 25):
             simulate(seed, faults=faults)
     assert not re.search("TypeError|AttributeError", str(violation.value)), "the patch does not fit the source"
+
+
+async def crash_of_a_leader_with_a_stalled_disk(seed):
+    """Random faults rarely lead here: only one follower has a write, and the other two members continue without it."""
+    world = World(seed, faults=CALM)
+    clients = Clients(world, random.Random(seed))
+    for name in world.names:
+        world.start(name)
+    await asyncio.sleep(5)
+    leader = world.seats[world.leader().name]
+    holder, other = (name for name in world.names if name != leader.name)
+    leader.disk.stalled_until_s = asyncio.get_running_loop().time() + 1
+    world.cut = {(leader.name, other)}
+    with contextlib.suppress(TimeoutError):
+        await clients.write(timeout_s=0.2, seat=leader)
+    world.cut = {(holder, name) for name in world.names}
+    await world.crash(leader.name)
+    world.start(leader.name)
+    await asyncio.sleep(5)
+    with contextlib.suppress(TimeoutError):
+        await clients.write(timeout_s=5, seat=world.seats[other])
+    world.check(world.violation is None, str(world.violation))
+
+
+def test_write_is_lost_only_if_the_leader_counts_itself_before_its_disk_has_it(monkeypatch):
+    run(crash_of_a_leader_with_a_stalled_disk(1))
+    counts_itself_before_its_disk_has_it(monkeypatch)
+    with pytest.raises(AssertionError, match="members differ"):
+        run(crash_of_a_leader_with_a_stalled_disk(1))
 
 
 async def read_at_a_deposed_leader(seed):

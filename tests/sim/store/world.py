@@ -68,6 +68,7 @@ class Disk:
         self._number = 1
         self._snapshot: tuple[SnapshotHeader, bytes] | None = None
         self.stalled_until_s = 0.0
+        self.delay_s = 0.0  # of each sync
         self._is_dead = False
 
     def remount(self) -> "Disk":
@@ -110,7 +111,7 @@ class Disk:
         if rng.random() < faults.full_disk:
             raise LogWriteFailed("the simulated disk is full")
         slow = rng.random() < faults.slow_sync
-        await asyncio.sleep(rng.expovariate(1 / (faults.slow_sync_s if slow else faults.sync_s)))
+        await asyncio.sleep(self.delay_s + rng.expovariate(1 / (faults.slow_sync_s if slow else faults.sync_s)))
         if self._is_dead:
             # What the dead began never ends.
             await asyncio.Event().wait()
@@ -290,6 +291,7 @@ class Tally:
     changes: int = 0
     transfers: int = 0
     pauses: int = 0
+    slowdowns: int = 0
     longest_outage_s: float = 0.0
 
 
@@ -310,6 +312,7 @@ class World:
         self.places: dict[bytes, int] = {}
         self.leaders: dict[int, str] = {}
         self.cut: set[tuple[str, str]] = set()
+        self.delays_s: dict[tuple[str, str], float] = {}
         self.tally = Tally()
         self._connections = 0
         self._trace = hashlib.sha256()
@@ -460,6 +463,7 @@ class World:
         for _ in range(2 if self.rng.random() < self.faults.repeat else 1):
             is_slow = self.rng.random() < self.faults.slow
             delay_s = self.rng.expovariate(1 / (self.faults.slow_latency_s if is_slow else self.faults.latency_s))
+            delay_s += self.delays_s.get((sender, receiver), 0.0)
             asyncio.get_running_loop().call_later(delay_s, self._deliver, sender, receiver, connection, data)
 
     def _deliver(self, sender: str, receiver: str, connection: int, data: bytes) -> None:

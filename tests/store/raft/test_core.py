@@ -107,3 +107,33 @@ def test_invalid_messages_from_a_follower_are_ignored():
     core.append(b"\0x")
     cluster.settle("L", "F")
     assert cluster.applied["F"][-1] == b"\0x"
+
+
+def test_entry_of_an_earlier_term_is_not_committed_while_the_leaders_own_entry_is_on_a_minority_of_disks():
+    """Figure 8 of the Raft paper: if L lost its new entry in a crash, G could still replace the earlier one."""
+    cluster = HandCluster()
+    cluster.elect("L", "F")
+    leader = cluster.cores["L"]
+    committed = leader.commit_index()
+    leader.append(b"earlier")
+    cluster.sync("L")
+    cluster.queues.clear()
+    leader.step("G", StaleTerm(leader.term() + 1))
+    cluster.cores["F"].step("G", StaleTerm(leader.term()))
+    cluster.clock.at_s += 10
+    cluster.tick("L")
+    cluster.deliver("L", "F")
+    cluster.deliver("F", "L")
+    cluster.deliver("L", "F")
+    cluster.syncs = False
+    for _ in range(5):
+        cluster.deliver("F", "L")
+        cluster.tick("L")
+        cluster.deliver("L", "F")
+        cluster.sync("F")
+    assert leader.is_leader()
+    assert leader.match_index("F") == leader.own_term_index() > cluster.journals["L"].durable_index
+    assert leader.commit_index() == committed
+    cluster.sync("L")
+    cluster.tick("L")
+    assert leader.commit_index() == leader.own_term_index()

@@ -42,9 +42,10 @@ class RaftConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     between members. If it is too long for `election_timeout_s`, followers replace a healthy leader."""
     election_timeout_s: float = 1.0
     """A follower starts an election when it has received nothing from the leader for this time to twice this time,
-    chosen at random. At least 5 * heartbeat_s, which `minik8s store` enforces. If it is too short, a few late
-    heartbeats (slow network, busy machine) cause an election, and writes pause. If it is too long, writes pause for
-    that long when the leader's machine fails."""
+    chosen at random. While heartbeats are punctual, it does so after half this time (`leader_silence`). At least
+    5 * heartbeat_s, which `minik8s store` enforces. If it is too short, a few late heartbeats (slow network, busy
+    machine) cause an election, and writes pause. If it is too long, writes pause for that long when the leader's
+    machine fails."""
     propose_timeout_s: float = 7.0
     """A write that has no result after this time fails; whether it took effect may be unknown. As in etcd: 5 s for disk
     and network, plus two election timeouts. If it is shorter than an election, writes fail when a leader fails, instead

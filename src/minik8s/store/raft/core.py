@@ -18,6 +18,8 @@ from minik8s.store.raft.journal import Entry, Journal
 from minik8s.store.raft.messages import (
     AppendEntries,
     AppendEntriesReply,
+    ConfirmLeadership,
+    LeadershipConfirmed,
     Message,
     PreVote,
     PreVoteReply,
@@ -62,6 +64,8 @@ class RaftCore(PeerTrackingMixin):
         self._commit_floor = 0
         self._pacing = ReplicationPacing(config)
         self._has_deferred = False
+        self._heartbeat_sent_s = float("-inf")
+        self._unanswered_heartbeats = 0
         super().__init__(config, journal, clock)
         if self._is_only_voter():
             self._SyncObj__raftElectionDeadline = float("-inf")
@@ -86,7 +90,10 @@ class RaftCore(PeerTrackingMixin):
         if self.is_leader():
             is_due = now_s >= self._SyncObj__newAppendEntriesTime or self._may_commit()
         elif is_due := now_s >= self._SyncObj__raftElectionDeadline:
-            self._start_pre_vote()
+            if self.elections.should_wait_after_own_pause(now_s - self._SyncObj__raftElectionDeadline):
+                self._SyncObj__raftElectionDeadline = now_s + self.config.heartbeat_s / 2
+            else:
+                self._start_pre_vote()
         # PySyncObj's tick is expensive, and most turns have nothing for it to decide.
         if is_due:
             self._tick_pysyncobj()
@@ -178,6 +185,13 @@ class RaftCore(PeerTrackingMixin):
                     self._start_election()
             case StaleTerm(term):
                 self._follow_later_term(term)
+            case ConfirmLeadership(term, number) if term == self.term():
+                self._send(peer, LeadershipConfirmed(term, number))
+                if not self.is_leader() and self.elections.on_unanswered_leader(-number):
+                    self._start_pre_vote()
+            case LeadershipConfirmed(term) if term == self.term() and self.is_leader():
+                if (node := self._pysyncobj_node(peer)) in self._SyncObj__lastResponseTime:
+                    self._SyncObj__lastResponseTime[node] = self._clock.monotonic_s()
 
     # Elections.
 
@@ -266,7 +280,7 @@ class RaftCore(PeerTrackingMixin):
             # depose it.
             self._send(peer, StaleTerm(self.term()))
             return
-        self.elections.on_leader_message()
+        self.elections.on_leader_message(message.term)
         self._handled_epoch = message.epoch
         prev_index, prev_term, entries = message.prev_index, message.prev_term, message.entries
         if prev_index < self.journal.first_index:
@@ -418,18 +432,51 @@ class RaftCore(PeerTrackingMixin):
     def _SyncObj__sendAppendEntries(self) -> None:
         """Replaces PySyncObj's method, which sends the whole rest of the log at once, unpickles large entries (S11),
         and snapshots."""
-        self._SyncObj__newAppendEntriesTime = self._clock.monotonic_s() + self.config.heartbeat_s
+        now_s, due_s = self._clock.monotonic_s(), self._SyncObj__newAppendEntriesTime
+        if self._is_established() and due_s > float("-inf"):  # otherwise this is no periodic heartbeat
+            self.elections.on_own_heartbeat(now_s - due_s)
+            self._ask_followers_if_unanswered()
+        else:
+            self._unanswered_heartbeats = 0
+        self._heartbeat_sent_s = now_s
+        interval_s = self.config.heartbeat_s / (2 if self._unanswered_heartbeats else 1)
+        self._SyncObj__newAppendEntriesTime = now_s + interval_s
         self._forget_removed_members()
         self.replicate(is_heartbeat=True)
+
+    def _is_established(self) -> bool:
+        """As leader: whether a majority has responded in this term. Until then, responses may be on their way."""
+        return self.commit_index() >= self.own_term_index()
+
+    def _ask_followers_if_unanswered(self) -> None:
+        """If no majority has responded to the last heartbeat, ask the followers for a response that does not wait for
+        their disks. Followers that get this question again and again replace the leader, as it cannot hear them."""
+        times_s = self._SyncObj__lastResponseTime
+        heard = {node.id for node in self._SyncObj__otherNodes if times_s[node] >= self._heartbeat_sent_s}
+        if self._configuration.is_majority({self.config.name, *heard}):
+            self._unanswered_heartbeats = 0
+            return
+        self._unanswered_heartbeats += 1
+        for peer, _ in self._followers:
+            self._send(peer, ConfirmLeadership(self.term(), -self._unanswered_heartbeats))
 
     # Commit and apply.
 
     def _may_commit(self) -> bool:
-        """As leader: whether its own disk and enough followers may have an entry that is not committed."""
-        commit_index = self._SyncObj__raftCommitIndex
-        if self.journal.durable_index <= commit_index:
-            return False
-        return not self._SyncObj__otherNodes or max(self._SyncObj__raftMatchIndex.values()) > commit_index
+        """As leader: whether an entry can be committed."""
+        return self._committable_index() > self._SyncObj__raftCommitIndex
+
+    def _committable_index(self) -> int:
+        """As leader: the last entry that a majority has on disk, or 0 if that is of an earlier term (Raft §5.4.2).
+
+        The leader need not be part of that majority (thesis §10.2.1), so its slow disk delays nothing.
+        """
+        voters, matches = self._SyncObj__otherNodes, self._SyncObj__raftMatchIndex
+        if not voters:
+            return self.journal.durable_index
+        indexes = sorted([self.journal.durable_index, *(matches[node] for node in voters)])
+        index = indexes[len(voters) // 2]
+        return index if index >= self.own_term_index() else 0
 
     def _tick_pysyncobj(self) -> None:
         self._commit_floor = self.commit_index()
@@ -440,8 +487,10 @@ class RaftCore(PeerTrackingMixin):
         this member's whole log, but only the part that is on disk may count (S2). Returns False, as `replicate`
         tells the followers.
         """
-        durable = min(self.commit_index(), self.journal.durable_index)
-        commit = self._SyncObj__raftCommitIndex = max(self._commit_floor, durable)
+        commit = self.commit_index()
+        if commit > self._commit_floor:
+            commit = max(self._commit_floor, min(commit, self._committable_index()))
+        self._SyncObj__raftCommitIndex = commit
         self.journal.setRaftCommitIndex(commit)
         deadline_s = self._clock.monotonic_s() + self.config.apply_slice_s
         for index in range(self.applied_index() + 1, commit + 1):

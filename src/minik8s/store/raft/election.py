@@ -3,7 +3,7 @@
 PySyncObj starts an election after a random timeout, and votes for the first candidate. Two rules are added: a member
 that hears from a leader supports no candidate, and a member starts an election only after a majority said that it would
 vote for it (PreVote, Raft thesis §9.6). So a member that was cut off or paused cannot depose a working leader, and
-short timeouts are safe.
+short timeouts are safe. A leader that sends, but has stopped to hear its followers, counts as lost, too.
 """
 
 import random
@@ -11,6 +11,7 @@ import random
 from minik8s.kit.time.clock import Clock
 from minik8s.store.raft.cluster_configuration import ClusterConfiguration
 from minik8s.store.raft.config import RaftConfig
+from minik8s.store.raft.leader_silence import LeaderSilenceLimit
 
 # After the loss of a leader, the first attempt starts within 50 to 300 ms (for a timeout of 1 s). Each failed attempt
 # doubles the range, so that candidates on slow disks do not collide.
@@ -26,6 +27,11 @@ class ElectionState:
         self._clock = clock
         self._rng = rng
         self._heard_s: float | None = None
+        self._heard_term = 0
+        self._silence = LeaderSilenceLimit(config)
+        self._unanswered = (0, 0.0)
+        """The number in the leader's last question whether it is heard, and when the first of its series arrived."""
+        self._deaf_until_s = float("-inf")
         self._vain_tries = 0
         self._round = 0
         self._round_term = 0
@@ -33,10 +39,43 @@ class ElectionState:
         self._vote_term = 0
         self._voters: set[str] = set()
 
-    def on_leader_message(self) -> None:
-        """Record a message from the current leader."""
-        self._heard_s = self._clock.monotonic_s()
+    def on_leader_message(self, term: int = 0) -> None:
+        """Record a message from the leader of the current term."""
+        now_s = self._clock.monotonic_s()
+        if term != self._heard_term:
+            self._heard_term, self._unanswered, self._deaf_until_s = term, (0, 0.0), float("-inf")
+        elif self._heard_s is not None and (delay_s := now_s - self._heard_s - self._config.heartbeat_s) > 0:
+            self._silence.record_delay(delay_s, now_s)
+        self._heard_s = now_s
         self._vain_tries = 0
+
+    def on_own_heartbeat(self, delay_s: float) -> None:
+        """Record how late this member sends a heartbeat. If that costs it the leadership, it is more patient with its
+        successor. A longer delay than the election timeout is a failure, and no sign of a busy machine."""
+        if delay_s < self._config.election_timeout_s:
+            self._silence.record_delay(delay_s, self._clock.monotonic_s())
+
+    def on_unanswered_leader(self, number: int) -> bool:
+        """Record that the leader has heard no majority for `number` heartbeats in a row. Returns whether it is deaf.
+
+        This member responds to each such message. If they still keep coming, the responses are lost. A member that was
+        only too busy to respond receives all of them at once.
+        """
+        now_s = self._clock.monotonic_s()
+        previous, since_s = self._unanswered
+        self._unanswered = number, since_s if 0 < previous < number else now_s
+        if now_s - self._unanswered[1] < self._silence.limit_s(now_s) - 1.75 * self._config.heartbeat_s:
+            return False
+        self._deaf_until_s = now_s + self._config.heartbeat_s
+        return True
+
+    def should_wait_after_own_pause(self, late_s: float) -> bool:
+        """The election timer has fired `late_s` too late. Returns whether to wait for the leader once more: what has
+        delayed this member, such as a pause of the whole machine, may have delayed the leader as well."""
+        now_s = self._clock.monotonic_s()
+        if self._heard_s is None or late_s < self._config.heartbeat_s / 8:
+            return False
+        return now_s - self._heard_s < self._config.election_timeout_s
 
     def on_leader_lost(self) -> None:
         """Record that the leader is gone, because its connection ended."""
@@ -44,15 +83,17 @@ class ElectionState:
 
     @property
     def is_leader_fresh(self) -> bool:
-        """Whether a leader was heard from within the shortest election timeout."""
-        return self._heard_s is not None and self._clock.monotonic_s() - self._heard_s < self._config.election_timeout_s
+        """Whether a leader was heard from within the shortest election timeout, and hears its followers."""
+        now_s = self._clock.monotonic_s()
+        if self._heard_s is None or now_s < self._deaf_until_s:
+            return False
+        return now_s - self._heard_s < self._silence.limit_s(now_s)
 
     def timeout_s(self) -> float:
         """How long to wait before starting an election."""
-        timeout_s = self._config.election_timeout_s
         if self.is_leader_fresh:
-            return timeout_s * (1 + self._rng.random())
-        longest_s = timeout_s * min(2.0, _FIRST_TRY * 2 ** min(self._vain_tries, 8))
+            return self._silence.election_timeout_s(self._clock.monotonic_s(), self._rng.random())
+        longest_s = self._config.election_timeout_s * min(2.0, _FIRST_TRY * 2 ** min(self._vain_tries, 8))
         return longest_s * (_SHORTEST + (1 - _SHORTEST) * self._rng.random())
 
     def begin_pre_vote(self, term: int) -> int:

@@ -105,7 +105,10 @@ class ProposalRefused(Message, tag=10):
 
 
 class ConfirmLeadership(Message, tag=11):
-    """Asks a follower whether the sender is still its leader, before a linearizable read (ReadIndex)."""
+    """Asks a follower whether the sender is still its leader, before a linearizable read (ReadIndex).
+
+    With a negative `round`, the leader has heard no majority for that many heartbeats in a row.
+    """
 
     term: int
     round: int

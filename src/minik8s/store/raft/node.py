@@ -322,6 +322,8 @@ class RaftNode:
                 self._on_propose(peer, message)
             case ProposalRefused():
                 self._proposer.on_refused(message)
+            case ConfirmLeadership() | LeadershipConfirmed() if message.round < 0:
+                self._core.step(peer, message)
             case ConfirmLeadership() | LeadershipConfirmed() | ReadRequest() | ReadReply():
                 self._reads.on_message(peer, message)
             case MembershipChange() | MembershipChangeReply():
