@@ -1,39 +1,40 @@
-"""What clients of the API see when the store's leader is killed: the longest wait, errors, lost and doubled writes.
+"""What clients of the API see when one server fails: the longest wait, errors, lost and doubled writes.
 
 Four writers each create, update, patch and delete one ConfigMap after the other, and a watch follows them. After an
 error, a writer goes on with its next ConfigMap. The store has three members, and there are two API servers.
 
-    scripts/bench failover --kills 20 --reference DIR    # also DIR/kube-apiserver, on three members of etcd
+    scripts/bench failover --kills 50 --kinds all --reference DIR    # also DIR/kube-apiserver, on three members of etcd
+
+A leader that is cut off loses the other members, and an API server loses the store. Cuts in one direction alternate
+between the two directions. Kubernetes has no load balancer, so for faults of its API servers it gets that of minik8s.
+To slow down the disk of etcd, strace delays its calls of fdatasync.
 """
 
 import argparse
 import asyncio
 import contextlib
 import json
-import signal
+import shutil
 import statistics
 import sys
 import tempfile
 import time
 from collections import Counter
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import Awaitable, Callable
+from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import count
 from pathlib import Path
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import JSON, MERGE_PATCH, Request
 from minik8s.client.transport_rest import RestTransport
-from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import load_cluster
-from minik8s.cluster.faults.faults import ClusterFaultInjector
-from minik8s.kit.crypto.tls import client_context
-from tests.bench import reference
-from tests.chaos.cluster import Cluster as Members
-from tests.e2e.harness import Cluster
+from tests.bench.failover_sides import KINDS, Side, original, ours
 from tests.waiting import until
 
 WRITERS = 4
+KILLED_S = 1.0  # how long a killed server stays down
 STEPS = ("create", "update", "patch", "delete")
 Write = tuple[str, str]  # the name of a ConfigMap, and the step
 
@@ -75,10 +76,10 @@ def _request(verb: str, name: str = "", body: object = None, **query: str) -> Re
     return Request(verb, "", "v1", "configmaps", "default", name, "", query, encoded, content_type)
 
 
-async def write(api: RestTransport, number: int, seen: Observations, stop: asyncio.Event) -> None:
+async def write(api: RestTransport, prefix: str, seen: Observations, stop: asyncio.Event) -> None:
     """Write until `stop` is set."""
     success_s = time.monotonic()
-    for name in (f"w{number}-{each}" for each in count()):
+    for name in (f"{prefix}-{each}" for each in count()):
         revision = ""
         for step in STEPS:
             metadata = {"name": name} | ({"resourceVersion": revision} if step == "update" else {})
@@ -114,8 +115,8 @@ async def watch(api: RestTransport, revision: int, seen: Observations) -> None:
         await asyncio.sleep(0.02)
 
 
-async def measure(target: Target, faults: int) -> dict[str, object]:
-    """Inject the faults one after the other, while the writers write."""
+async def measure(target: Target, faults: int, prefix: str = "") -> dict[str, object]:
+    """Inject the faults one after the other, while the writers write ConfigMaps whose names have the `prefix`."""
     seen, stop = Observations(), asyncio.Event()
     apis = [target.connect(number) for number in range(WRITERS + 1)]
     try:
@@ -125,7 +126,9 @@ async def measure(target: Target, faults: int) -> dict[str, object]:
         await until(lambda: apis[0].call(probe), "the namespace", failures=StatusError)
         async with asyncio.TaskGroup() as tasks:
             watcher = tasks.create_task(watch(apis[-1], listed.revision, seen))
-            writers = [tasks.create_task(write(apis[number], number, seen, stop)) for number in range(WRITERS)]
+            writers = [
+                tasks.create_task(write(apis[number], f"{prefix}w{number}", seen, stop)) for number in range(WRITERS)
+            ]
             for _ in range(faults):
                 await asyncio.sleep(0.5)
                 seen.waits_s.append(0.0)
@@ -148,96 +151,53 @@ async def _all_write(seen: Observations) -> None:
     await until(lambda: len({name.partition("-")[0] for name, _ in list(seen.acknowledged)[before:]}) == WRITERS)
 
 
-@contextlib.asynccontextmanager
-async def ours(directory: Path, victim: str, pause_s: float) -> AsyncIterator[Target]:
-    """A cluster of `minik8s up`, through its load balancer."""
-    cluster = Cluster(directory)
-    try:
-        cluster.minik8s("up", "--engine=fake", "--nodes=1", f"--kubeconfig={cluster.kubeconfig}", timeout_s=300)
-        record = load_cluster(cluster.directory)
-        assert record
-        tls = client_context(ClusterCertificates(record, cluster.directory / "pki").admin_identity())
-        faults, turns = ClusterFaultInjector(record, cluster.directory), count()
-
-        def fault() -> None:
-            names = record.apiserver_names
-            target = "leader" if victim == "leader" else names[next(turns) % len(names)]
-            with faults.keep_paused(target) if pause_s else faults.killed(target):
-                time.sleep(pause_s or 1.0)
-
-        yield Target(lambda _: RestTransport(record.api_url, tls=tls, timeout_s=60), lambda: asyncio.to_thread(fault))
-    finally:
-        cluster.minik8s("down", "--delete", check=False)
-
-
-@contextlib.asynccontextmanager
-async def original(programs: Path, directory: Path, pause_s: float) -> AsyncIterator[Target]:
-    """Two kube-apiservers on three members of etcd, with the default timeouts of both."""
-    async with Members(directory, kind="etcd") as members:
-        await members.settled()
-        stores = ",".join(f"http://{address}" for address in members.address.values())
-
-        async def fault() -> None:
-            leader = await members.leader()
-            if pause_s:
-                members.signal(leader, signal.SIGSTOP)
-                await asyncio.sleep(pause_s)
-                members.signal(leader, signal.SIGCONT)
-            else:
-                await members.end(leader)
-                await asyncio.sleep(1.0)
-                await members.leader()
-                await members.start(leader)
-            await until(lambda: members.status(leader))
-
-        with contextlib.ExitStack() as stack:
-            urls = []
-            for own in (directory / "api-0", directory / "api-1"):
-                own.mkdir()
-                urls.append(stack.enter_context(reference.apiserver_on(stores, programs, own))[0])
-            for url in urls:
-                await asyncio.to_thread(reference.wait_until_started, url)
-            tls = reference.tls()
-            yield Target(
-                lambda number: RestTransport(urls[number % 2], tls=tls, bearer_token=reference.TOKEN, timeout_s=60),
-                fault,
-            )
-
-
-async def run(args: argparse.Namespace, figures: dict[str, dict[str, object]]) -> None:
-    """Add the figures of each API to `figures`, as soon as they are measured."""
-    with tempfile.TemporaryDirectory(prefix="m8s-") as directory:  # a short path: unix sockets live below it
-        async with ours(Path(directory), args.target, args.pause) as target:
-            figures["minik8s"] = await measure(target, args.kills)
+async def run(args: argparse.Namespace, kinds: dict[str, str], figures: dict[str, dict[str, object]]) -> None:
+    """Add the figures of each API and kind to `figures`, as soon as they are measured. `kinds` has the suffix of each
+    kind's name in the figures."""
+    sides: dict[str, Callable[[Path], AbstractAsyncContextManager[Side]]] = {"minik8s": partial(ours, kinds)}
     if args.reference:
-        with tempfile.TemporaryDirectory() as directory:
-            async with original(args.reference, Path(directory), args.pause) as target:
-                figures["kube-apiserver"] = await measure(target, args.kills)
+        sides["kube-apiserver"] = partial(original, args.reference, kinds)
+    for name, start in sides.items():
+        with tempfile.TemporaryDirectory(prefix="m8s-") as directory:  # a short path: unix sockets live below it
+            async with start(Path(directory)) as side:
+                figures[f"{name}, timeouts"] = dict(side.timeouts)
+                for number, (kind, suffix) in enumerate(kinds.items()):
+                    lasts_s = KILLED_S if kind.endswith("killed") else args.pause or args.seconds
+                    target = Target(partial(side.connect, kind), partial(side.fault, kind, lasts_s))
+                    figures[name + suffix] = await measure(target, args.kills, f"k{number}")
 
 
 def main() -> int:
     """Exit code 1 if minik8s has lost or doubled a write."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--kills", type=int, default=20, help="the number of faults (20)")
+    parser.add_argument("--kills", type=int, default=20, help="the number of faults of each kind (20)")
+    parser.add_argument("--kinds", help=f"all, or some of {','.join(KINDS)} (what --target and --pause say)")
+    parser.add_argument("--seconds", type=float, default=4, help="how long a fault lasts, except for a kill (4)")
     parser.add_argument("--target", choices=("leader", "apiserver"), default="leader", help="what is killed (leader)")
     parser.add_argument("--pause", type=float, default=0.0, metavar="S", help="freeze it for S seconds instead")
     parser.add_argument("--reference", type=Path, metavar="DIR", help="a folder with kube-apiserver")
     parser.add_argument("--json", action="store_true", help="print the figures as JSON")
     args = parser.parse_args()
-    if args.reference and args.target != "leader":
-        parser.error("--reference has no load balancer, so it needs --target leader")
+    kinds = {f"{args.target}-{'frozen' if args.pause else 'killed'}": ""}
+    if args.kinds:
+        kinds = {kind: f", {kind}" for kind in (KINDS if args.kinds == "all" else args.kinds.split(","))}
+    if unknown := kinds.keys() - set(KINDS):
+        parser.error(f"no such kind: {', '.join(sorted(unknown))}")
     if args.reference and not (args.reference / "kube-apiserver").is_file():
         parser.error(f"{args.reference} has no kube-apiserver")
+    if args.reference and "leader-slow-disk" in kinds and not shutil.which("strace"):
+        parser.error("leader-slow-disk needs strace for the reference: install it, or name the other kinds")
     figures: dict[str, dict[str, object]] = {}
     try:
-        asyncio.run(run(args, figures))
+        asyncio.run(run(args, kinds, figures))
     finally:  # A failure of the reference does not discard what was measured before.
         if args.json:
             print(json.dumps(figures))
         else:
             for name, values in figures.items():
                 print(name, *(f"  {figure}: {value}" for figure, value in values.items()), sep="\n")
-    return 1 if figures["minik8s"]["lost"] or figures["minik8s"]["doubled"] else 0
+    own = [figures[f"minik8s{suffix}"] for suffix in kinds.values()]
+    return 1 if any(values["lost"] or values["doubled"] for values in own) else 0
 
 
 if __name__ == "__main__":

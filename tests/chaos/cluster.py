@@ -52,6 +52,7 @@ class Cluster:
         self.peer_address = {name: f"127.0.0.1:{free_port()}" for name in self.names}
         self.advertised_peer_address = dict(self.peer_address)  # a proxy may stand here
         self.processes: dict[str, Process] = {}
+        self.faults_directory: Path | None = None  # with it, members of our store apply the faults there
         self._flags = flags
         self._scheme = "https" if with_tls else "http"
         self._channels: dict[str, grpc.aio.Channel] = {}
@@ -85,6 +86,8 @@ class Cluster:
             "initial-cluster": ",".join(f"{one}={url}" for one, url in advertised.items()),
             "log-level": "warn" if self.kind == "etcd" else "info",
         }
+        if self.faults_directory:
+            flags["injected-faults"] = self.faults_directory / name
         if self._scheme == "https":
             identity = self._identities[name]
             for prefix in ("", "peer-"):

@@ -7,12 +7,14 @@ import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
+from minik8s.kit.process.network_fault_files import AffectedConnections, InjectedFault, publish_fault
 from tests.chaos.cluster import Cluster
 from tests.chaos.links import Links
 from tests.chaos.recorder import Recorder
 
 KINDS = ("kill", "pause", "partition", "restart-all")
-_WEIGHTS = {"kill": 13, "pause": 3, "partition": 4, "restart-all": 1}
+ALL_KINDS = (*KINDS, "lose-leader", "delay", "slow-disk")
+_WEIGHTS = {"kill": 13, "pause": 3, "partition": 4, "restart-all": 1, "lose-leader": 3, "delay": 4, "slow-disk": 4}
 
 
 @dataclass
@@ -24,7 +26,7 @@ class Faults:
     recorder: Recorder
     rng: random.Random
     kinds: tuple[str, ...] = KINDS
-    counts: dict[str, int] = field(default_factory=lambda: dict.fromkeys(KINDS, 0))
+    counts: dict[str, int] = field(default_factory=lambda: dict.fromkeys(ALL_KINDS, 0))
     kills: int = 0
     """Of leaders."""
     failover_s: list[float] = field(default_factory=list)
@@ -36,6 +38,9 @@ class Faults:
             "pause": self._pause,
             "partition": self._partition,
             "restart-all": self._restart_all,
+            "lose-leader": self._lose_leader,
+            "delay": self._delay,
+            "slow-disk": self._slow_disk,
         }
         weights = [_WEIGHTS[kind] for kind in self.kinds]
         while True:
@@ -88,6 +93,36 @@ class Faults:
             self.links.cut(others, [victim])
         await asyncio.sleep(self.rng.uniform(0.5, 4))
         self.links.mend()
+
+    async def _lose_leader(self) -> None:
+        leader = await self.cluster.leader()
+        follower = self.rng.choice([name for name in self.cluster.names if name != leader])
+        self.links.cut([leader, follower], [leader, follower])
+        await asyncio.sleep(self.rng.uniform(0.5, 4))
+        self.links.mend()
+
+    async def _delay(self) -> None:
+        victim = frozenset([await self._victim()])
+        others = frozenset(self.cluster.names) - victim
+        connections = tuple(
+            AffectedConnections(sources=one, destinations=self._addresses(other), hits_sent=True, hits_received=True)
+            for one, other in ((victim, others), (others, victim))
+        )
+        delay_s = self.rng.uniform(0.02, 1)
+        await self._inject(InjectedFault(kind="delay", targets=victim, connections=connections, delay_s=delay_s))
+
+    async def _slow_disk(self) -> None:
+        victim = frozenset([await self._victim()])
+        await self._inject(InjectedFault(kind="slow-disk", targets=victim, delay_s=self.rng.uniform(0.1, 3)))
+
+    async def _inject(self, fault: InjectedFault) -> None:
+        assert self.cluster.faults_directory
+        with publish_fault(self.cluster.faults_directory, "chaos", fault, fault.appliers):
+            await asyncio.sleep(self.rng.uniform(0.5, 4))
+
+    def _addresses(self, names: frozenset[str]) -> frozenset[tuple[str, int]]:
+        places = (self.cluster.advertised_peer_address[name].partition(":") for name in names)
+        return frozenset((host, int(port)) for host, _, port in places)
 
     async def _restart_all(self) -> None:
         for name in self.cluster.names:

@@ -8,8 +8,8 @@ held back goes on, as TCP would send it again.
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable, Iterable
-from pathlib import Path
 
+from minik8s.cluster.faults.socket_owners import find_socket_inode, has_socket
 from tests.chaos.cluster import Cluster
 from tests.ports import free_port
 
@@ -102,18 +102,6 @@ class Links:
 
     def _owner(self, port: int, proxy_port: int) -> str | None:
         """The replica whose process holds the socket from `port` to `proxy_port`."""
-        wanted = (f":{port:04X}", f":{proxy_port:04X}")
-        for line in Path("/proc/net/tcp").read_text().splitlines()[1:]:
-            fields = line.split()
-            if fields[1].endswith(wanted[0]) and fields[2].endswith(wanted[1]):
-                return self._holder(f"socket:[{fields[9]}]")
-        return None
-
-    def _holder(self, socket: str) -> str | None:
-        for name, process in self._cluster.processes.items():
-            with contextlib.suppress(OSError):
-                for descriptor in Path(f"/proc/{process.pid}/fd").iterdir():
-                    with contextlib.suppress(OSError):
-                        if str(descriptor.readlink()) == socket:
-                            return name
-        return None
+        inode = find_socket_inode(("127.0.0.1", port), ("127.0.0.1", proxy_port))
+        processes = self._cluster.processes.items() if inode else ()
+        return next((name for name, process in processes if has_socket(process.pid, inode)), None)

@@ -5,6 +5,7 @@ and cut off, the whole cluster restarted. Every episode of at most ten seconds e
 calls precede. Then `minik8s.store.verify` decides.
 
     scripts/chaos store --seconds 600
+    scripts/chaos store --seconds 3600 --faults all    # also delays, slow disks, and members that lose only the leader
     scripts/chaos store --seconds 60 --faults kill --seed 7 --history /tmp/history.jsonl
 """
 
@@ -26,7 +27,7 @@ from minik8s.store.verify import history as h
 from minik8s.store.verify.report import VerificationReport, verify
 from minik8s.wire.etcd import rpc_pb2
 from tests.chaos.cluster import Cluster
-from tests.chaos.faults import KINDS, Faults
+from tests.chaos.faults import ALL_KINDS, KINDS, Faults
 from tests.chaos.links import Links
 from tests.chaos.recorder import Recorder
 from tests.chaos.traffic import Traffic
@@ -205,6 +206,7 @@ async def run(
 ) -> Outcome:
     """One run on a fresh cluster, its history in `file`."""
     cluster = Cluster(directory, with_tls=True, flags=("--watch-progress-notify-interval=700ms",))
+    cluster.faults_directory = directory / "faults"
     with file.open("wb") as output:
         recorder = Recorder(output)
         async with Links(cluster) as links, cluster:
@@ -229,14 +231,17 @@ def main() -> int:
     """Exit code 0 if nothing was lost and nothing is wrong."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seconds", type=float, default=60, help="of load (60)")
-    parser.add_argument("--faults", default=",".join(KINDS), help=f"which, of {','.join(KINDS)} (all); none: no fault")
+    parser.add_argument(
+        "--faults", default=",".join(KINDS), help=f"which, of {','.join(ALL_KINDS)}; or all, or none (the first four)"
+    )
     parser.add_argument("--seed", type=int, help="of traffic and faults; timing is the machine's (random)")
     parser.add_argument("--rate", type=float, default=300, help="calls per second, about (300)")
     parser.add_argument("--history", type=Path, help="keep the history here, for minik8s verify")
     parser.add_argument("--json", action="store_true", help="print the verdict as JSON")
     args = parser.parse_args()
-    kinds = tuple(kind for kind in args.faults.split(",") if kind and kind != "none")
-    if unknown := set(kinds) - set(KINDS):
+    named = tuple(kind for kind in args.faults.split(",") if kind and kind != "none")
+    kinds = ALL_KINDS if named == ("all",) else named
+    if unknown := set(kinds) - set(ALL_KINDS):
         parser.error(f"no such fault: {', '.join(sorted(unknown))}")
     seed = args.seed if args.seed is not None else random.SystemRandom().randrange(1 << 30)
     with tempfile.TemporaryDirectory(prefix="minik8s-chaos-") as directory:
