@@ -98,6 +98,13 @@ def _parse_host_port(text: str) -> Address:
     "it does not exist. Ignored without --client-certificate, and with --fixed-backends.  [default: start with "
     "--backends]",
 )
+@click.option(
+    "--cluster-dir",
+    type=click.Path(path_type=Path, file_okay=False),
+    help="Data directory of the cluster on this machine, in which the load balancer finds the processes of the API "
+    "servers. It can then tell a frozen server from a busy one, and closes the connections of a frozen one within a "
+    "second. Ignored without --certificate-authority.  [default: close them after 5 seconds without a response]",
+)
 @as_component_command
 def command(
     listen: str,
@@ -110,6 +117,7 @@ def command(
     fixed_backends: bool,
     endpoint: str,
     remember: Path | None,
+    cluster_dir: Path | None,
 ) -> Component:
     """Run a TCP load balancer for API servers. It skips servers that are not ready, and does not terminate TLS.
 
@@ -138,5 +146,6 @@ def command(
         follows=not fixed_backends,
         endpoint=_parse_host_port(endpoint) if endpoint else None,
         memory=remember if identity and not fixed_backends else None,
+        cluster_dir=cluster_dir,
     )
     return ApiServerBalancer(config)

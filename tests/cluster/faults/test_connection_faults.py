@@ -1,6 +1,8 @@
 """Which connections a fault hits, and what it does to a real cluster."""
 
+import contextlib
 import json
+import ssl
 from collections.abc import Iterator
 
 import pytest
@@ -126,3 +128,18 @@ def test_write_takes_at_least_as_long_as_the_slow_disks_of_all_members(cluster):
 def test_impossible_fault_is_refused_with_the_reason(cluster, fault, message):
     with pytest.raises(FaultError, match=message), fault(cluster):
         pass
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("fault", ["paused", "cut"])
+def test_clients_of_a_failed_api_server_continue_at_the_other_one(cluster, fault):
+    admin = ClusterCertificates(cluster.record, cluster.directory / "pki").admin_identity()
+    clients = [ApiClient(cluster.url, admin, keep_alive=True) for _ in range(4)]
+    for api in clients:
+        api.get("/api/v1/namespaces", 60)
+    with getattr(cluster, fault)("apiserver-0"):
+        for api in clients:
+            with contextlib.suppress(ConnectionError, ssl.SSLError):  # but no timeout
+                api.get("/api/v1/namespaces", 60)
+            assert api.get("/api/v1/namespaces", 60)["items"]
+            api.close()

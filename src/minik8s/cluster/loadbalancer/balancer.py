@@ -5,7 +5,7 @@ backends in turn. If a backend refuses a connection, the next one is tried at on
 reconnect without an error. The health of each backend (/readyz) is checked every `probe_interval_s`, so one that is
 frozen or has lost its store gets no new connections. Without a CA file, failed backends are only checked by connecting.
 If there are no new connections for a while, checks become rare. The next connection then waits for the first backend
-that is healthy.
+that is healthy. The connections of a backend that is frozen or cut off are closed (`stalled_backends`).
 
 With a client certificate, health checks also work for API servers that refuse anonymous requests. If `follows` is set,
 the balancer also reads the addresses of API servers on other machines, and uses all of them.
@@ -35,6 +35,12 @@ from minik8s.cluster.loadbalancer.apiservers import (
     load_cached_addresses,
     save_cached_addresses,
 )
+from minik8s.cluster.loadbalancer.stalled_backends import (
+    SILENT_S_MAX,
+    Liveness,
+    StalledBackendDetector,
+    is_apiserver_working,
+)
 from minik8s.kit.crypto.tls import Identity, client_context, context_trusting_ca
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.net.bytestream import half_close, write_and_drain
@@ -46,6 +52,7 @@ from minik8s.kit.process.run import StartError
 log = get_logger(__name__)
 
 _IP_FREEBIND = 15  # linux/in.h
+_PROMPT_S = 0.25  # A backend whose connections were closed must pass a check in this time, or it is still too slow.
 
 
 class LoadBalancerConfig(DataclassCompatible, msgspec.Struct, frozen=True, kw_only=True):
@@ -71,6 +78,7 @@ class LoadBalancerConfig(DataclassCompatible, msgspec.Struct, frozen=True, kw_on
     first_answer_s: float = 0.3  # how long the next connection waits for a healthy backend
     connections_max: int = 4096  # further connections are refused at once
     buffer_bytes: int = 64 * 1024
+    cluster_dir: Path | None = None  # where the supervisor of `backends` records their processes
 
 
 class ApiServerBackends:
@@ -118,7 +126,15 @@ class ApiServerBalancer:
         self._grpc = dict.fromkeys(config.backends) | (load_cached_addresses(config.memory) if config.memory else {})
         self._grpc |= config.grpc_backends
         self.backends = ApiServerBackends(tuple(self._grpc), own=config.backends if self._followed else ())
-        self._connections: set[asyncio.Task[None]] = set()
+        self._connections: dict[asyncio.Task[None], Address | None] = {}  # with their backends
+        self._session: aiohttp.ClientSession  # for health checks, while it runs
+        self._abandoned: set[Address] = set()
+        self._stalls = StalledBackendDetector(
+            ask=self._ask_for_liveness,
+            is_working=self._is_backend_working,
+            is_another_ready=self._is_another_backend_ready,
+            abandon=self._abandon_backend,
+        )
         self._rests_from_s = 0.0
         self._woken = asyncio.Event()
         self._first: asyncio.Future[Address] | None = None
@@ -150,8 +166,10 @@ class ApiServerBalancer:
             if self._config.grpc_listen:
                 await servers.enter_async_context(await self._listen(self._config.grpc_listen, self._grpc.get))
             try:
-                async with self._open_http_session() as session, asyncio.TaskGroup() as group:
-                    group.create_task(self._run_health_checks(session))
+                async with self._open_http_session() as self._session, asyncio.TaskGroup() as group:
+                    group.create_task(self._run_health_checks(self._session))
+                    if self._config.ca_file:
+                        group.create_task(self._stalls.run())
                     if self._followed:
                         group.create_task(self._track_apiserver_addresses(self._followed))
             finally:
@@ -225,7 +243,7 @@ class ApiServerBalancer:
                 log.warning("cannot save the addresses of the API servers", error=str(error))
 
     async def _run_health_checks(self, session: aiohttp.ClientSession) -> None:
-        """Check the health of every backend periodically. Only this function marks a backend as healthy again."""
+        """Check the health of every backend periodically."""
         self._postpone_idle_mode()
         while True:
             rests = self._is_idle() and not self.backends.are_all_out  # Its own /readyz must recover soon.
@@ -279,14 +297,53 @@ class ApiServerBalancer:
                 opened[1].close()
                 self._mark_healthy(address)
             return
+        started_s = asyncio.get_running_loop().time()
+        if problem := await self._readiness_problem(address):
+            self._mark_unhealthy(address, problem)
+            if address in self._connections.values():
+                self._stalls.begin_wait(address, address)  # Watches send nothing, and wait all the same.
+            return
+        is_prompt = asyncio.get_running_loop().time() - started_s < _PROMPT_S
+        if address not in self._abandoned or is_prompt or self.backends.are_all_out:
+            self._abandoned.discard(address)
+            self._mark_healthy(address)
+
+    async def _readiness_problem(self, address: Address) -> str:
+        """Return why /readyz of a backend fails; "" if it is ready."""
         try:
-            async with session.get(f"https://{_format_address(address)}/readyz") as answer:
-                if answer.status == 200:
-                    self._mark_healthy(address)
-                else:
-                    self._mark_unhealthy(address, f"/readyz returns {answer.status}")
+            async with self._session.get(f"https://{_format_address(address)}/readyz") as answer:
+                return "" if answer.status == 200 else f"/readyz returns {answer.status}"
         except (OSError, aiohttp.ClientError) as error:  # a TimeoutError is an OSError
-            self._mark_unhealthy(address, str(error) or "no response from /readyz")
+            return str(error) or "no response from /readyz"
+
+    async def _ask_for_liveness(self, address: Address) -> Liveness:
+        timeout = aiohttp.ClientTimeout(total=2 * SILENT_S_MAX)
+        with contextlib.suppress(OSError, aiohttp.ClientError):
+            async with self._session.get(f"https://{_format_address(address)}/livez", timeout=timeout) as answer:
+                return Liveness.WITHOUT_STORE if health.STORE_UNREACHABLE_HEADER in answer.headers else Liveness.ALIVE
+        return Liveness.NONE
+
+    def _is_backend_working(self, address: Address) -> bool | None:
+        directory = self._config.cluster_dir
+        return is_apiserver_working(directory, address[1]) if directory and address in self._config.backends else None
+
+    async def _is_another_backend_ready(self, address: Address) -> bool:
+        # Not `connection_order`, which would change whose turn it is.
+        others = [each for each in self.backends.addresses if each != address]
+        for other in sorted(others, key=lambda each: each in self.backends.out):
+            if not await self._readiness_problem(other):
+                self._mark_healthy(other)
+                return True
+        return False
+
+    def _abandon_backend(self, address: Address, why: str) -> None:
+        """Close the connections of a backend, so that their clients connect to another one."""
+        self._mark_unhealthy(address, why)
+        self._abandoned.add(address)
+        if connections := [task for task, backend in self._connections.items() if backend == address]:
+            log.warning("closing the connections of a backend", backend=_format_address(address), why=why)
+        for task in connections:
+            task.cancel()
 
     def _mark_unhealthy(self, address: Address, why: str) -> None:
         if address not in self.backends.out:
@@ -320,18 +377,23 @@ class ApiServerBalancer:
             self._refused.inc()
             writer.close()
             return
-        self._connections.add(task)
+        self._connections[task] = None
         try:
             for address in await self._backends_to_try():
                 if (place := face(address)) and (opened := await self._connect_to_backend(address, place)):
                     self._accepted.labels(_format_address(address)).inc()
-                    await _relay_both_directions((reader, writer), opened)
+                    self._connections[task] = address
+                    on_request = partial(self._stalls.begin_wait, task, address)
+                    await _relay_both_directions(
+                        (reader, writer), opened, on_request, partial(self._stalls.end_wait, task)
+                    )
                     return
             self._refused.inc()
         except asyncio.CancelledError:
             return  # Return, as Python 3.11 would report a cancelled connection as an error.
         finally:
-            self._connections.discard(task)
+            del self._connections[task]
+            self._stalls.end_wait(task)
             writer.close()
 
 
@@ -349,23 +411,27 @@ def _freebind_socket(address: Address) -> socket.socket:
 
 
 async def _relay_both_directions(
-    client: tuple[StreamReader, StreamWriter], backend: tuple[StreamReader, StreamWriter]
+    client: tuple[StreamReader, StreamWriter],
+    backend: tuple[StreamReader, StreamWriter],
+    on_request: Callable[[], None],
+    on_response: Callable[[], None],
 ) -> None:
     """Forward data in both directions until both ends have closed, or one is gone."""
     try:
         async with asyncio.TaskGroup() as group:
-            group.create_task(_copy_stream(client[0], backend[1]))
-            group.create_task(_copy_stream(backend[0], client[1]))
+            group.create_task(_copy_stream(client[0], backend[1], on_request))
+            group.create_task(_copy_stream(backend[0], client[1], on_response))
     except* OSError:
         pass  # the peers notice a broken connection when the other side is closed
     finally:
         backend[1].close()
 
 
-async def _copy_stream(reader: StreamReader, writer: StreamWriter) -> None:
+async def _copy_stream(reader: StreamReader, writer: StreamWriter, on_data: Callable[[], None]) -> None:
     if connection := writer.get_extra_info("socket"):  # None if the peer has reset the connection already
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     while data := await reader.read(64 * 1024):
+        on_data()
         await write_and_drain(writer, data)  # a slow reader slows down its sender: at most one buffer is kept
     half_close(writer)
 

@@ -134,6 +134,7 @@ def load_balancer_task(site: SharedFlagBuilder) -> SupervisedTask:
         "client-certificate": identity.cert_file,
         "client-key": identity.key_file,
         "health-port": site.listener_port("loadbalancer/health"),
+        "cluster-dir": site.directory,
     }
     if cluster.advertise_address:
         flags |= {

@@ -67,6 +67,14 @@ def is_paused(process: Process) -> bool:
     return process.is_alive() and _read_proc_stat(process.pid)[:1] == ["T"]
 
 
+def is_working(process: Process) -> bool:
+    """Whether a thread of a process runs, or waits for a CPU or for the disk."""
+    with contextlib.suppress(OSError):
+        threads = [int(path.name) for path in Path(f"/proc/{process.pid}/task").iterdir()]
+        return any(_read_proc_stat(thread)[:1] in (["R"], ["D"]) for thread in threads)
+    return False
+
+
 def uptime_s(process: Process) -> float:
     """Return the seconds since a running process started."""
     ticks = int(process.started.rpartition("/")[2])

@@ -40,7 +40,7 @@ from minik8s.control.apiserver.rest.discovery_documents import VERSION, Discover
 from minik8s.control.apiserver.rest.proxy_backends import ProxyBackends
 from minik8s.control.apiserver.rest.zpages import ServerProcessInfo
 from minik8s.control.apiserver.storage.metered_store import MeteredStore
-from minik8s.control.apiserver.storage.store import Store
+from minik8s.control.apiserver.storage.store import EtcdStore, Store
 from minik8s.control.apiserver.streams.kubelet_lookup import KubeletTls
 from minik8s.control.apiserver.streams.kubelet_stream_proxy import KubeletStreamProxy
 from minik8s.kit.crypto import tls
@@ -94,6 +94,7 @@ class ApiServer:
     def __init__(self, config: ApiServerConfig, store: Store, *, clock: Clock, rng: random.Random) -> None:
         self.registry = CollectorRegistry()
         self._metrics = Metrics(self.registry, self._serves_resource)
+        self._etcd = store if isinstance(store, EtcdStore) else None
         store = MeteredStore(store, self._metrics, clock=clock)
         if config.keyrings:
             store = EncryptedStore(store, keyrings_by_prefix(config.keyrings, resources.STORED))
@@ -254,6 +255,7 @@ class ApiServer:
             metrics=self._metrics,
             checks=self.checks(),
             probes={"etcd": self._probe_store},
+            is_store_unreachable=lambda: self._etcd is not None and self._etcd.is_unreachable,
             registry=self.registry,
             facts=self._process_info_for_zpages(),
             faults=ActiveFaultsDirectory(self._config.faults_dir) if self._config.faults_dir else None,

@@ -12,6 +12,8 @@ from minik8s.kit.data.dataclass_compat import DataclassCompatible
 Check = Callable[[], str | None]
 """Returns None if the check passes, else the reason why it fails."""
 
+STORE_UNREACHABLE_HEADER = "Minik8s-Store-Unreachable"
+"""In an API server's response to /livez: it reaches no member of the store, so a load balancer should use another."""
 PROBES = ("healthz", "livez", "readyz")
 
 

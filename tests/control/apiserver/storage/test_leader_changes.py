@@ -16,6 +16,7 @@ class Member:
 
     def __init__(self):
         self.term, self.is_frozen, self.write_s, self.writes = 1, False, 0.0, 0
+        self.has_leader = True
 
 
 class MemberChannel:
@@ -27,15 +28,16 @@ class MemberChannel:
     async def call(self, path, data, *, timeout_s):
         member, is_write = self._member, path.endswith("/Txn")
         member.writes += is_write
+        hangs = member.is_frozen or not (member.has_leader or path.endswith("/Status"))
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(timeout_s if member.is_frozen else member.write_s * is_write):
+            async with asyncio.timeout(timeout_s if hangs else member.write_s * is_write):
                 await self.closed.wait()
                 raise RpcError(StatusCode.UNAVAILABLE, "closed")
-        if member.is_frozen:
+        if hangs:
             raise RpcError(StatusCode.DEADLINE_EXCEEDED, "")
         if is_write:
             return rpc.TxnResponse(header={"raft_term": member.term}).SerializeToString()
-        return rpc.StatusResponse(leader=1, raftTerm=member.term).SerializeToString()
+        return rpc.RangeResponse(header={"raft_term": member.term}).SerializeToString()
 
     async def close(self):
         self.closed.set()
@@ -52,9 +54,9 @@ def store_of(members):
 @pytest.mark.parametrize(
     ("frozen", "elects", "is_given_up", "ends_s", "next_member"),
     [
-        pytest.param("a", "c", True, 1.0, "c", id="frozen leader"),
-        pytest.param("b", "a", True, 1.0, "a", id="write that was passed to a frozen leader"),
-        pytest.param("a", "", True, 3.0, "b", id="frozen follower"),
+        pytest.param("a", "c", True, 0.4, "c", id="frozen leader"),
+        pytest.param("b", "a", True, 0.4, "a", id="write that was passed to a frozen leader"),
+        pytest.param("a", "", True, 0.55, "b", id="frozen follower"),
         pytest.param("", "", False, 8.0, "a", id="slow write"),
     ],
 )
@@ -68,13 +70,50 @@ def test_pending_store_write_is_abandoned_on_leader_change_or_frozen_member(
         await store.txn(rpc.TxnRequest())
         members["a"].write_s = 8.0
         members.get(frozen, Member()).is_frozen = True
-        loop.call_later(1.0, setattr, members.get(elects, Member()), "term", 2)
+        loop.call_later(0.4, setattr, members.get(elects, Member()), "term", 2)
         with pytest.raises(StoreError) if is_given_up else contextlib.nullcontext():
             await store.txn(rpc.TxnRequest())
-        assert ends_s <= loop.time() <= ends_s + 0.15
+        assert ends_s - 0.001 <= loop.time() <= ends_s + 0.15
         members["a"].write_s, members[next_member].writes = 0.0, 0
         await store.txn(rpc.TxnRequest())
         assert members[next_member].writes == 1
+        await store.close()
+
+    run(main())
+
+
+def test_member_without_a_leader_is_left_but_repeated_changes_become_rarer():
+    members = {name: Member() for name in "ab"}
+
+    async def main():
+        loop, store, waits_s = asyncio.get_running_loop(), store_of(members), []
+        for name in "abab":
+            members["a"].has_leader, members["b"].has_leader, started_s = name != "a", name != "b", loop.time()
+            with pytest.raises(StoreError):
+                await store.txn(rpc.TxnRequest())
+            waits_s.append(loop.time() - started_s)
+            await asyncio.sleep(3)
+        assert waits_s == pytest.approx([0.55, 0.85, 1.45, 2.65], abs=0.11)
+        await store.close()
+
+    run(main())
+
+
+@pytest.mark.parametrize("is_cut_off", [True, False], ids=["cut off", "election"])
+def test_store_is_unreachable_only_while_no_member_responds_at_all(is_cut_off):
+    members = {name: Member() for name in "abc"}
+
+    async def main():
+        store = store_of(members)
+        for member in members.values():
+            member.is_frozen, member.has_leader = is_cut_off, False
+        reading = asyncio.ensure_future(store.range(rpc.RangeRequest()))
+        await asyncio.sleep(0.7)
+        assert store.is_unreachable == is_cut_off
+        for member in members.values():
+            member.is_frozen, member.has_leader = False, True
+        await reading
+        assert not store.is_unreachable
         await store.close()
 
     run(main())

@@ -102,6 +102,7 @@ class RestDependencies(msgspec.Struct, frozen=True):
     facts: zpages.ServerProcessInfo  # of this process
     faults: ActiveFaultsDirectory | None = None  # faults to inject into requests
     probes: Mapping[str, Callable[[], Awaitable[None]]] = {}  # run before the check of the same name
+    is_store_unreachable: Callable[[], bool] = bool
 
 
 def make_application(parts: RestDependencies, *, clock: Clock, rng: random.Random) -> web.Application:
@@ -211,7 +212,10 @@ class _RestHandlers:
         for name, probe in self._parts.probes.items():
             if health.runs_check(http.path, http.query.getall("exclude", ()), name):
                 await probe()
-        return self._pages.serve(http)
+        response = self._pages.serve(http)
+        if http.path == "/livez" and self._parts.is_store_unreachable():
+            response.headers[health.STORE_UNREACHABLE_HEADER] = "true"
+        return response
 
     def _find_extension_server(self, path: str) -> AggregatedApi | None:
         """Returns the extension API server that serves a path, or None.

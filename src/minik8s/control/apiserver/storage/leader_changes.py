@@ -1,26 +1,36 @@
 """Notices that calls wait in vain for a member of the store, long before their timeout does.
 
 Used by `store`. A member that is frozen or cut off resets no connection, and etcd drops the writes that a follower has
-passed to a dead leader. So while a call is slow, all endpoints are asked for their status. The call is given up when
-there is a leader of a later term, or when its endpoint does not respond although another one does.
+passed to a dead leader. So while a call is slow, all endpoints get a linearizable read. The call is given up when one
+responds in a later term, or when the call's endpoint does not respond although another one does.
 """
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from itertools import product
 
 from minik8s.kit.rpc.channel import Channel
 from minik8s.kit.rpc.status import RpcError
 from minik8s.wire.etcd import rpc_pb2 as rpc
 
+# As upstream, below the prefix of the API server: its etcd user may have no right to other keys.
+HEALTH_READ = rpc.RangeRequest(key=b"/registry/health", count_only=True).SerializeToString()
+
 _SLOW_S = 0.25  # minik8s's own store usually has a new leader sooner, and then continues its writes by itself
+_LOOK_EVERY_S = 0.05  # while a call is slow
+_BEHIND_S = 0.3  # how much later than another member the one in use may respond
 _SILENT_S = 3.0  # as long as one attempt of a read may take
+# If all members are overloaded, or a large list blocks each in turn, a change only adds work. So each change within
+# this time doubles _BEHIND_S, up to _SILENT_S.
+_CHANGE_MEMORY_S = 10.0
+_UNREACHABLE_LOOKS = 6  # counted in looks, so that a pause of our own event loop counts as only one
 
 
 class StalledCallDetector:
     """Watches over the calls of one client.
 
-    `abandon(stuck, better, term)` ends the calls of a channel; `better` has reported a leader in `term`.
+    `abandon(stuck, better, term)` ends the calls of a channel; `better` has served a read in `term`.
     """
 
     def __init__(
@@ -31,6 +41,15 @@ class StalledCallDetector:
         self._abandon = abandon
         self._calls: dict[object, tuple[Channel, int, float]] = {}  # the term and the time at their start; oldest first
         self._task: asyncio.Task[None] | None = None
+        self._overtaken_s: dict[Channel, float] = {}
+        """Since when another member has served reads, and this one has not."""
+        self._behind_s, self._changed_s = _BEHIND_S, float("-inf")
+        self._unanswered_looks = 0
+
+    @property
+    def is_store_unreachable(self) -> bool:
+        """Whether calls wait, and no member even reports its status. An election does not cause that."""
+        return self._unanswered_looks > _UNREACHABLE_LOOKS
 
     @contextmanager
     def track_call(self, channel: Channel) -> Iterator[None]:
@@ -41,6 +60,7 @@ class StalledCallDetector:
             self._task = loop.create_task(self._monitor_calls())
         try:
             yield
+            self._unanswered_looks = 0
         finally:
             del self._calls[token]
 
@@ -53,30 +73,47 @@ class StalledCallDetector:
     async def _monitor_calls(self) -> None:
         """Runs as long as there are calls."""
         loop = asyncio.get_running_loop()
-        questions: dict[Channel, asyncio.Task[None]] = {}
-        responded_s: dict[Channel, float] = {}
+        questions: dict[object, asyncio.Task[None]] = {}
         async with asyncio.TaskGroup() as tasks:
             while self._calls or not all(question.done() for question in questions.values()):
-                await asyncio.sleep(_SLOW_S / 2)
+                oldest = self._oldest_call()
+                await asyncio.sleep(max(_LOOK_EVERY_S, oldest[2] + _SLOW_S - loop.time() if oldest else _SLOW_S))
                 if not (oldest := self._oldest_call()) or loop.time() - oldest[2] < _SLOW_S:
+                    self._overtaken_s.clear()
+                    self._unanswered_looks = 0
                     continue
-                for channel in self._channels():
-                    if channel not in questions or questions[channel].done():
-                        questions[channel] = tasks.create_task(self._probe_member(channel, responded_s))
+                self._unanswered_looks += 1
+                for channel, ask in product(self._channels(), (self._probe_member, self._ask_for_status)):
+                    if (channel, ask) not in questions or questions[channel, ask].done():
+                        questions[channel, ask] = tasks.create_task(ask(channel))
 
-    async def _probe_member(self, channel: Channel, responded_s: dict[Channel, float]) -> None:
+    async def _probe_member(self, channel: Channel) -> None:
         try:
-            response = await channel.call("/etcdserverpb.Maintenance/Status", b"", timeout_s=_SILENT_S)
+            data = await channel.call("/etcdserverpb.KV/Range", HEALTH_READ, timeout_s=_SILENT_S)
         except RpcError:
             return
-        status, now_s = rpc.StatusResponse.FromString(response), asyncio.get_running_loop().time()
-        responded_s[channel] = now_s
-        if not status.leader or not (oldest := self._oldest_call()):
+        new_term, now_s = rpc.RangeResponse.FromString(data).header.raft_term, asyncio.get_running_loop().time()
+        self._overtaken_s.pop(channel, None)
+        if not (oldest := self._oldest_call()) or now_s - oldest[2] < _SLOW_S:
             return
-        stuck, term, started_s = oldest
-        is_silent = now_s - max(started_s, responded_s.get(stuck, 0.0)) > _SILENT_S
-        if 0 < term < status.raftTerm or is_silent:
-            await self._abandon(stuck, channel, status.raftTerm)
+        stuck, term, _ = oldest
+        if 0 < term < new_term or (stuck is not channel and self._is_left_behind(stuck, now_s)):
+            self._overtaken_s.clear()
+            await self._abandon(stuck, channel, new_term)
+
+    def _is_left_behind(self, stuck: Channel, now_s: float) -> bool:
+        """Another member has served a read. Returns whether `stuck` has had enough time to do the same."""
+        if now_s - self._changed_s > _CHANGE_MEMORY_S:
+            self._behind_s = _BEHIND_S
+        if now_s - self._overtaken_s.setdefault(stuck, now_s) < self._behind_s:
+            return False
+        self._behind_s, self._changed_s = min(2 * self._behind_s, _SILENT_S), now_s
+        return True
+
+    async def _ask_for_status(self, channel: Channel) -> None:
+        with suppress(RpcError):
+            await channel.call("/etcdserverpb.Maintenance/Status", b"", timeout_s=_SILENT_S)
+            self._unanswered_looks = 0
 
     def _oldest_call(self) -> tuple[Channel, int, float] | None:
         return next(iter(self._calls.values()), None)

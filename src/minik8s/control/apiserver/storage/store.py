@@ -19,7 +19,7 @@ from typing import Any, Protocol
 import msgspec
 from google.protobuf.message import Message
 
-from minik8s.control.apiserver.storage.leader_changes import StalledCallDetector
+from minik8s.control.apiserver.storage.leader_changes import HEALTH_READ, StalledCallDetector
 from minik8s.kit.crypto import tls
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.log import get_logger
@@ -45,8 +45,6 @@ _LIMITS = RpcLimits(
 _PAUSE_S = 0.05  # after a round of failures
 _FOLLOW_EVERY_S = 2.0  # `minik8s store member add` waits longer than this, so that old members can be removed next
 _ENDPOINT_FAILED = frozenset({StatusCode.UNAVAILABLE, StatusCode.DEADLINE_EXCEEDED, StatusCode.CANCELLED})
-# As upstream, below the prefix of the API server: its etcd user may have no right to other keys.
-_HEALTH_READ = rpc.RangeRequest(key=b"/registry/health", count_only=True).SerializeToString()
 _PROGRESS = rpc.WatchRequest(progress_request=rpc.WatchProgressRequest()).SerializeToString()
 
 
@@ -215,6 +213,11 @@ class EtcdStore:
         """The endpoints in use, as HOST:PORT."""
         return tuple(channel.address for channel in self._channels)
 
+    @property
+    def is_unreachable(self) -> bool:
+        """Whether calls wait, and no member responds at all."""
+        return self._leader_changes.is_store_unreachable
+
     def _make_channel(self, address: str) -> Channel:
         return Channel(address, _LIMITS, identity=self._config.identity)
 
@@ -316,7 +319,7 @@ async def is_healthy(channel: Channel) -> bool:
     A restarted member knows its leader, and reports it in its status, long before it has applied its log.
     """
     try:
-        await channel.call("/etcdserverpb.KV/Range", _HEALTH_READ, timeout_s=1.0)
+        await channel.call("/etcdserverpb.KV/Range", HEALTH_READ, timeout_s=1.0)
     except RpcError:
         return False
     return True

@@ -1,0 +1,102 @@
+"""Notices an API server that is frozen or cut off, so that the load balancer can close its connections.
+
+Such a server resets no connection, and its clients would wait for as long as the fault lasts. But a closed connection
+fails a request, so a server that is only busy must keep its clients. When a client has waited for a while, the server
+is asked for /livez. It is given up if another server is ready, and one of these is true:
+
+- It responds, and reports that it reaches no member of the store.
+- It does not respond, although its process is not working. A busy process uses the CPU, or waits for it.
+"""
+
+import asyncio
+import enum
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+
+from minik8s.cluster.loadbalancer.apiservers import Address
+from minik8s.cluster.processes.process_identity import is_working
+from minik8s.cluster.processes.supervisor_state import read_state
+
+SILENT_S_MAX = 5.0
+"""How long a server may not respond if it is unknown whether its process works, as on another machine."""
+_SLOW_S = 0.2  # A client that has waited this long causes a check.
+_FORGET_S = 2.0  # Then its wait causes no more checks: the request is slow, or needs no response.
+_LOOK_EVERY_S = 0.1
+_IDLE_LOOKS = 6  # at a silent server whose process is not working
+
+
+class Liveness(enum.Enum):
+    """The response of an API server to /livez."""
+
+    ALIVE = enum.auto()
+    WITHOUT_STORE = enum.auto()
+    NONE = enum.auto()
+
+
+class StalledBackendDetector:
+    """Watches over the waits of all clients, and calls `abandon` for a backend that keeps them waiting in vain."""
+
+    def __init__(
+        self,
+        *,
+        ask: Callable[[Address], Awaitable[Liveness]],
+        is_working: Callable[[Address], bool | None],
+        is_another_ready: Callable[[Address], Awaitable[bool]],
+        abandon: Callable[[Address, str], None],
+    ) -> None:
+        """`ask` must wait for longer than SILENT_S_MAX. `is_working` returns None if that is unknown."""
+        self._ask, self._is_working, self._is_another_ready, self._abandon = ask, is_working, is_another_ready, abandon
+        self._waits: dict[object, tuple[Address, float]] = {}
+        self._has_waits = asyncio.Event()
+
+    def begin_wait(self, client: object, backend: Address) -> None:
+        """Record that a client has sent data to a backend."""
+        if client not in self._waits:
+            self._waits[client] = backend, asyncio.get_running_loop().time()
+            self._has_waits.set()
+
+    def end_wait(self, client: object) -> None:
+        """Record that a client has received data, or has left."""
+        self._waits.pop(client, None)
+
+    async def run(self) -> None:
+        """Check backends until cancelled. Without waiting clients, it does nothing."""
+        checks: dict[Address, asyncio.Task[None]] = {}
+        async with asyncio.TaskGroup() as group:
+            while await self._has_waits.wait():
+                await asyncio.sleep(_LOOK_EVERY_S)
+                now_s = asyncio.get_running_loop().time()
+                for client, (backend, since_s) in list(self._waits.items()):
+                    if now_s - since_s >= _SLOW_S and (backend not in checks or checks[backend].done()):
+                        checks[backend] = group.create_task(self._check_backend(backend))
+                    if now_s - since_s >= _FORGET_S:
+                        del self._waits[client]
+                if not self._waits:
+                    self._has_waits.clear()
+
+    async def _check_backend(self, backend: Address) -> None:
+        question = asyncio.ensure_future(self._ask(backend))
+        try:
+            looks = idle_looks = 0
+            while not (await asyncio.wait([question], timeout=_LOOK_EVERY_S))[0]:
+                is_busy = self._is_working(backend)
+                looks, idle_looks = looks + 1, idle_looks + (is_busy is False)
+                is_silent = idle_looks >= _IDLE_LOOKS or (is_busy is None and looks * _LOOK_EVERY_S >= SILENT_S_MAX)
+                if is_silent and await self._is_another_ready(backend) and not question.done():
+                    self._abandon(backend, "it does not respond")
+                    return
+        finally:
+            question.cancel()
+        # Ask a second time, as the store may have returned for both servers meanwhile.
+        is_cut_off = question.result() is Liveness.WITHOUT_STORE and await self._is_another_ready(backend)
+        if is_cut_off and await self._ask(backend) is Liveness.WITHOUT_STORE:
+            self._abandon(backend, "it cannot reach the store")
+
+
+def is_apiserver_working(directory: Path, port: int) -> bool | None:
+    """Whether the API server with this port in the cluster's `directory` works; None if it has no such process."""
+    state = read_state(directory)
+    for task in state.tasks if state else ():
+        if task.process and ("--secure-port", str(port)) in zip(task.command, task.command[1:], strict=False):
+            return is_working(task.process) if task.process.is_alive() else None
+    return None
