@@ -140,6 +140,7 @@ def test_damaged_item_is_skipped_with_its_line(write: Callable[[Any], str], read
         (dumped_pod("a\x1b[2J"), "the Pod has no valid name"),
         (dumped_pod("a", labels=["x"]), "the Pod a has a field of the wrong type"),
         (dumped_pod("a") | {"status": "Running"}, "the Pod a has a field of the wrong type"),
+        (dumped_pod("a", labels={"x": "y" * 2**23}), "the Pod a is larger than the limit for an object"),
         (dumped_pod("etcd-***HIDDEN***"), "the name of the Pod is hidden"),
         (dumped_pod("a", labels={"x": "\ud800"}), "the Pod has a value that JSON cannot express"),
     ],
@@ -231,6 +232,7 @@ UNUSABLE: dict[str, str | bytes] = {
     "exceeded max": "a: " + "[" * 100_000,
     "the names of its nodes are hidden": YAML.replace("name: n1", "name: ***HIDDEN***"),
     "objects of several clusters": two_clusters(),
+    "more than the limit of 500,000 objects": "---\n" * 600_000,
     "its YAML aliases expand": alias_bomb(),
     "the archive is cut off or damaged": b"PK\x03\x04 and no more",
 }

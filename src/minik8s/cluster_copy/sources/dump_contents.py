@@ -139,7 +139,7 @@ class DumpContentsBuilder:
     def _notes_on_gaps(self, dump_format: DumpFormat, namespaces: set[str], with_workloads: set[str]) -> Iterator[str]:
         listed = self._listed_in.get(POD, set())
         if dump_format.namespaces_note:
-            count = len((listed | with_workloads) - {ALL_NAMESPACES})
+            count = len(with_workloads)
             yield dump_format.namespaces_note.format(count=f"{count} namespace{'s' * (count != 1)}")
         elif ALL_NAMESPACES not in listed and (missing := sorted(namespaces - listed - with_workloads)):
             names = ", ".join(missing[:5]) + (f" and {len(missing) - 5} more" if missing[5:] else "")

@@ -15,6 +15,7 @@ class SourceLimits:
     """How large a source may be, and how fast a live cluster is read."""
 
     size_bytes_max: int = 2 * _GIB  # the text of all objects; files with logs do not count
+    object_bytes_max: int = 8 * _MIB  # A larger object is skipped. By default, etcd stores at most 1.5 MiB.
     objects_max: int = 500_000
     files_max: int = 500_000
     unpacked_bytes_max: int = 64 * _GIB  # all files of an archive, with logs

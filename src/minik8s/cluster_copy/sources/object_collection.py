@@ -74,6 +74,8 @@ class ObjectCollection:
                 (document["metadata"].get("annotations") or {}).pop(_LAST_APPLIED, None)
         except (ValueError, OverflowError, RecursionError, msgspec.MsgspecError):
             raise UnusableObjectError(f"the {kind.name} has a value that JSON cannot express") from None
+        if len(text) > self._limits.object_bytes_max:
+            raise UnusableObjectError(f"the {kind.name} {metadata['name']} is larger than the limit for an object")
         self.has_hidden_values |= HIDDEN.encode() in text
         _convert_to_current_version(document)
         key = (kind, metadata.get("namespace") or "", metadata["name"])

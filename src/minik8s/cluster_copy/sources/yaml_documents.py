@@ -30,7 +30,9 @@ def parse_yaml_documents(text: str, limits: SourceLimits) -> Iterator[ParsedDocu
     """Yield the documents of a text. Raises CopyError if a list has too many items, or aliases expand too much."""
     text = f"\n{text}"
     lines = LineCounter(text)
-    for start, end in _document_ranges(text):
+    ranges = list(itertools.islice(_document_ranges(text), limits.objects_max + 2))
+    limits.check_objects(len(ranges) - 1)  # The text before the first `---` is usually empty.
+    for start, end in ranges:
         document = _parse_document(text[start:end], lines.line_at(start) - 1, limits)
         # A list that ends with its kind or metadata has all its items.
         document.may_be_cut_off = end == len(text) and not text.endswith("\n") and not _LIST_END.search(text, start)

@@ -27,7 +27,7 @@ CLUSTER_INFO_DUMP = DumpFormat(
     path_pattern=re.compile(r"/replication-controllers\.(json|yaml)$"),
     text_pattern=re.compile(r'kind"?: *"?ReplicationControllerList'),
     namespaces_note=(
-        "The dump has the pods of {count}. Without --all-namespaces, kubectl cluster-info dump leaves out all but "
-        "kube-system and the current namespace. The nodes of the copy then have more room than the real ones."
+        "The dump has workloads in {count}. If it was made without --all-namespaces, it lacks the other workloads, "
+        "and the nodes of the copy have more room than the real ones."
     ),
 )

@@ -28,7 +28,7 @@ MUST_GATHER = DumpFormat(
     _role_of,
     path_pattern=re.compile(r"(^|/)(cluster-scoped-resources/core/nodes\b.*|namespaces/[^/]+/core/pods)\.yaml$"),
     namespaces_note=(
-        "The must-gather has the pods of {count}. By default, it leaves out the namespaces of applications. "
-        "The nodes of the copy then have more room than the real ones."
+        "The must-gather has workloads in {count}. Unless the namespaces of applications were added to it, it lacks "
+        "their workloads, and the nodes of the copy have more room than the real ones."
     ),
 )
