@@ -12,6 +12,7 @@ from click.core import ParameterSource
 
 from minik8s.cli.options.extra_config import parse_extra_config
 from minik8s.cli.options.option_types import DURATION, exit_with_message_on_error
+from minik8s.cli.options.source_limits import source_limit
 from minik8s.cli.sweep_config_file import SweepConfigFile
 from minik8s.cli.verdict_command import INTERRUPTED, check_verdict_flags, exit_code, verdict_flags
 
@@ -73,6 +74,7 @@ def _event_names() -> Collection[str]:
     type=_FILE,
     help="File that has the context. Without --context, its current context is copied.  [default: as for kubectl]",
 )
+@source_limit
 @click.option(
     "-f",
     "--values",

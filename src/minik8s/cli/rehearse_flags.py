@@ -9,6 +9,7 @@ import click
 
 from minik8s.api.syntax import quantity
 from minik8s.cli.options.installation import InstallFlags, split_program_command_lines
+from minik8s.cli.options.source_limits import parse_source_limits
 from minik8s.cluster_copy.planning import plan_copy
 from minik8s.cluster_copy.sources.dumps import is_dump, read_dump
 from minik8s.cluster_copy.sources.live_cluster import read_live_cluster
@@ -34,6 +35,7 @@ class RehearsalFlags:
     source: Path | None
     context: str | None
     kubeconfig: Path | None
+    source_limits: Mapping[str, str]
     values: Sequence[Path]
     set_values: Sequence[str]
     release: str
@@ -53,7 +55,7 @@ class RehearsalFlags:
 
     def rehearsal(self, only: EventName | None, accepted: Mapping[str, str], *, has_pages: bool) -> Rehearsal:
         """Read all files, and return the rehearsal. Raises InstallError, RehearsalError, ValueError."""
-        if self.source is None or is_dump(self.source):
+        if self.source is None or is_dump(self.source, parse_source_limits(self.source_limits)):
             return self._rehearsal_on_copy(only, accepted, has_pages=has_pages)
         if self.previous_values and not self.previous:
             raise click.UsageError("--from-values needs --from")
@@ -86,7 +88,10 @@ class RehearsalFlags:
         if chart and not chart.exists():
             raise ValueError(f"there is no file or directory {chart}")
         _print_to_stderr(f"reading {self.source or 'the cluster'}")
-        plan = plan_copy(read_dump(self.source) if self.source else read_live_cluster(self.kubeconfig, self.context))
+        limits = parse_source_limits(self.source_limits)
+        plan = plan_copy(
+            read_dump(self.source, limits) if self.source else read_live_cluster(self.kubeconfig, self.context, limits)
+        )
         versions = RenderedVersions([(RenderedSource([], []), False)], "default")
         if chart:
             versions = render_versions(chart, self._release(plan.objects))

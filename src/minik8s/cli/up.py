@@ -13,6 +13,7 @@ from minik8s.cli.options.extra_config import extra_config
 from minik8s.cli.options.flag_groups import CommandWithFlagGroups
 from minik8s.cli.options.installation import InstallFlags, install_flags, split_program_command_lines
 from minik8s.cli.options.option_types import SIZE, RenamedOption, exit_with_message_on_error
+from minik8s.cli.options.source_limits import parse_source_limits, source_limit
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, ExternalStore, default_data_directory, load_cluster
 from minik8s.cluster.directory.requested_settings import (
     ENGINES,
@@ -36,7 +37,7 @@ if TYPE_CHECKING:
 _COPY_STARTUP_S = 300.0
 _GROUPS = {
     "Name and files": ("--name", "--kubeconfig", "--data-dir"),
-    "The copy of another cluster": ("--from", "--context"),
+    "The copy of another cluster": ("--from", "--context", "--source-limit"),
     "Size": ("--stores", "--apiservers", "--schedulers", "--controllers", "--nodes"),
     "Pods": ("--engine", "--simulation", "--pod-lifecycle", "--ip-families"),
     "APIs and controllers": ("--kubernetes-version", "--gateway-api", "--no-cloud"),
@@ -74,6 +75,7 @@ _GROUPS = {
     "is taken from --kubeconfig if that file has it, and otherwise from your usual kubeconfig.  [default: an empty "
     "cluster]",
 )
+@source_limit
 @click.option(
     "--stores",
     type=int,
@@ -247,6 +249,7 @@ def command(
     name: str,
     dump: Path | None,
     source_context: str | None,
+    source_limits: dict[str, str],
     stores: int | None,
     apiservers: int | None,
     schedulers: int | None,
@@ -325,7 +328,9 @@ def command(
         if dump or source_context:
             from minik8s.cli import up_copy
 
-            start = partial(up_copy.start_copy, up_copy.read_plan(dump, source_context, kubeconfig_file, directory))
+            limits = parse_source_limits(source_limits)
+            plan = up_copy.read_plan(dump, source_context, kubeconfig_file, directory, limits)
+            start = partial(up_copy.start_copy, plan)
         if is_running(directory) and not force_new_cluster:
             progress.print_line(f"cluster {name} is already running{', in the background' if foreground else ''}")
             launch = ClusterLauncher(resolve_settings(directory, settings), directory, progress, stores=stores)

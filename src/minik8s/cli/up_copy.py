@@ -15,6 +15,7 @@ from minik8s.cluster_copy import loading, starting
 from minik8s.cluster_copy.copy_plan import CopyPlan
 from minik8s.cluster_copy.planning import plan_copy
 from minik8s.cluster_copy.sources.dumps import read_dump
+from minik8s.cluster_copy.sources.limits import SourceLimits
 from minik8s.cluster_copy.sources.live_cluster import read_live_cluster
 from minik8s.cluster_copy.summary import summary_lines
 from minik8s.kubectl.connection import kubeconfig
@@ -26,7 +27,9 @@ _FLAGS_OF_OTHER_CLUSTERS = (
 )
 
 
-def read_plan(dump: Path | None, context: str | None, kubeconfig_file: Path | None, directory: Path) -> CopyPlan:
+def read_plan(
+    dump: Path | None, context: str | None, kubeconfig_file: Path | None, directory: Path, limits: SourceLimits
+) -> CopyPlan:
     """Check the flags, and plan the copy for a new cluster. Raises click.UsageError, ClusterError and CopyError."""
     _check_flags(click.get_current_context(), has_both_sources=bool(dump and context))
     if load_cluster(directory):
@@ -36,9 +39,9 @@ def read_plan(dump: Path | None, context: str | None, kubeconfig_file: Path | No
             f"minik8s down --name {name} --delete"
         )
     if dump:
-        return plan_copy(read_dump(dump))
+        return plan_copy(read_dump(dump, limits))
     has_context = kubeconfig_file is not None and _has_context(kubeconfig_file, context or "")
-    return plan_copy(read_live_cluster(kubeconfig_file if has_context else None, context))
+    return plan_copy(read_live_cluster(kubeconfig_file if has_context else None, context, limits))
 
 
 def start_copy(

@@ -27,30 +27,33 @@ class SourceLimits:
     def check_size(self, size_bytes: int) -> None:
         """Raise CopyError if the text of the objects is too large."""
         if size_bytes > self.size_bytes_max:
-            raise CopyError(f"its objects take more than the limit of {_format_size(self.size_bytes_max)}")
+            raise _exceeded("size", f"its objects take more than the limit of {_format_size(self.size_bytes_max)}")
 
     def check_objects(self, count: int) -> None:
         """Raise CopyError if there are too many objects."""
         if count > self.objects_max:
-            raise CopyError(f"it has more than the limit of {self.objects_max:,} objects")
+            raise _exceeded("objects", f"it has more than the limit of {self.objects_max:,} objects")
 
     def check_files(self, count: int) -> None:
         """Raise CopyError if there are too many files."""
         if count > self.files_max:
-            raise CopyError(f"it has more than the limit of {self.files_max:,} files")
+            raise _exceeded("files", f"it has more than the limit of {self.files_max:,} files")
 
     def check_unpacked_size(self, *, unpacked_bytes: int, packed_bytes: int) -> None:
         """Raise CopyError if an archive unpacks to too much."""
         if unpacked_bytes > self.unpacked_bytes_max:
-            raise CopyError(f"it unpacks to more than the limit of {_format_size(self.unpacked_bytes_max)}")
+            limit = _format_size(self.unpacked_bytes_max)
+            raise _exceeded("unpacked-size", f"it unpacks to more than the limit of {limit}")
         if unpacked_bytes > max(_UNPACKED_BYTES_OF_ANY_RATIO, packed_bytes * self.compression_ratio_max):
-            raise CopyError(
-                f"it unpacks to more than the limit of {self.compression_ratio_max} times its size. "
-                "If you trust the archive, unpack it and give the folder"
-            )
+            limit = f"{self.compression_ratio_max} times its size"
+            raise _exceeded("compression-ratio", f"it unpacks to more than the limit of {limit}")
 
 
 DEFAULT_LIMITS = SourceLimits()
+
+
+def _exceeded(name: str, problem: str) -> CopyError:
+    return CopyError(f"{problem}. If you trust the source, raise the limit with --source-limit {name}=VALUE")
 
 
 def _format_size(size_bytes: int) -> str:
