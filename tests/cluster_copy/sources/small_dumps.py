@@ -50,7 +50,7 @@ def dumped_secret() -> Document:
 
 def small_cluster() -> list[Document]:
     """Return a node, two pods and a budget."""
-    return [dumped_node(), dumped_pod("web-1"), dumped_pod("web-2"), dumped_budget()]
+    return [dumped_node(), dumped_pod("web-1"), dumped_pod("web-2", "test"), dumped_budget()]
 
 
 def kubectl_list(objects: Iterable[Any]) -> Document:

@@ -111,8 +111,18 @@ def test_list_that_is_cut_off_anywhere_gives_only_whole_objects(write: Callable[
     assert counts >= {1, 2, 3}
 
 
+def test_dump_of_one_namespace_gets_a_note(read: Read) -> None:
+    (note,) = read(as_yaml(kubectl_list(small_cluster()[:2]))).notes
+    assert note.startswith("The dump has workloads only in the namespace shop. If it was made without -A")
+
+
+def test_damaged_list_does_not_call_empty_namespaces_missing(read: Read) -> None:
+    contents = read(as_yaml(kubectl_list([dumped_object("v1", "Namespace", "empty"), *small_cluster(), "text"])))
+    assert (len(contents.skipped), contents.notes) == (1, ())
+
+
 def test_single_objects_that_end_within_a_line_get_a_note(read: Read) -> None:
-    contents = read("---\n".join(map(as_yaml, small_cluster()[:2]))[:-4])
+    contents = read("---\n".join(map(as_yaml, small_cluster()[:3]))[:-4])
     assert contents.notes == ("dump ends within a line. If it is cut off, its last object is incomplete.",)
 
 

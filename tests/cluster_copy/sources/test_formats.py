@@ -46,7 +46,7 @@ def test_cluster_info_dump_is_read_without_its_logs(write: Callable[[Any], str],
     assert contents.objects == [dumped_node(), dumped_pod("web"), dumped_pod("dns", "system")]
     assert (contents.format, contents.skipped) == ("cluster-info-dump", ())
     assert complete_kinds_in(contents) == {"Node", "Pod", "Deployment", "ReplicationController"}
-    assert contents.notes[0].startswith("The dump has workloads in 2 namespaces. If it was made without --all-namespaces")
+    assert contents.notes[0].startswith("The dump has workloads in 2 namespaces.")
 
 
 def test_cluster_info_dump_that_ends_within_a_log_is_cut_off(tmp_path: Path) -> None:

@@ -31,7 +31,7 @@ class DumpContentsBuilder:
         self._objects = ObjectCollection(limits)
         self._skipped: list[SkippedInput] = []
         self._unreadable: dict[SourceKind, str] = {}
-        self._listed_in: defaultdict[SourceKind, set[str]] = defaultdict(set)  # the namespaces with a whole list
+        self._listed_in: defaultdict[SourceKind, set[str]] = defaultdict(set)  # the namespaces that have a list
         self._damaged_kinds: set[SourceKind] = set()
         self._notes: list[str] = []
         self._version = ""
@@ -86,7 +86,7 @@ class DumpContentsBuilder:
         self._skipped += problems
         if problems:
             self._damaged_kinds |= kinds | ({role.resource.kind} if role.resource else set())
-        elif role.complete_in:
+        if role.complete_in:
             for kind in kinds:
                 self._listed_in[kind].add(role.complete_in)
 
@@ -144,6 +144,11 @@ class DumpContentsBuilder:
         elif ALL_NAMESPACES not in listed and (missing := sorted(namespaces - listed - with_workloads)):
             names = ", ".join(missing[:5]) + (f" and {len(missing) - 5} more" if missing[5:] else "")
             yield f"The dump does not list the pods of these namespaces: {names}."
+        elif ALL_NAMESPACES in listed and len(with_workloads) == 1:
+            yield (
+                f"The dump has workloads only in the namespace {min(with_workloads)}. If it was made without -A, it "
+                "lacks the other workloads, and the nodes of the copy have more room than the real ones."
+            )
         if self._objects.has_hidden_values:
             yield f"The dump has {HIDDEN} in place of some values, such as addresses."
 
