@@ -65,6 +65,16 @@ def test_page_shows_a_partitioned_member(page: Browser, cluster: Cluster) -> Non
     page.wait("return document.querySelector(arguments[0])", f"{card}:not(.down) [data-action=partition]")
 
 
+@pytest.mark.parametrize(("action", "state"), [("delay", "delayed"), ("slow-disk", "slow disk")])
+def test_page_slows_down_a_member_until_it_is_revived(page: Browser, action: str, state: str) -> None:
+    member = page.wait("return document.querySelector('.member.follower')?.dataset.name")
+    card = f"[data-name={member}]"
+    page.click(f"{card} [data-action={action}]")
+    page.wait_for(state, f"{card} .role")
+    page.click(f"{card} [data-action=revive]")
+    page.wait("return document.querySelector(arguments[0])", f"{card} [data-action={action}]")
+
+
 def test_page_shows_a_deleted_object_as_it_was_before_the_deletion(page: Browser, cluster: Cluster) -> None:
     cluster.kubectl("create", "configmap", "prices", "--from-literal=apple=1.20")
     selected(page, "ConfigMap", "prices")
