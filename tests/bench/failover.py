@@ -55,7 +55,15 @@ class Observations:
     errors: Counter[str] = field(default_factory=Counter)
     events: Counter[Write] = field(default_factory=Counter)
     seen_s: dict[Write, float] = field(default_factory=dict)
+    last_sent: dict[str, Write] = field(default_factory=dict)  # by writer
+    unwatched: set[Write] = field(default_factory=set)  # whose events an expired watch may have missed
+    expired_watches: int = 0
     waits_s: list[float] = field(default_factory=lambda: [0.0])  # the longest time between two successes, by fault
+
+    @property
+    def missing(self) -> set[Write]:
+        """The acknowledged writes whose events the watch should have seen, and has not."""
+        return self.acknowledged.keys() - self.events.keys() - self.unwatched
 
     def summary(self) -> dict[str, object]:
         """Return the figures of the run."""
@@ -66,7 +74,8 @@ class Observations:
             "median_wait_s": round(statistics.median(self.waits_s[1:] or self.waits_s), 2),
             "longest_event_delay_s": round(max([0.0, *delays_s]), 2),
             "errors": dict(self.errors),
-            "lost": len(self.acknowledged.keys() - self.events.keys()),
+            "expired_watches": self.expired_watches,
+            "lost": len(self.missing),
             "doubled": sum(number > 1 for number in self.events.values()),
         }
 
@@ -84,6 +93,7 @@ async def write(api: RestTransport, prefix: str, seen: Observations, stop: async
         for step in STEPS:
             metadata = {"name": name} | ({"resourceVersion": revision} if step == "update" else {})
             body = None if step == "delete" else {"metadata": metadata, "data": {"step": step}}
+            seen.last_sent[prefix] = name, step
             try:
                 revision = str((await api.call(_request(step, "" if step == "create" else name, body))).revision)
             except StatusError as error:
@@ -110,8 +120,10 @@ async def watch(api: RestTransport, revision: int, seen: Observations) -> None:
             finally:
                 await events.close()
         except StatusError as error:
-            if error.code == 410:
-                raise
+            if error.code == 410:  # kube-apiserver empties its cache when it loses the store.
+                revision = (await until(lambda: api.call(_request("list")), failures=StatusError)).revision
+                seen.unwatched |= {*seen.missing, *seen.last_sent.values()}
+                seen.expired_watches += 1
         await asyncio.sleep(0.02)
 
 
@@ -137,7 +149,7 @@ async def measure(target: Target, faults: int, prefix: str = "") -> dict[str, ob
             stop.set()
             await asyncio.wait(writers)
             with contextlib.suppress(AssertionError):  # The missing events are reported as lost writes.
-                await until(lambda: seen.acknowledged.keys() <= seen.events.keys(), within_s=30)
+                await until(lambda: not seen.missing, within_s=30)
             watcher.cancel()
     finally:
         for api in apis:
@@ -168,7 +180,7 @@ async def run(args: argparse.Namespace, kinds: dict[str, str], figures: dict[str
 
 
 def main() -> int:
-    """Exit code 1 if minik8s has lost or doubled a write."""
+    """Exit code 1 if minik8s has lost or doubled a write, or has let the watch expire."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--kills", type=int, default=20, help="the number of faults of each kind (20)")
     parser.add_argument("--kinds", help=f"all, or some of {','.join(KINDS)} (what --target and --pause say)")
@@ -197,7 +209,7 @@ def main() -> int:
             for name, values in figures.items():
                 print(name, *(f"  {figure}: {value}" for figure, value in values.items()), sep="\n")
     own = [figures[f"minik8s{suffix}"] for suffix in kinds.values()]
-    return 1 if any(values["lost"] or values["doubled"] for values in own) else 0
+    return 1 if any(values["lost"] or values["doubled"] or values["expired_watches"] for values in own) else 0
 
 
 if __name__ == "__main__":
