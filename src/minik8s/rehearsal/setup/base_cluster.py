@@ -8,6 +8,7 @@ from typing import NamedTuple
 from minik8s.api.kinds import ALL
 from minik8s.api.nodes.simulation import DISKS
 from minik8s.cluster.clients.api import ApiClient
+from minik8s.cluster.plan import copies
 from minik8s.cluster_copy.copy_plan import CopyNote, CopyPlan
 from minik8s.install import apply_objects
 from minik8s.install.helm_charts import api_versions_of
@@ -29,6 +30,8 @@ _SETTINGS = {
     "nodes.node-status-report-frequency": "24h",  # Otherwise each long skip would rewrite all Nodes.
     "apiserver.enable-priority-and-fairness": "false",  # No client competes with the rehearsal.
 }
+# The Endpoints controller would make a tenth of all writes. Verdicts and webhooks only read EndpointSlices.
+_COPY_SETTINGS = {"controllers.controllers": f"{copies.FLAGS['controllers.controllers']},-endpoints"}
 
 
 class BaseCluster(NamedTuple):
@@ -74,7 +77,7 @@ def base_cluster(
 
 def _new_cluster(settings: dict[str, str], copy: CopyPlan | None) -> Cluster:
     if copy:
-        return Cluster.copy_of(copy, extra_config=settings)
+        return Cluster.copy_of(copy, extra_config=_COPY_SETTINGS | settings)
     return Cluster(
         stores=1,
         apiservers=1,

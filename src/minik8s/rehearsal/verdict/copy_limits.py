@@ -19,7 +19,7 @@ def describe_copy_limits(plan: CopyPlan, applied: SourceVersion) -> Iterator[str
     for kind in plan.missing_kinds:
         if kind.name in _WITHOUT:
             yield f"The source does not tell which {kind.name}s exist, so {_WITHOUT[kind.name]}."
-    yield "No image runs. Each new pod becomes ready after a fixed time, even if it replaces one that was not ready."
+    yield "No image runs. Each new pod becomes ready after a fixed time, unless no pod of its workload was ready."
     yield "Nothing is known about data, quorums, open connections or load."
     yield "No operator, no autoscaler and no CronJob acts. Jobs that are under way are not judged."
     yield "A new node equals the node that it replaces, but has another name, no local volumes and no static pods."
