@@ -32,7 +32,7 @@ def summary_lines(plan: CopyPlan, differences: Sequence[CopyNote]) -> Iterator[s
     yield from _section("Invented", plan.invented)
     yield from _section("Changed", plan.changed)
     yield from _section("Left out", [note for note in plan.left_out if note.reason != OWN_OBJECT])
-    yield from _section("Skipped", [CopyNote("place", "", each.place, each.reason) for each in source.skipped])
+    yield from _section("Skipped", [CopyNote("file", "", each.place, each.reason) for each in source.skipped])
 
 
 def grouped_lines(notes: Sequence[CopyNote]) -> list[str]:

@@ -173,8 +173,10 @@ class _RehearsalRuns:
         installed = self._settings.copied_source(self._base.versions)
         summary = [*summary_lines(plan, self._base.differences)]
         lacks_budgets = any(kind.name == "PodDisruptionBudget" for kind in plan.missing_kinds)
+        unread = [each.place for each in plan.source.skipped]
+        unread += (str(kind) for kind in plan.missing_kinds if kind in plan.source.unreadable_kinds)
         self._result.installed = summary[0]
-        self._result.copy = CopiedSource(plan.node_autoscaler, plan.already_broken, summary, lacks_budgets)
+        self._result.copy = CopiedSource(plan.node_autoscaler, plan.already_broken, summary, lacks_budgets, unread)
         self._result.not_modelled += describe_copy_limits(plan, self._base.versions.current)
         self._result.not_modelled += () if self._settings.only else describe_omitted_events(installed)
         return installed

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 
 import pytest
 
+from minik8s.cli.verdict_command import INCOMPLETE, exit_code
 from minik8s.rehearsal.observation.cluster_state import Document, ObjectName
 from minik8s.rehearsal.observation.recording import FailedAction, StepKind
 from minik8s.rehearsal.reports.environment_redaction import hide_environment
@@ -120,3 +121,22 @@ def test_the_values_of_environment_variables_are_hidden_wherever_they_stand() ->
     assert "marked" not in str(hidden)
     assert hidden["spec"]["containers"][0]["env"] == [{"name": "TOKEN", "value": "(hidden)"}, reference]
     assert hidden["metadata"]["annotations"]["team"] == "shop"
+
+
+def test_no_findings_in_a_source_that_was_cut_off_is_no_pass() -> None:
+    result = result_of()
+    assert exit_code(result) == 0
+    result.copy = CopiedSource(unread=["cut.yaml, line 80"])
+    assert exit_code(result) == INCOMPLETE
+    assert "incomplete\ntried: 1 drain\nnot checked, as it could not be read: cut.yaml" in format_report(
+        result, command
+    )
+
+
+def test_a_preempted_workload_is_told_so_and_gets_no_remark_about_its_single_replica() -> None:
+    event = document("v1", "Event", "web-0.1", reason="Preempted", involvedObject={"kind": "Pod", "name": "web-0"})
+    drained = copy_of(web("Deployment", 1, ["node-1"]))
+    drained.step(StepKind.DRAIN, [*web("Deployment", 1, [FULL]), event], has_waited=True)
+    (problem,), remarks = judge(drained.recording)
+    assert problem.explanation.cause.startswith("A pod with a higher priority has preempted the pod web-0.")
+    assert remarks == set()

@@ -30,6 +30,7 @@ def _copy_as_json(copy: CopiedSource) -> dict[str, object]:
         "already_broken": [each._asdict() for each in copy.already_broken],
         "node_autoscaler": copy.node_autoscaler or None,
         "lacks_budgets": copy.lacks_budgets,
+        "unread": copy.unread,
     }
 
 

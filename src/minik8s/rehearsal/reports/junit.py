@@ -19,6 +19,8 @@ def _cases(result: RehearsalResult, command: RepeatCommand) -> Iterator[JUnitCas
         yield from (JUnitCase(each.id, "skipped", f"the change for {found.id} concerns it") for each in found.alike)
     yield from (JUnitCase(found.id, "skipped", f"it is accepted: {reason}") for found, reason in result.accepted)
     yield from (JUnitCase(each.name, "error", f"not tried: {each.reason}") for each in result.not_tried)
+    if result.copy and result.copy.unread:
+        yield JUnitCase("source", "error", f"not read: {', '.join(result.copy.unread)}")
     if result.is_interrupted:
         yield JUnitCase("rehearsal", "error", "interrupted")
     others = {str(each.event) for each in result.outcomes if each.problems} | {each.name for each in result.not_tried}

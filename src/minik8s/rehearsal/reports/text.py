@@ -89,6 +89,8 @@ def summary_lines(result: RehearsalResult) -> Iterator[str]:
         yield f"tried: {', '.join(f'{kinds.count(kind)} {kind}' for kind in dict.fromkeys(kinds))}"
     if result.copy and result.copy.lacks_budgets:
         yield "not checked: whether a PodDisruptionBudget blocks a drain, as the source does not tell which ones exist"
+    if result.copy and result.copy.unread:
+        yield f"not checked, as it could not be read: {format_names(result.copy.unread)}"
     if result.is_interrupted:
         yield "interrupted: the other events were not tried"
     yield from list_with_heading("not tried:", [f"{each.name}: {each.reason}" for each in result.not_tried])

@@ -83,6 +83,8 @@ class CopiedSource(NamedTuple):
     """Lines about what was copied, was already broken, could not be read, was invented or was left out."""
     lacks_budgets: bool = False
     """Whether the source may have PodDisruptionBudgets that the copy does not have."""
+    unread: Sequence[str] = ()
+    """The parts of the source that could not be read, although they may have objects that decide the verdict."""
 
 
 @dataclass
@@ -103,8 +105,8 @@ class RehearsalResult:
 
     @property
     def is_complete(self) -> bool:
-        """Whether all events that were planned were tried."""
-        return bool(self.outcomes) and not (self.is_interrupted or self.not_tried)
+        """Whether all events that were planned were tried, and on the whole source."""
+        return bool(self.outcomes) and not (self.is_interrupted or self.not_tried or (self.copy and self.copy.unread))
 
     @property
     def events(self) -> list[EventName]:

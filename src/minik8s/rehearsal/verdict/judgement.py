@@ -45,6 +45,7 @@ def judge(recording: Recording, ignored: Collection[ObjectName] = ()) -> tuple[l
             for reference in (reference for reference, workload in moment.workloads.items() if workload.is_complete):
                 if (known := problems.get(reference)) and known.kind is ProblemKind.STUCK:
                     problems[reference] = replace(known, needs_node=True)
+    remarks -= {Remark(RemarkKind.ONE_REPLICA, each) for each in problems}  # The finding says more.
     intended = [each.subject for each in problems.values() if each.needs_node and has_scaled]
     remarks |= {Remark(RemarkKind.MORE_NODES, each) for each in intended}
     return [each for each in problems.values() if each.subject not in intended], remarks

@@ -33,7 +33,7 @@ def check_stuck_workloads(moment: JudgedMoment) -> Iterator[Observation]:
         ):
             yield Remark(RemarkKind.STAYS_DOWN if workload.desired == 1 else RemarkKind.DEGRADED, reference)
         else:
-            explanation = explain_workload(reference, workload, moment.state)
+            explanation = _with_preemption(explain_workload(reference, workload, moment.state), reference, moment)
             yield Problem(ProblemKind.STUCK, reference, _effect(reference, workload, moment), explanation)
 
 
@@ -44,6 +44,17 @@ def explain_workload(reference: ObjectName, workload: Workload, state: ClusterSt
     if candidates := [*filter(None, [workload.document]), *pods[:1]]:
         return explain(candidates, state)
     return _NO_OWNER if reference.kind == "Pod" else Explanation(f"Nothing creates the pods of {reference} again.")
+
+
+def _with_preemption(explanation: Explanation, reference: ObjectName, moment: JudgedMoment) -> Explanation:
+    """`minik8s why` only sees the replacement of a preempted pod, and so not why the event concerns this workload."""
+    usual = moment.usual.workloads.get(reference)
+    names = {pod["metadata"]["name"] for pod in usual.pods} if usual else set()
+    for event in moment.state.of_kind("Event", reference.namespace):
+        if event.get("reason") == "Preempted" and (name := event["involvedObject"].get("name")) in names:
+            cause = f"A pod with a higher priority has preempted the pod {name}. {explanation.cause}"
+            return Explanation(cause, explanation.change)
+    return explanation
 
 
 def _effect(reference: ObjectName, workload: Workload, moment: JudgedMoment) -> str:
