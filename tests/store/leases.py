@@ -40,7 +40,7 @@ class World:
         self._task.cancel()
 
     def add_member(self, name: str, *, state_format: int) -> None:
-        """Let another member publish the format that it reads. Older releases publish none."""
+        """Let a member publish the format that it reads. Older releases publish none."""
         self.consensus.members = (self.consensus.name, name)
         member = rpc.Member(ID=2, name=name, clientURLs=["http://127.0.0.1:1"], stateFormat=state_format)
         self.machine.apply(commands.PUBLISH + member.SerializeToString())

@@ -117,12 +117,16 @@ async def test_renewal_gives_a_long_lease_its_full_ttl_for_the_next_leader():
         assert 20 <= await world.remaining_s(8) <= 40
 
 
+@pytest.mark.parametrize("last", ["this member", "another member"])
 @scenario
-async def test_leases_have_no_checkpoints_and_snapshots_keep_format_1_until_all_members_are_upgraded():
-    async with World() as world:
-        await world.grant(7, 3660)
-        for state_format, written in ((0, 1), (snapshot.FORMAT, 2)):
-            world.add_member("old", state_format=state_format)
-            for _ in range(3):
+async def test_state_keeps_format_1_until_the_upgrade_of_the_last_member_cannot_be_rolled_back(last):
+    world = World()
+    name = world.consensus.name if last == "this member" else "other"
+    await world.grant(7, 3660)
+    world.add_member(name, state_format=0)
+    async with world:
+        for state_format, seconds, written in ((0, 1000, 1), (snapshot.FORMAT, 590, 1), (snapshot.FORMAT, 20, 2)):
+            world.add_member(name, state_format=state_format)
+            for _ in range(seconds // 10):
                 await world.pass_s(10)
             assert msgspec.msgpack.decode(next(world.machine.snapshot()))[0] == written

@@ -4,6 +4,7 @@ All of them run in one slow loop. All changes go through the log, like requests 
 next round.
 """
 
+import math
 from asyncio import TaskGroup, sleep
 
 import msgspec
@@ -19,6 +20,10 @@ from minik8s.store.state.lease import CHECKPOINT_INTERVAL_S
 from minik8s.wire.etcd import rpc_pb2
 
 log = get_logger(__name__)
+
+# Older releases cannot apply a checkpoint of leases, and `minik8s upgrade` returns to the older release of a member
+# that does not become healthy. So the first checkpoint waits for this time after the upgrade of the last member.
+_ROLLBACK_WINDOW_S = 600.0
 
 
 class PeriodicTasksConfig(DataclassCompatible, msgspec.Struct, frozen=True):
@@ -44,6 +49,7 @@ class PeriodicTasks:
         self._progress_at_s = 0.0
         self._checkpoints: int | None = None  # the number of checkpoints of leases that this member saw last
         self._checkpoint_due_s = 0.0
+        self._rollback_possible_until_s = -math.inf
         self._compaction: AutoCompaction | None = None
 
     async def run(self) -> None:
@@ -61,6 +67,7 @@ class PeriodicTasks:
     async def _run_due_tasks(self) -> None:
         self._notify_progress()
         self._end_leaderless_streams()
+        self._note_older_releases()  # before this member replaces what its older release has published
         if self._service.consensus.leader:
             await self._publish_client_urls()
             await self._auto_compact()
@@ -84,6 +91,11 @@ class PeriodicTasks:
             for stream in self._service.streams:
                 if stream.requires_leader:
                     stream.fail(EtcdError(NO_LEADER))
+
+    def _note_older_releases(self) -> None:
+        service = self._service
+        if not service.machine.space.leases.checkpoints and service.members_of_older_releases(with_this_one=True):
+            self._rollback_possible_until_s = self._clock.monotonic_s() + _ROLLBACK_WINDOW_S
 
     async def _publish_client_urls(self) -> None:
         service, member = self._service, self._config.published
@@ -110,7 +122,7 @@ class PeriodicTasks:
         # All members wait from the moment at which they saw the last checkpoint, so that a new leader continues.
         if leases.checkpoints != self._checkpoints:
             self._checkpoints, self._checkpoint_due_s = leases.checkpoints, now_s + CHECKPOINT_INTERVAL_S
-        if now_s < self._checkpoint_due_s or not service.consensus.is_leader:
+        if now_s < max(self._checkpoint_due_s, self._rollback_possible_until_s) or not service.consensus.is_leader:
             return
         self._checkpoint_due_s = now_s + CHECKPOINT_INTERVAL_S
         if any(lease.is_long for lease in leases) and not service.members_of_older_releases():

@@ -267,9 +267,13 @@ class KvWatchLeaseService:
         """Return the name of a member in Raft, or None if there is no such member."""
         return next((name for name in self.consensus.configuration if member_id == self.member_by_name(name).ID), None)
 
-    def members_of_older_releases(self) -> list[str]:
-        """Return the names of the members that last ran a release which cannot apply all of our commands."""
-        members = (self.member_by_name(name) for name in self.consensus.configuration if name != self.consensus.name)
+    def members_of_older_releases(self, *, with_this_one: bool = False) -> list[str]:
+        """Return the names of the members that last ran a release which cannot apply all of our commands.
+
+        This member counts only `with_this_one`, and only until it has published its new format.
+        """
+        names = (name for name in self.consensus.configuration if with_this_one or name != self.consensus.name)
+        members = map(self.member_by_name, names)
         return sorted(member.name for member in members if member.clientURLs and member.stateFormat < snapshot.FORMAT)
 
     async def check_read(self, caller: Caller, key: bytes, range_end: bytes) -> None:
