@@ -95,3 +95,13 @@ def test_list_has_its_metadata_and_its_items(api_version, kind, metadata_number,
     assert envelope(api_version, kind, raw).removesuffix(field(3, b"") + field(4, b"")) == from_json(
         json.dumps(document).encode()
     )
+
+
+def test_stored_schema_with_values_of_wrong_types_gets_zero_values():
+    def definition(schema: dict[str, Any]) -> bytes:
+        spec = {"versions": [{"schema": {"openAPIV3Schema": schema}}]}
+        document = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "spec": spec}
+        return from_json(json.dumps(document).encode())
+
+    wrong, zero = {"additionalProperties": "yes", "items": True}, {"additionalProperties": False, "items": []}
+    assert definition(wrong) == definition(zero)

@@ -1,7 +1,9 @@
 """Fields and types that a kind does not have."""
 
 import pytest
+from lightkube.models.apiextensions_v1 import JSONSchemaProps
 
+from minik8s.control.apiserver.bodies.strict_decoding import StrictDecodingErrors, TypeMismatch, check_and_prune_fields
 from tests.control.apiserver.bodies.test_decoding import decode, refusal
 
 MICRO = "2006-01-02T15:04:05.000000Z07:00"
@@ -120,3 +122,14 @@ def test_duplicate_field_keeps_the_last_value_and_gives_a_warning():
 def test_duplicate_yaml_keys_are_reported_with_their_line():
     why = 'strict decoding error: yaml: unmarshal errors:\n  line 3: key "a" already set in map'
     assert refusal("ConfigMap", "data:\n  a: '1'\n  a: '2'\n", "application/yaml").endswith(why)
+
+
+@pytest.mark.parametrize("value", ["yes", 1, [True]])
+def test_additional_properties_must_be_a_boolean_or_a_schema(value):
+    with pytest.raises(TypeMismatch, match="boolean or JSON schema expected"):
+        check_and_prune_fields({"additionalProperties": value}, JSONSchemaProps, StrictDecodingErrors())
+
+
+def test_items_that_are_neither_a_schema_nor_a_list_are_ignored():
+    schema = {"items": True, "additionalProperties": False}
+    assert check_and_prune_fields(schema, JSONSchemaProps, StrictDecodingErrors()) == {"additionalProperties": False}

@@ -8,7 +8,7 @@ import base64
 import struct
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
-from functools import cache
+from functools import cache, partial
 from typing import Any
 
 import msgspec
@@ -113,12 +113,16 @@ def _content_encoder(type_: str) -> _ValueEncoder:
     if type_.endswith(".ExtraValue"):
         return lambda items: _encode_message(type_, {"items": items})
     if type_ in UNIONS:
-        first, second, _ = UNIONS[type_]
-        # A schema also sets `allows`, in the one union that has this field.
-        return lambda value: _encode_message(
-            type_, {first: value, "allows": True} if isinstance(value, dict) else {second: value}
-        )
+        return partial(_encode_schema_union, type_)
     return lambda document: _encode_message(type_, document)
+
+
+def _encode_schema_union(message: str, value: Any) -> bytes:
+    schema, alternative, zero = UNIONS[message]
+    if isinstance(value, dict):  # A schema also sets `allows`, in the one union that has this field.
+        return _encode_message(message, {schema: value, "allows": True})
+    # Earlier releases have stored values of any type. One such definition must not make the list of all fail.
+    return _encode_message(message, {alternative: value if isinstance(value, type(zero)) else zero})
 
 
 def _encode_timestamp(text: str) -> bytes:

@@ -108,7 +108,9 @@ class _FieldChecker:
             if name not in model_fields:
                 self._errors.append(f'unknown field "{here}"')
             elif value is not None:
-                clean[name] = self.check_value(value, model_fields[name].shape, here, place, model.__name__)
+                checked = self.check_value(value, model_fields[name].shape, here, place, model.__name__)
+                if checked is not None:
+                    clean[name] = checked
         return clean
 
     def check_value(self, node: Any, shape: FieldType, path: str, fields: str, owner: str) -> Any:
@@ -132,7 +134,9 @@ class _FieldChecker:
                 return {name: value for name, value in filled.items() if value is not None}
             case "schema":
                 assert shape.model
-                return self.check_object(node, shape.model, path, fields) if isinstance(node, dict) else node
+                if isinstance(node, dict):
+                    return self.check_object(node, shape.model, path, fields)
+                return _check_alternative_to_schema(node, fields.rpartition(".")[2])
             case "any":
                 return node
         if not _has_expected_type(node, shape.form):
@@ -140,6 +144,15 @@ class _FieldChecker:
                 _type_mismatch_message(node, shape, fields, owner), _conversion_error_message(node, shape)
             )
         return node
+
+
+def _check_alternative_to_schema(node: Any, name: str) -> Any:
+    """As in Go: `items` may be a list, and is otherwise ignored. The other fields may be a boolean."""
+    if name == "items":
+        return node if isinstance(node, list) else None
+    if not isinstance(node, bool):
+        raise TypeMismatch("boolean or JSON schema expected")
+    return node
 
 
 def _duplicate_keys(node: Document) -> tuple[str, ...]:
