@@ -4,7 +4,7 @@ from itertools import permutations
 
 import pytest
 
-from minik8s.store.raft.messages import PreVote, PreVoteReply, RequestVote, VoteGranted
+from minik8s.store.raft.messages import ConfirmLeadership, PreVote, PreVoteReply, RequestVote, VoteGranted
 from tests.store.raft.cores import HandCluster
 
 
@@ -120,3 +120,15 @@ def test_two_members_that_ask_for_pre_votes_at_once_do_not_split_the_vote():
         (False, 1),
         (True, 1),
     ]
+
+
+@pytest.mark.parametrize(("gaps_s", "is_deaf"), [([0.05] * 10, True), ([0.05, 0.45], False)], ids=["deaf", "paused"])
+def test_leader_is_deaf_only_if_it_asks_without_a_gap_whether_it_is_heard(gaps_s, is_deaf):
+    cluster = HandCluster()
+    cluster.elect("L", "F")
+    follower = cluster.cores["F"]
+    cluster.queues.clear()
+    for number, gap_s in enumerate([0, *gaps_s], start=1):
+        cluster.clock.at_s += gap_s
+        follower.step("L", ConfirmLeadership(follower.term(), -number))
+    assert ("PreVote" in kinds(cluster.waiting("F", "G"))) == is_deaf

@@ -31,6 +31,7 @@ class ElectionState:
         self._silence = LeaderSilenceLimit(config)
         self._unanswered = (0, 0.0)
         """The number in the leader's last question whether it is heard, and when the first of its series arrived."""
+        self._last_question_s = float("-inf")
         self._deaf_until_s = float("-inf")
         self._vain_tries = 0
         self._round = 0
@@ -59,11 +60,13 @@ class ElectionState:
         """Record that the leader has heard no majority for `number` heartbeats in a row. Returns whether it is deaf.
 
         This member responds to each such message. If they still keep coming, the responses are lost. A member that was
-        only too busy to respond receives all of them at once.
+        only too busy to respond receives all of them at once. After a gap, such as a pause of either member, the count
+        of the time starts again.
         """
         now_s = self._clock.monotonic_s()
         previous, since_s = self._unanswered
-        self._unanswered = number, since_s if 0 < previous < number else now_s
+        continues = 0 < previous < number and now_s - self._last_question_s < 2 * self._config.heartbeat_s
+        self._unanswered, self._last_question_s = (number, since_s if continues else now_s), now_s
         if now_s - self._unanswered[1] < self._silence.limit_s(now_s) - 1.75 * self._config.heartbeat_s:
             return False
         self._deaf_until_s = now_s + self._config.heartbeat_s
