@@ -26,6 +26,7 @@ from minik8s.rehearsal.events.catalog import describe_omitted_events, plan_event
 from minik8s.rehearsal.events.event import InstalledSource, PlannedEvent
 from minik8s.rehearsal.observation.cluster_state import ClusterState, Document, ObjectName
 from minik8s.rehearsal.observation.recording import StepKind
+from minik8s.rehearsal.reports.environment_redaction import hide_environment_in_problem
 from minik8s.rehearsal.reports.pages import record_timeline
 from minik8s.rehearsal.reports.text import describe_installation
 from minik8s.rehearsal.runs.fork_observer import observe_fork
@@ -232,6 +233,8 @@ class _RehearsalRuns:
             with snapshot.fork() as fork, self._rehearsed(fork, is_empty=not event.is_source_installed) as cluster:
                 event.perform(cluster)
                 problems, remarks = judge(cluster.recording, self._ignored)
+                if is_copy:
+                    problems = [hide_environment_in_problem(each, cluster.workloads) for each in problems]
                 timeline = record_timeline(fork, is_copy=is_copy) if problems and self._settings.has_pages else b""
             return EventOutcome(name, event.condition, run, problems, frozenset(remarks), timeline)
 
@@ -242,8 +245,9 @@ class _RehearsalRuns:
     def _rehearsed(self, fork: ClusterHandle, *, is_empty: bool) -> Iterator[RehearsedCluster]:
         """Record what happens in a fork. An empty one gets the nodes that the first installation has added."""
         with observe_fork(fork, self._settings.operator, self._mark, self._cancelled) as observer:
-            writer = ObjectWriter(observer.api, self._base.served, self._schemas, Path(fork.kubeconfig))
-            cluster = RehearsedCluster(observer, writer, self._settings.recover_s, is_copy=bool(self._settings.copy))
+            is_copy, kubeconfig = bool(self._settings.copy), Path(fork.kubeconfig)
+            writer = ObjectWriter(observer.api, self._base.served, self._schemas, kubeconfig, is_copy=is_copy)
+            cluster = RehearsedCluster(observer, writer, self._settings.recover_s, is_copy=is_copy)
             try:
                 if is_empty and self._added_nodes:
                     cluster.begin_step(StepKind.NODE_CHANGE, "the nodes that the source needs are added")

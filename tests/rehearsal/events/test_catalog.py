@@ -10,7 +10,7 @@ from minik8s.rehearsal.setup.nodes import DEFAULT_CAPACITY, DEFAULT_ZONES, unifo
 from minik8s.rehearsal.setup.source import SourceVersions
 from minik8s.rehearsal.setup.versions import SourceVersion
 from minik8s.rehearsal.verdict.findings import EventName
-from tests.rehearsal.objects import state, web
+from tests.rehearsal.objects import document, nodes, state, web
 
 
 def planned(*only: str) -> list[str]:
@@ -70,3 +70,17 @@ def test_a_copy_gets_a_long_series_of_events_only_if_it_is_named() -> None:
         "The 11 events for the loss of each node were not tried. Name the event `lose`, with or without a target."
     ]
     assert len(plan_events(copy, EventName("lose"))) == 11 + 3
+
+
+def test_a_copy_whose_nodes_do_not_respond_does_not_pass_their_upgrade() -> None:
+    installed = InstalledSource(SourceVersions(SourceVersion(())), state(nodes("node-0", "node-1", "node-2")))
+    with pytest.raises(RehearsalError, match="no node of the source responds"):
+        plan_events(installed, EventName("upgrade-nodes"))
+
+
+@pytest.mark.parametrize(("place", "is_scaled"), [("node-0", True), ("node-0 starting", False)])
+def test_a_copied_workload_is_only_scaled_if_it_has_a_ready_pod(place: str, is_scaled: bool) -> None:
+    spec = {"maxReplicas": 5, "scaleTargetRef": {"kind": "Deployment", "name": "web"}}
+    objects = [*web("Deployment", 1, [place]), document("autoscaling/v2", "HorizontalPodAutoscaler", "web", spec=spec)]
+    installed = InstalledSource(SourceVersions(SourceVersion(())), state([*nodes(), *objects]), is_copy=True)
+    assert any(each.kind == "scale" for each in plan_events(installed)) == is_scaled

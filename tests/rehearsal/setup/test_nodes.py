@@ -47,3 +47,10 @@ def test_waiting_pods_get_a_node_in_each_zone_with_the_labels_and_resources_that
     ]
     assert all(each["metadata"]["labels"]["pool"] == "gpu" for each in added)
     assert all("example.com/gpu" in each["status"]["allocatable"] for each in added)
+
+
+def test_a_replacement_does_not_match_the_local_volumes_of_a_storage_driver() -> None:
+    own = {"topology.topolvm.io/node": "worker", "k3s.io/hostname": "worker.example", "example.com/role": "worker"}
+    node = REAL | {"metadata": REAL["metadata"] | {"labels": REAL["metadata"]["labels"] | own}}
+    labels = node_like(node, "worker-new")["metadata"]["labels"]
+    assert [labels[key] for key in own] == ["worker-new", "worker-new", "worker"]

@@ -3,7 +3,11 @@
 import pytest
 
 from minik8s.rehearsal.errors import RehearsalError
-from minik8s.rehearsal.setup.outside_servers import refuse_outside_servers, without_outside_servers
+from minik8s.rehearsal.setup.outside_servers import (
+    refuse_outside_servers,
+    refuse_redirected_webhooks,
+    without_outside_servers,
+)
 from tests.rehearsal.objects import document
 
 BY_SERVICE = {"service": {"namespace": "shop", "name": "guard"}}
@@ -53,3 +57,17 @@ def test_a_webhook_is_left_out_if_another_version_leads_its_service_outside() ->
     version = [WITH_PODS, webhook(BY_SERVICE)]
     assert without_outside_servers(version, [WITH_PODS], "shop")[1] == []
     assert without_outside_servers(version, [ALIAS], "shop")[1] == ["guard"]
+
+
+@pytest.mark.parametrize(
+    ("present", "applied"),
+    [
+        ([webhook(BY_SERVICE), WITH_PODS], [ALIAS]),
+        ([webhook(BY_SERVICE)], [document("v1", "Service", "guard", spec={}), ENDPOINTS]),
+        ([ALIAS], [WITH_PODS, webhook(BY_SERVICE)]),
+    ],
+)
+def test_an_apply_may_not_lead_a_webhook_out_of_a_copy(present: list[dict], applied: list[dict]) -> None:
+    refuse_redirected_webhooks([webhook(BY_SERVICE), WITH_PODS], [WITH_PODS])
+    with pytest.raises(RehearsalError, match="calls the Service shop/guard, which would lead out of the copy"):
+        refuse_redirected_webhooks(present, applied)

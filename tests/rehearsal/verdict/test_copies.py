@@ -7,13 +7,15 @@ import pytest
 from minik8s.cli.verdict_command import INCOMPLETE, exit_code
 from minik8s.rehearsal.observation.cluster_state import Document, ObjectName
 from minik8s.rehearsal.observation.recording import FailedAction, StepKind
-from minik8s.rehearsal.reports.environment_redaction import hide_environment
+from minik8s.rehearsal.observation.workloads import workloads_of
+from minik8s.rehearsal.reports.environment_redaction import hide_environment, hide_environment_in_problem
 from minik8s.rehearsal.reports.json_document import result_as_json
 from minik8s.rehearsal.reports.text import format_report
 from minik8s.rehearsal.verdict.findings import CopiedSource, EventName, EventOutcome, RehearsalResult
 from minik8s.rehearsal.verdict.judgement import judge
 from minik8s.rehearsal.verdict.problems import Explanation, Problem, ProblemKind, Remark, RemarkKind
-from tests.rehearsal.objects import RecordingBuilder, budget, document, nodes, owned_by, pod, web
+from minik8s.rehearsal.verdict.why_answers import explain
+from tests.rehearsal.objects import RecordingBuilder, budget, document, nodes, owned_by, pod, state, web
 
 FULL = "0/3 nodes are available: 2 Insufficient cpu."
 WEB = ObjectName("Deployment", "shop", "web")
@@ -140,3 +142,81 @@ def test_a_preempted_workload_is_told_so_and_gets_no_remark_about_its_single_rep
     (problem,), remarks = judge(drained.recording)
     assert problem.explanation.cause.startswith("A pod with a higher priority has preempted the pod web-0.")
     assert remarks == set()
+
+
+@pytest.mark.parametrize("obstacle", ["Insufficient cpu", "Too many pods", "node(s) exceed max volume count"])
+@pytest.mark.parametrize("other", ["node-1", "node-1 starting"])
+def test_a_replacement_without_room_after_a_loss_is_a_finding_also_if_a_pod_was_broken(
+    obstacle: str, other: str
+) -> None:
+    places = ["node-1", other, "node-2", "node-0"]
+    after = web("Deployment", 4, [*places[:3], "node-0 terminating", f"0/3 nodes are available: 2 {obstacle}."])
+    lost = copy_of(web("Deployment", 4, places)).step(StepKind.LOSS, after, lost=["node-0"], has_waited=True)
+    assert [each.kind for each in judge(lost.recording)[0]] == [ProblemKind.STUCK]
+
+
+def test_a_pod_that_had_no_room_before_a_loss_is_no_finding() -> None:
+    objects = web("StatefulSet", 4, ["node-0", "node-1", "node-2", FULL])
+    lost = copy_of(objects).step(StepKind.LOSS, objects, lost=["node-0"], has_waited=True)
+    assert judge(lost.recording) == ([], {Remark(RemarkKind.DEGRADED, ObjectName("StatefulSet", "shop", "web"))})
+
+
+def test_the_pods_that_an_apply_pushes_out_are_findings_and_are_not_called_a_rollout() -> None:
+    applied = copy_of([*web("Deployment", 2, ["node-0", "node-1"]), pod("single", "node-2")])
+    applied.step(StepKind.RELEASE, web("Deployment", 2, ["node-0", FULL]), has_waited=True)
+    assert [each.effect for each in judge(applied.recording)[0]] == [
+        "Deployment shop/web stays at 1 of 2 ready pods",
+        "Pod shop/single stays without a ready pod",
+    ]
+
+
+@pytest.mark.parametrize(("kind", "is_controller"), [("StatefulSet", True), ("Catalog", False)])
+def test_the_pod_of_any_custom_owner_needs_its_operator(kind: str, is_controller: bool) -> None:
+    owned = pod("db-0", "node-0", document("example.com/v1", kind, "db"))
+    owned["metadata"]["ownerReferences"][0]["controller"] = is_controller
+    problems, remarks = judge(copy_of([owned]).step(StepKind.DRAIN, [], has_waited=True).recording)
+    assert not problems
+    assert RemarkKind.NEEDS_OPERATOR in {each.kind for each in remarks}
+
+
+@pytest.mark.parametrize(
+    ("roles", "effects"),
+    [
+        (["etcd", "control-plane", "control-plane"], ["the control plane loses its only node with etcd"]),
+        (["controlplane", "etcd", "etcd"], ["the control plane loses its only node with an API server"]),
+        (["control-plane", "control-plane", "etcd"], []),
+    ],
+)
+def test_etcd_on_nodes_of_its_own_needs_its_majority_and_one_api_server(roles: list[str], effects: list[str]) -> None:
+    members = nodes("node-0")
+    for node, role in zip(members, roles, strict=True):
+        node["metadata"]["labels"][f"node-role.kubernetes.io/{role}"] = "true"
+    problems, _ = judge(copy_of([]).step(StepKind.LOSS, members, lost=["node-0"], has_waited=True).recording)
+    assert [each.effect for each in problems] == effects
+
+
+@pytest.mark.parametrize("message", ["DATABASE_HOST is invalid", "cannot reach db.marked.example"])
+def test_a_cause_does_not_quote_the_variable_of_a_crashing_container(message: str) -> None:
+    crashing = pod("crashing", "node-0 starting")
+    crashing["spec"]["containers"][0]["env"] = [{"name": "DATABASE_HOST", "value": "db.marked.example"}]
+    status = {"name": "main", "restartCount": 5, "state": {"waiting": {"reason": "CrashLoopBackOff"}}}
+    ended = {"terminated": {"exitCode": 1, "reason": "Error", "message": f"error: {message}"}}
+    crashing["status"]["containerStatuses"] = [status | {"lastState": ended}]
+    objects = state([*nodes(), crashing])
+    problem = Problem(ProblemKind.BLOCKED, ObjectName("Pod", "shop", "crashing"), "", explain([crashing], objects))
+    assert "marked" in problem.explanation.cause
+    assert "marked" not in str(hide_environment_in_problem(problem, workloads_of(objects)))
+
+
+def test_a_cause_does_not_quote_the_variables_of_a_refused_template() -> None:
+    cause = 'spec.template: Invalid value: {"env":[{"name":"TOKEN","value":"a\\"marked"}]}: field is immutable.'
+    problem = Problem(ProblemKind.REFUSED, ObjectName("Job", "shop", "migrate"), "", Explanation(cause))
+    hidden = hide_environment_in_problem(problem, {}).explanation.cause
+    assert hidden.endswith('{"name":"TOKEN","value":"(hidden)"}]}: field is immutable.')
+
+
+def test_pages_hide_the_data_of_config_maps_also_in_the_annotation_of_kubectl() -> None:
+    annotations = {"kubectl.kubernetes.io/last-applied-configuration": '{"data":{"TOKEN":"marked"}}'}
+    hidden = hide_environment({"metadata": {"annotations": annotations}, "data": {"TOKEN": "marked", "OLD": None}})
+    assert "marked" not in str(hidden)
+    assert hidden["data"] == {"TOKEN": "(hidden)", "OLD": None}

@@ -5,11 +5,14 @@ from functools import partial
 
 from minik8s.rehearsal.events.event import EventKind, InstalledSource, PlannedEvent
 from minik8s.rehearsal.runs.release_actions import install
+from minik8s.rehearsal.setup.outside_servers import refuse_redirected_webhooks
 
 
 def _plan(installed: InstalledSource) -> Iterator[PlannedEvent]:
     if installed.applied:
-        perform = partial(install, version=installed.versions.current, text="it is applied")
+        version = installed.versions.current
+        refuse_redirected_webhooks([*installed.state], [*version.objects, *version.hooks])
+        perform = partial(install, version=version, text="it is applied")
         yield PlannedEvent(installed.applied, f"{installed.applied} is applied", perform)
 
 

@@ -7,6 +7,7 @@ from minik8s.rehearsal.errors import RehearsalError
 from minik8s.rehearsal.events.event import EventKind, InstalledSource, PlannedEvent, target_names
 from minik8s.rehearsal.observation.cluster_state import Document, ObjectName, reference_to
 from minik8s.rehearsal.observation.recording import FailedAction, StepKind
+from minik8s.rehearsal.observation.workloads import workloads_of
 from minik8s.rehearsal.runs.node_actions import add_nodes_while_they_help
 from minik8s.rehearsal.runs.object_writer import require_success
 from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
@@ -17,8 +18,11 @@ _REPLICAS_MAX = 500
 
 def _plan(installed: InstalledSource) -> Iterator[PlannedEvent]:
     autoscalers = {reference_to(each): each for each in installed.state.of_kind(_KIND)}
-    names = target_names(autoscalers)
+    names, workloads = target_names(autoscalers), workloads_of(installed.state)
     for reference, autoscaler in sorted(autoscalers.items()):
+        workload = workloads.get(_target_of(autoscaler))
+        if installed.is_copy and workload and workload.pods and not workload.ready:
+            continue  # Its new pods would be as broken as those that it has.
         condition = f"{reference} goes to its maximum of {autoscaler['spec']['maxReplicas']} pods"
         yield PlannedEvent(
             names[reference], condition, partial(_scale, autoscaler), series="the maximum of each autoscaler"
@@ -26,9 +30,7 @@ def _plan(installed: InstalledSource) -> Iterator[PlannedEvent]:
 
 
 def _scale(autoscaler: Document, cluster: RehearsedCluster) -> None:
-    reference, spec = reference_to(autoscaler), autoscaler["spec"]
-    target = ObjectName(spec["scaleTargetRef"]["kind"], reference.namespace, spec["scaleTargetRef"]["name"])
-    maximum = spec["maxReplicas"]
+    reference, target, maximum = reference_to(autoscaler), _target_of(autoscaler), autoscaler["spec"]["maxReplicas"]
     if maximum > _REPLICAS_MAX:
         raise RehearsalError(f"its maximum is above {_REPLICAS_MAX} pods: lower it for the rehearsal")
     cluster.begin_step(StepKind.SCALING, f"{reference} goes to its maximum")
@@ -51,4 +53,9 @@ def _scale(autoscaler: Document, cluster: RehearsedCluster) -> None:
     add_nodes_while_they_help(cluster)
 
 
-SCALE = EventKind("scale", _plan, "the source has no HorizontalPodAutoscaler")
+def _target_of(autoscaler: Document) -> ObjectName:
+    target = autoscaler["spec"]["scaleTargetRef"]
+    return ObjectName(target["kind"], reference_to(autoscaler).namespace, target["name"])
+
+
+SCALE = EventKind("scale", _plan, "the source has no HorizontalPodAutoscaler of a workload with ready pods")

@@ -10,6 +10,8 @@ from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
 
 
 def _plan(installed: InstalledSource) -> Iterator[PlannedEvent]:
+    if not installed.responding_nodes:
+        return
     yield PlannedEvent("with-spare", "all nodes are replaced in turn, with a spare node", _replace_with_spare)
     yield PlannedEvent("without-spare", "all nodes are replaced in turn, without a spare node", _replace_without_spare)
 
@@ -31,4 +33,4 @@ def _replace_without_spare(cluster: RehearsedCluster) -> None:
     cluster.wait_until_complete()
 
 
-UPGRADE_NODES = EventKind("upgrade-nodes", _plan)
+UPGRADE_NODES = EventKind("upgrade-nodes", _plan, "no node of the source responds")

@@ -41,6 +41,7 @@ class WorkloadTracker:
         self.broken = {each: self._missing_pods(each) for each in self.incomplete if is_copy}
         """Each workload that was incomplete at the start → the number of pods that it lacked."""
         self._before: Workloads | None = dict(self.workloads)
+        self._is_copy = is_copy
 
     @property
     def harmed(self) -> list[ObjectName]:
@@ -50,9 +51,13 @@ class WorkloadTracker:
         )
 
     def forget_usual_pods(self) -> None:
-        """Expect no number of pods any more from workloads that state none, as a release may add or remove them."""
-        self._before = None
-        self._update([*self.workloads])
+        """Expect no number of pods any more from workloads that state none, as a release may add or remove them.
+
+        What is applied to a copy deletes nothing. A pod that is gone there was preempted, and so is still expected.
+        """
+        if not self._is_copy:
+            self._before = None
+            self._update([*self.workloads])
 
     def apply(self, changes: Changes) -> Affected:
         """Bring the state and its workloads up to date."""

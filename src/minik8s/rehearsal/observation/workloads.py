@@ -74,7 +74,7 @@ def operator_resource_of(reference: ObjectName, workload: Workload) -> ObjectNam
     """Return the custom resource whose operator creates a workload or its pods; None if there is none."""
     if workload.document:
         return owner_of(workload.document)
-    return None if reference.kind in ("Pod", *WORKLOAD_KINDS) else reference
+    return None if reference.kind == "Pod" else reference  # A custom kind can also have the name StatefulSet.
 
 
 def lost_nodes(state: ClusterState) -> frozenset[str]:

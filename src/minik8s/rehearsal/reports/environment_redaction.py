@@ -1,17 +1,64 @@
-"""Hides the values of environment variables in the objects of a copy, as they often hold credentials. Pure."""
+"""Hides the values of environment variables in the reports about a copy, as they often hold credentials. Pure."""
 
+import re
+from collections.abc import Iterator
 from typing import Any
 
+from msgspec.structs import replace
+
+from minik8s.rehearsal.observation.cluster_state import Document
+from minik8s.rehearsal.observation.workloads import Workloads
+from minik8s.rehearsal.verdict.problems import Explanation, Problem
+
 _HIDDEN = "(hidden)"
+_LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
+_QUOTED_BY_WHY = re.compile(r""", which is ('(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")""")
+_QUOTED_BY_API_SERVER = re.compile(r'(?<="value":")(?:[^"\\]|\\.)*')
+_ORDINARY_WORD = re.compile(r".{0,5}|[A-Za-z][a-z]*")
+"""Values such as `true` and `memory` are also words of explanations. They are only hidden where they are quoted."""
+
+
+def hide_environment_in_problem(problem: Problem, workloads: Workloads) -> Problem:
+    """Return a problem without the values that its explanation quotes, for example from the error of a container."""
+    workload = workloads.get(problem.subject)
+    values = {value for pod in (workload.pods if workload else ()) for value in _private_values(pod)}
+
+    def hide(text: str) -> str:
+        text = _QUOTED_BY_API_SERVER.sub(_HIDDEN, _QUOTED_BY_WHY.sub("", text))
+        for value in sorted(values, key=len, reverse=True):
+            text = text.replace(value, _HIDDEN)
+        return text
+
+    return replace(problem, explanation=Explanation(hide(problem.explanation.cause), hide(problem.explanation.change)))
 
 
 def hide_environment(value: Any) -> Any:
-    """Return a JSON value without the values of environment variables, and without annotations that repeat them."""
+    """Return a JSON value without the values of environment variables, and without annotations that repeat them.
+
+    The data of ConfigMaps is hidden too, as `envFrom` turns it into variables.
+    """
     if isinstance(value, list):
         return [*map(hide_environment, value)]
     if not isinstance(value, dict):
         return _HIDDEN if isinstance(value, str) and '"env"' in value else value
-    return {key: _hide_values(each) if _is_environment(key) else hide_environment(each) for key, each in value.items()}
+    return {key: _hide_field(key, each) for key, each in value.items()}
+
+
+def _private_values(pod: Document) -> Iterator[str]:
+    """Yield the values of a pod's variables, except those that are part of its name, namespace or labels."""
+    metadata, spec = pod["metadata"], pod["spec"]
+    public = " ".join((metadata["name"], metadata["namespace"], *(metadata.get("labels") or {}).values()))
+    for container in (*spec.get("initContainers", ()), *spec["containers"]):
+        values = (each.get("value", "") for each in container.get("env") or ())
+        yield from (each for each in values if each not in public and not _ORDINARY_WORD.fullmatch(each))
+
+
+def _hide_field(key: str, value: Any) -> Any:
+    if key == _LAST_APPLIED:
+        return value and _HIDDEN  # In a patch, None removes the annotation.
+    if key in ("data", "binaryData") and isinstance(value, dict):
+        return {name: _HIDDEN if isinstance(each, str) else hide_environment(each) for name, each in value.items()}
+    return _hide_values(value) if _is_environment(key) else hide_environment(value)
 
 
 def _is_environment(key: str) -> bool:

@@ -20,16 +20,18 @@ _ROUNDS_MAX = 40
 def drain(cluster: RehearsedCluster, node: Document) -> None:
     """Evict the pods of a node, as `kubectl drain --ignore-daemonsets --delete-emptydir-data --force` does.
 
+    Like kubectl, it lists the pods once. A replacement that tolerates the cordon may return to the node, and stays.
     Pods that can never be evicted are recorded, and then deleted, so that the event can show what else it meets.
     """
     name = node["metadata"]["name"]
     cluster.begin_step(StepKind.DRAIN, f"{name} is drained", [name])
     require_success(cluster.writer.patch(node, {"spec": {"unschedulable": True}}), f"cordon {name}")
     cluster.observe()
+    listed = {pod["metadata"]["uid"] for pod in cluster.state.pods_on(name) if _is_evicted_by_drain(pod)}
     refusals: dict[ObjectName, str] = {}
 
     def remaining() -> list[Document]:
-        return [*filter(_is_evicted_by_drain, cluster.state.pods_on(name))]
+        return [pod for pod in cluster.state.pods_on(name) if pod["metadata"]["uid"] in listed and not has_ended(pod)]
 
     def evict() -> bool:
         answers = {reference_to(pod): cluster.writer.evict(pod) for pod in remaining() if not is_terminating(pod)}

@@ -24,8 +24,18 @@ _STRATEGIC = "application/strategic-merge-patch+json"
 class ObjectWriter:
     """A client for the objects of a source. Its methods return the message of a refusal, and "" if there is none."""
 
-    def __init__(self, api: ApiClient, served: ServedKinds, schemas: dict[str, Document], kubeconfig: Path) -> None:
+    def __init__(
+        self,
+        api: ApiClient,
+        served: ServedKinds,
+        schemas: dict[str, Document],
+        kubeconfig: Path,
+        *,
+        is_copy: bool = False,
+    ) -> None:
         """`schemas` is a cache of OpenAPI documents, which all forks of a rehearsal share."""
+        # Copied objects have no managedFields, so each field that an apply changes would be a conflict.
+        self._force = "&force=true" if is_copy else ""
         self._api, self._served, self._schemas = api, served, schemas
         self.kubeconfig = kubeconfig  # for Helm, which reads the same fork
 
@@ -38,7 +48,7 @@ class ObjectWriter:
         """Create an object. Helm 4 applies it, and so changes an object that exists."""
         body, query = apply_patch.without_nulls(document), _QUERIES[installer]
         if installer is Installer.HELM_4:
-            return self._send("PATCH", self._path(document) + query, body, _APPLY)
+            return self._send("PATCH", self._path(document) + query + self._force, body, _APPLY)
         return self._send("POST", self._path(document).rpartition("/")[0] + query, body)
 
     def update(

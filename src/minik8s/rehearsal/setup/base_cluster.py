@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import NamedTuple
+from urllib.parse import quote
 
 from minik8s.api.kinds import ALL
 from minik8s.api.nodes.simulation import DISKS
@@ -58,7 +59,7 @@ def base_cluster(
             api = apply_objects.admin_client(cluster)
             for node in nodes:
                 _create(api, "/api/v1/nodes", node)
-            _create(api, "/api/v1/namespaces", {"kind": "Namespace", "metadata": {"name": rendered.namespace}})
+            create_missing_namespace(api, rendered.namespace)
             try:
                 apply_objects.apply(cluster, definitions_of(sources), rendered.namespace)
             except KubectlError as error:
@@ -73,6 +74,13 @@ def base_cluster(
             versions = rendered.prepared(target, Path(cluster.kubeconfig))
             saved = stack.enter_context(cluster.snapshot().saved())
         yield BaseCluster(stack.enter_context(saved), served, versions, cluster.differences if copy else ())
+
+
+def create_missing_namespace(api: ApiClient, name: str) -> None:
+    """Raises RehearsalError. The policies of a copy could refuse the attempt to create a namespace that exists."""
+    status, _ = api.send("GET", f"/api/v1/namespaces/{quote(name, safe='')}", None, apply_objects.REQUEST_S)
+    if status != 200:
+        _create(api, "/api/v1/namespaces", {"kind": "Namespace", "metadata": {"name": name}})
 
 
 def _new_cluster(settings: dict[str, str], copy: CopyPlan | None) -> Cluster:

@@ -17,6 +17,8 @@ _TAINTS_OF_A_STATE = (
     *("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/"),
     *("ToBeDeletedByClusterAutoscaler", "DeletionCandidateOfClusterAutoscaler", "karpenter.sh/disrupt"),
 )
+_LABELS_OF_ONE_MACHINE = ("/node", "/nodename", "/nodeid", "/hostname")
+"""The endings of labels such as topology.topolvm.io/node, by which drivers tie a local volume to its machine."""
 _LABEL_LENGTH_MAX = 63
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
@@ -45,7 +47,9 @@ def node_like(node: Document, name: str, capacity: Mapping[str, str] = DEFAULT_C
     """Return a new node with the labels, the lasting taints and the resources of another one."""
     status, labels = node.get("status") or {}, dict(labels_of(node))
     if name != node["metadata"]["name"]:
-        labels.pop(HOSTNAME_LABEL, None)
+        old = (node["metadata"]["name"], labels.pop(HOSTNAME_LABEL, None))
+        keys = [key for key, value in labels.items() if key.endswith(_LABELS_OF_ONE_MACHINE) and value in old]
+        labels |= dict.fromkeys(keys, _hostname(name))
     own = {key: str(value) for key, value in (status.get("allocatable") or status.get("capacity") or {}).items()}
     return _node(name, labels, {**capacity, **own}, _lasting_taints(node))
 
@@ -97,11 +101,15 @@ def _node(
 ) -> Document:
     metadata = {
         "name": name,
-        "labels": {HOSTNAME_LABEL: name[-_LABEL_LENGTH_MAX:].lstrip("-."), **_LABELS, **labels},
+        "labels": {HOSTNAME_LABEL: _hostname(name), **_LABELS, **labels},
         "annotations": {SIMULATED: "true"},
     }
     status = {"capacity": dict(capacity), "allocatable": dict(capacity)}
     return {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": {"taints": [*taints]}, "status": status}
+
+
+def _hostname(name: str) -> str:
+    return name[-_LABEL_LENGTH_MAX:].lstrip("-.")
 
 
 def _required_labels(spec: Document) -> dict[str, str]:

@@ -66,6 +66,23 @@ def refuse_outside_servers(
                     )
 
 
+def refuse_redirected_webhooks(present: Sequence[Document], applied: Sequence[Document]) -> None:
+    """Raise RehearsalError if objects that are applied to a copy could lead a webhook to a real server.
+
+    A webhook can be on one side, and its Service on the other. An apply also keeps the type of a Service that exists.
+    """
+    documents = [*present, *applied]
+    outside = {namespace_and_name(each, "") for each in documents if _is_service(each) and not _selects_pods(each)}
+    for each in (each for each in documents if each["kind"] in WEBHOOK_CONFIGURATIONS):
+        for service in (config.get("service") or {} for config in webhook_client_configs(each)):
+            if (service.get("namespace"), service.get("name")) in outside:
+                raise RehearsalError(
+                    f"{reference_to(each)} calls the Service {service['namespace']}/{service['name']}, which would "
+                    "lead out of the copy. A copy calls no server, so leave this Service or this webhook out of what "
+                    "you apply"
+                )
+
+
 def _hosts(config: Document, documents: Sequence[Document], namespace: str) -> Iterator[str]:
     """Yield the real servers at which the API server could call a webhook."""
     if url := config.get("url"):

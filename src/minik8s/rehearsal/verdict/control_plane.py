@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from minik8s.rehearsal.observation.cluster_state import ObjectName, labels_of
+from minik8s.rehearsal.observation.cluster_state import Document, ObjectName, labels_of
 from minik8s.rehearsal.observation.recording import StepKind
 from minik8s.rehearsal.observation.workloads import is_lost
 from minik8s.rehearsal.verdict.judged_moment import JudgedMoment
@@ -10,20 +10,34 @@ from minik8s.rehearsal.verdict.not_modelled import format_names
 from minik8s.rehearsal.verdict.problems import Explanation, Problem, ProblemKind
 
 CONTROL_PLANE = ObjectName("Nodes", "", "control-plane")
-_ROLES = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master", "node-role.kubernetes.io/etcd")
+_ROLE = "node-role.kubernetes.io/"
+_CONTROL_PLANE_ROLES = ("control-plane", "controlplane", "master")
 
 
 def check_control_plane(moment: JudgedMoment) -> Iterator[Problem]:
-    """Yield a problem if at most half of the nodes of the control plane are left. The simulated one goes on."""
+    """Yield a problem if at most half of the nodes with etcd are left, or no API server. The simulated ones go on.
+
+    If no node has the role etcd, it is assumed to run on the nodes of the control plane.
+    """
     if not (moment.is_copy and moment.is_final and moment.step.kind is StepKind.LOSS):
         return
-    nodes = [each for each in moment.state.of_kind("Node") if any(role in labels_of(each) for role in _ROLES)]
+    servers, members = _nodes_with_role(moment, *_CONTROL_PLANE_ROLES), _nodes_with_role(moment, "etcd")
+    nodes = members or servers
+    if 2 * sum(map(is_lost, nodes)) < len(nodes):
+        nodes = servers if all(map(is_lost, servers)) else []
     lost = [each["metadata"]["name"] for each in nodes if is_lost(each)]
-    if 2 * len(lost) >= len(nodes) and {*lost} & {*moment.step.nodes}:
+    if {*lost} & {*moment.step.nodes}:
         cause = (
-            f"These nodes have the role of the control plane: {format_names(lost)}. If etcd runs on them, nothing is "
-            "scheduled or replaced until they return. All other findings assume that the control plane still works."
+            f"These nodes have the role of the control plane: {format_names(lost)}. "
+            f"{'Nothing' if members else 'If etcd runs on them, nothing'} is scheduled or replaced until they return. "
+            "All other findings assume that the control plane still works."
         )
         share = f"{len(lost)} of its {len(nodes)} nodes" if len(nodes) > 1 else "its only node"
+        if members:
+            share += " with etcd" if nodes is members else " with an API server"
         explanation = Explanation(cause, "Run the control plane on three nodes in three zones.")
         yield Problem(ProblemKind.MAJORITY, CONTROL_PLANE, f"the control plane loses {share}", explanation)
+
+
+def _nodes_with_role(moment: JudgedMoment, *roles: str) -> list[Document]:
+    return [each for each in moment.state.of_kind("Node") if any(_ROLE + role in labels_of(each) for role in roles)]

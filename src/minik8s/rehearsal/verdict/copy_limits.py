@@ -9,6 +9,7 @@ from minik8s.rehearsal.verdict.not_modelled import format_names
 
 _WITHOUT = {
     "PersistentVolume": "a volume may keep its pod from moving in your cluster",
+    "Service": "the report cannot name those that lose all their endpoints",
     "ResourceQuota": "a quota may refuse a replacement pod in your cluster",
 }
 """A kind that the source may lack → what the verdict then cannot know."""
@@ -20,6 +21,9 @@ def describe_copy_limits(plan: CopyPlan, applied: SourceVersion) -> Iterator[str
         if kind.name in _WITHOUT:
             yield f"The source does not tell which {kind.name}s exist, so {_WITHOUT[kind.name]}."
     yield "No image runs. Each new pod becomes ready after a fixed time, unless no pod of its workload was ready."
+    if plan.already_broken:
+        yield "A workload that was broken only gets a finding if it loses more pods, or blocks a drain."
+        yield "A broken workload is not restarted, and a node that does not respond is not upgraded."
     yield "Nothing is known about data, quorums, open connections or load."
     yield "No operator, no autoscaler and no CronJob acts. Jobs that are under way are not judged."
     yield "A new node equals the node that it replaces, but has another name, no local volumes and no static pods."
@@ -28,6 +32,7 @@ def describe_copy_limits(plan: CopyPlan, applied: SourceVersion) -> Iterator[str
         yield "A webhook allows every request while its Service has a ready endpoint, and changes no object."
     if applied.objects:
         yield "What is applied runs the hooks of an installation. It changes objects that exist, and deletes none."
+        yield "A field that an existing object has, and that the applied one lacks, is kept. No field has a conflict."
     if applied.uncalled:
         yield f"These webhooks and APIServices are not applied: {format_names(applied.uncalled)}."
     if applied.unknown_kinds:

@@ -5,6 +5,7 @@
 
 from collections.abc import Collection
 
+from minik8s.api.syntax.selectors import label_selector_matches
 from minik8s.rehearsal.observation.cluster_state import (
     ClusterState,
     Document,
@@ -132,8 +133,15 @@ def _explain_evictions(reference: ObjectName, pod: Document, state: ClusterState
 
 def unused_budgets(state: ClusterState, namespace: str | None = None) -> list[ObjectName]:
     """Return the PodDisruptionBudgets that select no pod, in one namespace or in all."""
-    used = {reference_to(budget) for pod in state.of_kind("Pod", namespace) for budget in budgets_of(pod, state)}
-    return sorted({*map(reference_to, state.of_kind("PodDisruptionBudget", namespace))} - used)
+    budgets = state.of_kind("PodDisruptionBudget", namespace)
+    return sorted(reference_to(each) for each in budgets if not _selects_a_pod(each, state))
+
+
+def _selects_a_pod(budget: Document, state: ClusterState) -> bool:
+    """The status answers this for most budgets, so that not each of them is compared with each pod."""
+    pods, selector = state.of_kind("Pod", budget["metadata"]["namespace"]), budget["spec"].get("selector")
+    has_healthy_pods = bool((budget.get("status") or {}).get("currentHealthy"))
+    return has_healthy_pods or any(label_selector_matches(selector, labels_of(pod)) for pod in pods)
 
 
 def _explain_rollout(reference: ObjectName, moment: JudgedMoment) -> Explanation:

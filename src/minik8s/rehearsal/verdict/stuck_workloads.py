@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from minik8s.install.manifest_lookup import is_built_in
 from minik8s.rehearsal.observation.cluster_state import ClusterState, ObjectName, node_of
 from minik8s.rehearsal.observation.recording import StepKind
 from minik8s.rehearsal.observation.workloads import (
@@ -17,6 +18,8 @@ from minik8s.rehearsal.verdict.judged_moment import JudgedMoment
 from minik8s.rehearsal.verdict.problems import Explanation, Observation, Problem, ProblemKind, Remark, RemarkKind
 from minik8s.rehearsal.verdict.why_answers import explain
 
+_OBSTACLES_TO_REMOVE = ("Insufficient", "Too many pods", "exceed max volume count", "topology spread constraints")
+"""Words of the scheduler about a pod that could run on the remaining nodes, given more room or a weaker rule."""
 _NO_OWNER = Explanation("The pod has no owner that would create it again.", "Run it in a Deployment or a StatefulSet.")
 
 
@@ -26,11 +29,9 @@ def check_stuck_workloads(moment: JudgedMoment) -> Iterator[Observation]:
         return
     for reference in moment.harmed:
         workload = moment.workloads[reference]
-        if moment.is_copy and operator_resource_of(reference, workload) == reference:
+        if moment.is_copy and _needs_operator(reference, moment):
             yield Remark(RemarkKind.NEEDS_OPERATOR, reference)
-        elif moment.step.kind is StepKind.LOSS and (
-            reference in moment.broken or _waits_for_lost_nodes(workload, moment.state)
-        ):
+        elif moment.step.kind is StepKind.LOSS and _waits_for_lost_nodes(reference, moment):
             yield Remark(RemarkKind.STAYS_DOWN if workload.desired == 1 else RemarkKind.DEGRADED, reference)
         else:
             explanation = _with_preemption(explain_workload(reference, workload, moment.state), reference, moment)
@@ -44,6 +45,14 @@ def explain_workload(reference: ObjectName, workload: Workload, state: ClusterSt
     if candidates := [*filter(None, [workload.document]), *pods[:1]]:
         return explain(candidates, state)
     return _NO_OWNER if reference.kind == "Pod" else Explanation(f"Nothing creates the pods of {reference} again.")
+
+
+def _needs_operator(reference: ObjectName, moment: JudgedMoment) -> bool:
+    """Whether only an operator would create the pods. Some operators own a pod without being its controller."""
+    if reference.kind == "Pod" and (usual := moment.usual.workloads.get(reference)):
+        owners = (owner for pod in usual.pods for owner in pod["metadata"].get("ownerReferences") or ())
+        return not all(map(is_built_in, owners))
+    return operator_resource_of(reference, moment.workloads[reference]) == reference
 
 
 def _with_preemption(explanation: Explanation, reference: ObjectName, moment: JudgedMoment) -> Explanation:
@@ -60,7 +69,7 @@ def _with_preemption(explanation: Explanation, reference: ObjectName, moment: Ju
 def _effect(reference: ObjectName, workload: Workload, moment: JudgedMoment) -> str:
     if reference.kind == "Job":
         return f"{reference} never completes"
-    if moment.step.kind in (StepKind.ROLLOUT, StepKind.RELEASE) and reference in moment.usual.workloads:
+    if moment.step.kind in (StepKind.ROLLOUT, StepKind.RELEASE) and _is_changed_by_step(reference, moment):
         when = f" when {moment.step.text}" if moment.step.kind is StepKind.RELEASE else ""
         return f"the rollout of {reference} never ends{when}"
     if not workload.ready:
@@ -68,15 +77,27 @@ def _effect(reference: ObjectName, workload: Workload, moment: JudgedMoment) -> 
     return f"{reference} stays at {workload.ready} of {workload.desired} ready pods"
 
 
-def _waits_for_lost_nodes(workload: Workload, state: ClusterState) -> bool:
+def _is_changed_by_step(reference: ObjectName, moment: JudgedMoment) -> bool:
+    """Whether a workload existed before, and is not just another one in a copy whose pods were pushed out."""
+    usual, current = moment.usual.workloads.get(reference), moment.workloads[reference].document
+    if usual and moment.is_copy:
+        return bool(usual.document and current and usual.document["spec"] != current["spec"])
+    return usual is not None
+
+
+def _waits_for_lost_nodes(reference: ObjectName, moment: JudgedMoment) -> bool:
     """Whether only the lost nodes could run the missing pods, or still count as running them.
 
     That is so if a pod keeps its identity, if its volume is attached to a lost node or in a lost zone, or if it must
-    not share a node.
+    not share a node. Of a workload that was broken before, only the new pods that fit no node are judged.
     """
-    lost = lost_nodes(state)
+    workload, state, lost = moment.workloads[reference], moment.state, lost_nodes(moment.state)
+    was_broken = reference in moment.broken
     keeps_identity = not workload.document or workload.document["kind"] in ("StatefulSet", "DaemonSet")
     pods = [pod for pod in workload.pods if keeps_identity or not is_terminating(pod)]
+    if was_broken:
+        earlier = {pod["metadata"]["uid"] for pod in moment.usual.workloads[reference].pods}
+        pods = [pod for pod in pods if scheduling_failure(pod) and pod["metadata"]["uid"] not in earlier]
     has_a_pod_on_each_node = workload.ready >= len(state.of_kind("Node")) - len(lost)
     held = {claim for pod in workload.pods if node_of(pod) in lost for claim in claims_of(pod)}
     for pod in pods:
@@ -84,7 +105,7 @@ def _waits_for_lost_nodes(workload: Workload, state: ClusterState) -> bool:
             continue
         failure, affinity = scheduling_failure(pod), pod["spec"].get("affinity") or {}
         is_exclusive = "requiredDuringSchedulingIgnoredDuringExecution" in (affinity.get("podAntiAffinity") or {})
-        could_fit = "Insufficient" in failure or "topology spread constraints" in failure
+        could_fit = any(words in failure for words in _OBSTACLES_TO_REMOVE)
         if not failure or (could_fit and not (is_exclusive and has_a_pod_on_each_node)):
             return False
-    return len(pods) >= workload.desired
+    return was_broken or len(pods) >= workload.desired
