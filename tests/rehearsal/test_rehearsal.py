@@ -100,6 +100,7 @@ def test_a_restart_finds_a_surge_that_fits_no_node_and_a_volume_that_cannot_foll
     source = write(
         tmp_path / "source.yaml",
         deployment("surge", 3, affinity=apart),
+        manifest("monitoring.example.com/v1", "ServiceMonitor", "surge"),  # Nothing defines it, so it is left out.
         manifest("v1", "PersistentVolumeClaim", "volume", spec=claim),
         deployment("volume", 1, containers=[mounting], volumes=volumes),
     )

@@ -98,7 +98,10 @@ class ApiClient:
         headers = {"Content-Type": patch_type or "application/merge-patch+json"} if method == "PATCH" else {}
         body = None if document is None else json.dumps(document)
         with self._request(method, path, timeout_s, body, headers) as response:
-            return response.status, json.loads(response.read())
+            text = response.read()
+            if response.status >= 400 and not text.startswith(b"{"):  # An unknown API group gets plain text.
+                return response.status, {"message": text.decode(errors="replace").strip()}
+            return response.status, json.loads(text)
 
     def watch(self, path: str, timeout_s: float) -> Iterator[Document]:
         """Yield the events of a watch until the server ends it. Raises TimeoutError if there is no event for
