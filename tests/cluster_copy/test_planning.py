@@ -217,6 +217,37 @@ def test_only_a_template_without_any_ready_pod_stays_unready() -> None:
     assert reasons(plan.already_broken, "Pod") == {"crashing": "it is not ready: CrashLoopBackOff"}
 
 
+@pytest.mark.parametrize(
+    ("created", "reason", "state"),
+    [
+        ("2026-03-01T23:59:50Z", "ContainerCreating", "pending"),
+        ("2026-03-01T23:59:50Z", "ErrImagePull", "unready"),
+        ("2026-03-01T23:00:00Z", "ContainerCreating", "unready"),
+    ],
+)
+def test_a_pod_that_was_just_being_started_does_not_stay_unready(created: str, reason: str, state: str) -> None:
+    deployment, replicaset, _ = dump.deployment("web", [A])
+    pod = dump.pod("new", A, replicaset, ready=False)
+    pod["metadata"]["creationTimestamp"], pod["status"]["phase"] = created, "Pending"
+    pod["status"]["containerStatuses"][0]["state"] = {"waiting": {"reason": reason}}
+    plan = plan_of(A, deployment, replicaset, pod)
+    assert one(plan, "Pod")["metadata"]["annotations"][COPIED].lower() == state
+    assert (READY_IN_SOURCE in str(plan.objects)) == (state == "unready")
+
+
+def test_a_node_without_conditions_is_not_taken_as_lost() -> None:
+    node = dump.node("a")
+    del node["status"]["conditions"]
+    assert LOST not in one(plan_of(node), "Node")["metadata"]["annotations"]
+
+
+@pytest.mark.parametrize("image", ["mirror:5000/cluster-autoscaler:1", "a.example/cluster-autoscaler:1@sha256:00"])
+def test_the_node_autoscaler_is_recognized_by_any_form_of_its_image(image: str) -> None:
+    pod = dump.pod("scaler", A)
+    pod["spec"]["containers"][0]["image"] = image
+    assert plan_of(A, pod).node_autoscaler == "Cluster Autoscaler"
+
+
 @pytest.mark.parametrize("is_mutated", [True, False])
 def test_pod_security_is_enforced_unless_webhooks_make_pods_meet_it(is_mutated: bool) -> None:
     labels = {"pod-security.kubernetes.io/enforce": "baseline"}

@@ -1,5 +1,7 @@
 """Finds out what a copy cannot imitate, or does not know, so that a verdict can say what it depends on. Pure."""
 
+import re
+
 from minik8s.cluster_copy.documents import annotations_of, controller_of, is_active, labels_of, name_of, namespace_of
 from minik8s.cluster_copy.draft import BUILT_IN_KINDS, CopyDraft
 from minik8s.cluster_copy.sources.contents import SourceKind, kind_of
@@ -9,6 +11,7 @@ _DECIDING_KINDS = (
     *("PersistentVolumeClaim", "PersistentVolume", "MutatingWebhookConfiguration", "ValidatingWebhookConfiguration"),
 )
 _KARPENTER, _CLUSTER_AUTOSCALER = "Karpenter", "Cluster Autoscaler"
+_IMAGE_VERSION = re.compile(r"[:@][^/]*$")
 
 
 def missing_kinds(draft: CopyDraft) -> tuple[SourceKind, ...]:
@@ -29,7 +32,7 @@ def node_autoscaler(draft: CopyDraft) -> str:
     keys = {key for node in nodes for key in (*labels_of(node), *annotations_of(node))}
     keys |= {taint["key"] for node in nodes for taint in node["spec"].get("taints", ())}
     pods = filter(is_active, draft.of_kind("Pod"))
-    images = {each.get("image", "").split(":")[0] for pod in pods for each in pod["spec"]["containers"]}
+    images = {_IMAGE_VERSION.sub("", each.get("image", "")) for pod in pods for each in pod["spec"]["containers"]}
     if any(key.startswith("karpenter.sh/") for key in keys) or any("karpenter" in image for image in images):
         return _KARPENTER
     signs = (

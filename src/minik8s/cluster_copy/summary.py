@@ -20,7 +20,8 @@ def summary_lines(plan: CopyPlan, differences: Sequence[CopyNote]) -> Iterator[s
         yield "The copy is at rest. Its controllers have changed no node, no pod and no budget."
     yield from source.notes
     if plan.missing_kinds:
-        yield f"The source does not tell about these kinds: {_join([kind.name for kind in plan.missing_kinds])}."
+        kinds = _join([kind.name for kind in plan.missing_kinds])
+        yield f"The source does not say which objects of these kinds exist: {kinds}."
     for kind, reason in source.unreadable_kinds.items():
         yield f"{kind} could not be read: {reason}."
     if plan.node_autoscaler:

@@ -23,7 +23,7 @@ class CopiedState(StrEnum):
 
     READY = "ready"
     UNREADY = "unready"
-    PENDING = "pending"  # a pod without a node, or a claim for which no volume was provisioned
+    PENDING = "pending"  # a pod that has not started, or a claim for which no volume was provisioned
 
 
 def copied_state(obj: Node | Pod | PersistentVolumeClaim) -> str:

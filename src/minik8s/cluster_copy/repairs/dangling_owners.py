@@ -13,4 +13,4 @@ def remove_dangling_owner_references(draft: CopyDraft) -> None:
         if len(kept) < len(references):
             del document["metadata"]["ownerReferences"]
             document["metadata"] |= {"ownerReferences": kept} if kept else {}
-            draft.note_change(document, "the reference to an owner is removed that the copy does not have")
+            draft.note_change(document, "the copy does not have its owner, so the reference to that owner is removed")

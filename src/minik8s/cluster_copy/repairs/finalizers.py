@@ -20,4 +20,4 @@ def remove_unhandled_finalizers(draft: CopyDraft) -> None:
             if not is_terminating(document) and not _HANDLED.issuperset(metadata.get("finalizers", ())):
                 if kept := [each for each in metadata.pop("finalizers") if each in _HANDLED]:
                     metadata["finalizers"] = kept
-                draft.note_change(document, "finalizers are removed whose programs do not run in a copy")
+                draft.note_change(document, "the programs of its finalizers do not run in a copy, so these are removed")

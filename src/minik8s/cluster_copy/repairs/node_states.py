@@ -10,9 +10,12 @@ def keep_node_states(draft: CopyDraft) -> None:
     """Annotate the Nodes for the node pool and its kubelets."""
     for node in draft.of_kind("Node"):
         node.setdefault("spec", {})
+        if not condition_of(node, "Ready"):
+            node["status"]["conditions"] = [*node["status"].get("conditions", ()), {"type": "Ready", "status": "True"}]
+            draft.note_change(node, "the source does not say whether it is ready, so it counts as ready")
         annotate(node, SIMULATED, "true")
         annotate(node, COPIED, str(CopiedState.READY if is_ready(node) else CopiedState.UNREADY))
-        if condition_of(node, "Ready").get("status", "Unknown") == "Unknown":
+        if condition_of(node, "Ready").get("status") == "Unknown":
             annotate(node, LOST, "true")
         if not node["status"].get("allocatable"):
             node["status"] |= {"capacity": dict(UNLIMITED_CAPACITY), "allocatable": dict(UNLIMITED_CAPACITY)}

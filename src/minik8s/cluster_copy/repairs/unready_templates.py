@@ -6,6 +6,7 @@ Otherwise an eviction would heal a pod that crashes, and a stuck rollout would c
 from minik8s.api.nodes.simulation import READY_IN_SOURCE
 from minik8s.cluster_copy.documents import controller_of, is_active, is_ready, labels_of, node_of
 from minik8s.cluster_copy.draft import CopyDraft
+from minik8s.cluster_copy.repairs.pod_states import is_starting
 from minik8s.cluster_copy.sources.contents import Document
 
 
@@ -15,6 +16,7 @@ def keep_templates_unready(draft: CopyDraft) -> None:
     for kind in ("ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet"):
         for workload in draft.of_kind(kind):
             pods = [pod for pod in pods_by_owner[workload["metadata"]["uid"]] if is_active(pod)]
+            pods = [pod for pod in pods if not is_starting(pod, draft)]
             if any(map(is_ready, pods)) or not any(_is_on_ready_node(draft, pod) for pod in pods):
                 continue
             reference = controller_of(workload)
