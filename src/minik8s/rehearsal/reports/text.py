@@ -8,7 +8,7 @@ from minik8s.rehearsal.observation.workloads import workloads_of
 from minik8s.rehearsal.setup.nodes import zones_of
 from minik8s.rehearsal.verdict.findings import EventName, RehearsalFinding, RehearsalResult
 from minik8s.rehearsal.verdict.not_modelled import format_names
-from minik8s.rehearsal.verdict.problems import Remark, RemarkKind
+from minik8s.rehearsal.verdict.problems import ProblemKind, Remark, RemarkKind
 from minik8s.sweep.reports.text import format_count, list_with_heading
 
 RepeatCommand = Callable[[EventName], Sequence[str]]
@@ -52,6 +52,8 @@ def format_finding(found: RehearsalFinding, number: int, command: RepeatCommand)
     lines = [f"Seen in {found.seen} of {format_count(found.runs, 'run')}.{others}", f"Cause: {explanation.cause}"]
     if found.problem.needs_node:
         lines.append("It ends when nodes are added, so a node autoscaler may resolve it.")
+    if found.problem.kind is ProblemKind.MAJORITY and found.problem.subject.kind == "StatefulSet":
+        lines.append("This matters if its pods need a quorum, or if the remaining ones cannot take the load.")
     if found.node_autoscaler:
         lines.append(f"It depends on the node autoscaler {found.node_autoscaler}, which may add a node for the pod.")
     if resource := found.problem.operator_resource:
