@@ -84,7 +84,7 @@ def test_example_project_tests_its_operator_under_faults(place: Path) -> None:
 
 
 def test_non_numeric_cluster_size_is_rejected() -> None:
-    config = SimpleNamespace(getini=lambda name: "many")
+    config = SimpleNamespace(getini={"minik8s_stores": "many"}.get)
     with pytest.raises(pytest.UsageError, match="minik8s_stores must be a number, not 'many'"):
         plugin._new_cluster(cast("pytest.Config", config))
 

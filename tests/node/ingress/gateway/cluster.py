@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import json
+import os
 import random
 import ssl
 from collections.abc import AsyncIterator, Callable
@@ -30,6 +31,9 @@ from tests.node.ingress.factories import service_document, slice_document
 from tests.node.ingress.programs import IP, program
 from tests.ports import free_port
 from tests.waiting import until
+
+GATEWAY_CIDR = f"127.79.{1 + os.getpid() // 16 % 254}.{os.getpid() % 16 * 16}/28"
+"""Gateways have fixed ports, so each process of a test run needs addresses of its own."""
 
 
 class Document(msgspec.Struct):
@@ -110,7 +114,7 @@ async def gateway_cluster(nginx: str = "") -> AsyncIterator[GatewayCluster]:
     async with local_api(config=config) as api, contextlib.AsyncExitStack() as stack:
         admin = Client(api.as_user(ADMIN), field_manager="test")
         user = User("system:minik8s:ingress", ("system:authenticated",))
-        ingress = Config(IP, free_port(IP), free_port(IP), gateway_cidr="127.79.200.0/28", nginx=nginx)
+        ingress = Config(IP, free_port(IP), free_port(IP), gateway_cidr=GATEWAY_CIDR, nginx=nginx)
         client = Client(api.as_user(user), field_manager="ingress-controller")
         made = IngressController(ingress, client, clock=SystemClock(), rng=random.Random(1))
         async with running(made.run()):
