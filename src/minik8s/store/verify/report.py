@@ -24,6 +24,7 @@ from minik8s.store.verify.history import (
 )
 from minik8s.store.verify.linearize import Change, LinearizationResult, event_changes, linearize
 from minik8s.store.verify.replay import ReconstructedHistory
+from minik8s.store.verify.unknown_calls import can_still_have_effect, has_writes, split_off_repetitions
 from minik8s.store.verify.watch_guarantees import check_watch
 
 _SHOWN = 3
@@ -131,16 +132,20 @@ def _linearize_call_groups(
     state = ModelState()
     carried: list[RecordedCall] = []
     for number, episode in enumerate(episodes):
-        calls = [call for call in (*carried, *episode) if not call.refused and not _is_local_read(call)]
+        calls = [call for call in episode if not call.refused and not _is_local_read(call)]
         if shown is not None:
             calls = [call for call in calls if not call.has_unknown_outcome or _may_have_happened(call, shown)]
-        outcome = linearize(calls, state, seen)
+        carried, repetitions = split_off_repetitions(carried)
+        outcome = linearize([*carried, *calls], state, seen)
+        if repetitions and not outcome.is_linearizable:
+            outcome, repetitions = linearize([*carried, *repetitions, *calls], state, seen), []
         if not outcome.is_linearizable:
             report.is_linearizable = outcome.is_linearizable
             report.violations.append(f"episode {number}: {_explain_outcome(outcome)}")
             return
         replay.extend(outcome.order)
-        state, carried = outcome.state, list(outcome.left)
+        state = outcome.state
+        carried = [call for call in outcome.left if can_still_have_effect(call.request, state)] + repetitions
 
 
 def _is_local_read(call: RecordedCall) -> bool:
@@ -155,7 +160,7 @@ def _may_have_happened(call: RecordedCall, shown: frozenset[Change]) -> bool:
     branches: tuple[tuple[Request, ...], ...] = ((request,),)
     if isinstance(request, Txn):
         branches = (request.success, request.failure)
-    return any(shown.issuperset(_changes_made_by_puts(branch)) for branch in branches)
+    return any(has_writes(branch) and shown.issuperset(_changes_made_by_puts(branch)) for branch in branches)
 
 
 def _changes_made_by_puts(operations: Iterable[Request]) -> frozenset[Change]:
