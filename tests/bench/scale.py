@@ -269,9 +269,9 @@ def median(rounds: Iterable[Figures]) -> Figures:
     for name, value in rounds[0].items():
         if isinstance(value, dict):
             keys = dict.fromkeys(key for each in rounds for key in each[name])
-            result[name] = {key: statistics.median(each[name].get(key, 0) for each in rounds) for key in keys}
+            result[name] = {key: round(statistics.median(each[name].get(key, 0) for each in rounds), 3) for key in keys}
         else:
-            result[name] = statistics.median(each[name] for each in rounds)
+            result[name] = round(statistics.median(each[name] for each in rounds), 3)
     return result
 
 

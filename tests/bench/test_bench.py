@@ -148,6 +148,10 @@ def test_median_counts_a_request_type_missing_from_a_round_as_zero():
     assert scale.median(rounds) == {"cpu_ms": 3.0, "requests": {"GET pods": 1.5}}
 
 
+def test_median_of_two_rounds_is_short_enough_for_a_column():
+    assert scale.median([{"cpu_ms": 0.1}, {"cpu_ms": 0.2}]) == {"cpu_ms": 0.15}
+
+
 @pytest.mark.slow
 def test_fault_sweep_benchmark_reports_disturbances_cpu_and_memory():
     only = ("slow", "lost", "killed")
