@@ -182,3 +182,11 @@ def test_a_list_of_ports_that_is_ignored_has_one_finding() -> None:
     objects = [{"kind": "Service", "metadata": {"name": "web"}, "spec": {}}]
     followed = FollowedValues(SAMPLE, schema, changes, apply_changes(SAMPLE, changes), objects, NamePatterns([["web"]]))
     assert [each.path for each in followed.lost_values()] == ["spec.service.ports.0.port"]
+
+
+def test_a_field_with_the_name_of_a_number_in_kubernetes_may_be_a_string() -> None:
+    def value(json_type: str) -> object:
+        return kubernetes_value(("spec", "securityContext"), {"properties": {"runAsUser": {"type": json_type}}})
+
+    assert value("integer")
+    assert value("string") is None

@@ -45,6 +45,11 @@ def lost(change: str, *objects: Document, stored: str = "", description: str = "
             [workload(livenessProbe={"failureThreshold": 7}, readinessProbe={"timeoutSeconds": 7})],
             "spec.probes.livenessProbe.timeoutSeconds is 7, but does not reach Deployment web",
         ),
+        (
+            'spec.image="a/web:2"',
+            [workload(image="a/web:1")],
+            'spec.image is "a/web:2", but does not reach Deployment web',
+        ),
         ("spec.service.port=31000", [SERVICE], "spec.service.port is 31000, but does not reach Service web"),
         ('spec.serviceType="NodePort"', [SERVICE], 'spec.serviceType is "NodePort", but does not reach Service web'),
     ],
@@ -72,6 +77,9 @@ def test_a_lost_value_is_named(change: str, objects: list[Document], sentence: s
         ("spec.client.timeoutSeconds=7", [workload("web-client")]),
         ("spec.database.port=31000", [workload("web-database")]),
         ('spec.type="primary"', [SERVICE]),
+        ("spec.sessionAffinity=true", [SERVICE | {"spec": {"sessionAffinity": "ClientIP"}}]),
+        ('spec.image="a/web:2"', [workload(image="mirror.example.com/web:2")]),
+        ('spec.backup.image="a/backup:2"', [workload(image="a/web:1")]),
         ('spec.service.type="NodePort"', [SERVICE | {"spec": {"clusterIP": "None"}}]),
     ],
 )
@@ -82,6 +90,11 @@ def test_a_value_may_arrive_in_another_form_or_mean_something_else(change: str, 
 @pytest.mark.parametrize("stored", ["spec.replicas=1", 'spec.mode="standalone"', "spec.proxy.replicas=1"])
 def test_the_stored_resource_may_override_a_field(stored: str) -> None:
     assert not lost("spec.replicas=2", workload(), stored=stored)
+
+
+def test_another_field_may_replace_the_tag_of_an_image_but_not_its_name() -> None:
+    assert not lost('spec.image="a/web:2"', workload(image="a/web:1"), stored='spec.version="1"')
+    assert lost('spec.image="a/other:2"', workload(image="a/web:1"), stored='spec.version="1"')
 
 
 def test_a_field_need_not_arrive_if_it_is_switched_off_or_described_as_conditional() -> None:

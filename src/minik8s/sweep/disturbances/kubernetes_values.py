@@ -119,8 +119,14 @@ def _without_unknown_fields(value: Any, schema: Document) -> Any:
     if isinstance(value, list):
         return [_without_unknown_fields(each, schema.get("items") or {}) for each in value]
     if isinstance(value, dict) and (known := schema.get("properties")):
-        return {name: _without_unknown_fields(part, known[name]) for name, part in value.items() if name in known}
+        parts = ((name, part) for name, part in value.items() if name in known and _has_type(part, known[name]))
+        return {name: _without_unknown_fields(part, known[name]) for name, part in parts}
     return value
+
+
+def _has_type(value: Any, schema: Document) -> bool:
+    """A field may be named as in Kubernetes, and yet be a string instead of a number or a block."""
+    return isinstance(value, str) or schema.get("type") != "string"
 
 
 def _names(path: Path, count: int = 2, refers_to: str = "") -> list[str]:

@@ -1,4 +1,4 @@
-"""Follows the numbers, switches and constants of a spec that have a namesake in a workload or a Service. Pure.
+"""Follows the numbers, switches, constants and images of a spec that have a namesake in a workload or a Service. Pure.
 
 Such a value does not tell where it has come from. So it only counts as lost if no object of its component has it under
 that name, and no ConfigMap or other custom resource either.
@@ -18,7 +18,10 @@ _OF_PODS = (
     *("terminationGracePeriodSeconds", "hostNetwork", "hostPID", "hostIPC", "dnsPolicy", "shareProcessNamespace"),
     *("automountServiceAccountToken", "enableServiceLinks", "fsGroup", "revisionHistoryLimit", "minReadySeconds"),
 )
-_OF_CONTAINERS = ("imagePullPolicy", "runAsGroup", "runAsNonRoot", "readOnlyRootFilesystem", "allowPrivilegeEscalation")
+_OF_CONTAINERS = (
+    *("image", "imagePullPolicy", "runAsGroup", "runAsNonRoot", "readOnlyRootFilesystem"),
+    "allowPrivilegeEscalation",
+)
 _OF_PROBES = ("initialDelaySeconds", "periodSeconds", "timeoutSeconds", "failureThreshold")
 _PORTS = ("port", "containerPort", "targetPort", "servicePort")
 _KINDS_WITH_FIELD = {
@@ -29,6 +32,8 @@ _KINDS_WITH_FIELD = {
     **dict.fromkeys(("type", "sessionAffinity", "publishNotReadyAddresses"), ("Service",)),
     **dict.fromkeys(("minReplicas", "maxReplicas"), ("HorizontalPodAutoscaler",)),
 }
+_STRINGS = ("image", "imagePullPolicy", "dnsPolicy", "podManagementPolicy", "type", "sessionAffinity")
+"""A program has to translate a value whose type differs from that of its namesake, such as `true` to `ClientIP`."""
 _SYNONYMS = {"replicaCount": "replicas", "pullPolicy": "imagePullPolicy", "serviceType": "type"}
 _TRUE_IF_UNSET = ("automountServiceAccountToken", "enableServiceLinks", "allowPrivilegeEscalation")
 _CONDITIONAL = re.compile(r"\b(only|ignored|unless|overrid\w+|precedence|deprecated)\b", re.IGNORECASE)
@@ -37,6 +42,7 @@ _MERGED = re.compile(r"\b(overrid|overwrit|merg|replac|existing|predefined|must 
 _MODE = re.compile(r"\w*(mode|topology|architecture|profile)|type|size|ha|highavailability|standalone|cluster(ed)?")
 """A field with such a name may decide about the number of pods."""
 _PROBE = re.compile(r"liveness|readiness|startup")
+_VERSION = re.compile(r"(version|tag|digest)$", re.IGNORECASE)
 _OTHER_SCALERS = ("HorizontalPodAutoscaler", "ScaledObject", "Pod")
 
 
@@ -50,7 +56,8 @@ def lost_namesakes(
     for whole, value, _ in map(parse_change, changes):
         for path, leaf in _leaves(value, tuple(whole)):
             name = _SYNONYMS.get(path[-1], path[-1])
-            if name not in _KINDS_WITH_FIELD or value_at(resource, path) != leaf:
+            is_copied = name in _KINDS_WITH_FIELD and isinstance(leaf, str) == (name in _STRINGS)
+            if not is_copied or value_at(resource, path) != leaf:
                 continue
             targets = _targets(name, path, resource, objects)
             is_judged = targets and _always_applies(name, path, leaf, resource, schema)
@@ -78,7 +85,9 @@ def _targets(name: str, path: Path, resource: Document, objects: Sequence[Docume
 def _always_applies(name: str, path: Path, value: Any, resource: Document, schema: Document) -> bool:
     """Whether nothing suggests that the field means something else, or that another field wins over it."""
     own, block = field_schema(schema, path), field_schema(schema, path[:-1]).get("properties") or {}
-    if not own or (name not in _OF_PROBES and _CONDITIONAL.search(own.get("description", "").partition("\n\n")[0])):
+    is_supported = own or (name == "image" and not block)  # Without a schema, only the samples' images are changed.
+    is_conditional = name not in _OF_PROBES and _CONDITIONAL.search(own.get("description", "").partition("\n\n")[0])
+    if is_conditional or not is_supported:
         return False
     if bool(value) == (name in _TRUE_IF_UNSET):  # An object may leave out a value that is the default.
         return False
@@ -109,6 +118,8 @@ def _is_lost(
     text, kinds = re.escape(json.dumps(value).strip('"')), {each["kind"] for each in objects}
     if name in _OF_PROBES:
         return _is_lost_by_probes(path, resource, targets)
+    if name == "image":
+        return _is_lost_image(path, resource, objects)
     if name in _PORTS:
         may_be_hidden = "Secret" in kinds and targets[0]["kind"] != "Service"
         return not (may_be_hidden or any(re.search(rf"(?<!\d){text}(?!\d)", _contents(each)) for each in objects))
@@ -119,6 +130,14 @@ def _is_lost(
     carriers = [each for each in objects if each["kind"] == "ConfigMap" or "." in _group_of(each)]
     pattern = re.compile(rf"{name}\w*\W+(value\W+)?{text}\b", re.IGNORECASE)
     return not any(pattern.search(_contents(each)) for each in (*targets, *carriers))
+
+
+def _is_lost_image(path: Path, resource: Document, objects: Sequence[Document]) -> bool:
+    """Whether no object has the name of an image. A program may replace its registry, and a tag by another field."""
+    name = value_at(resource, path).partition("@")[0].rpartition("/")[2]
+    if any(_VERSION.search(each[-1]) for each, _ in _leaves(resource.get("spec"), ())):
+        name = name.partition(":")[0]
+    return not any(name in _contents(each) for each in objects)
 
 
 def _is_lost_by_probes(path: Path, resource: Document, targets: Sequence[Document]) -> bool:
