@@ -24,6 +24,14 @@ def test_a_service_must_not_select_the_pods_of_another_resource(
     assert len([*services_with_foreign_pods([WEBSITE, second, pod, service], NAMES)]) == count
 
 
+def test_a_selector_from_the_spec_is_the_choice_of_the_user() -> None:
+    second = document("Website", "second", metadata={"uid": "second"})
+    pod = document("Pod", "second-0", "second", metadata={"labels": {"app": "site"}})
+    service = document("Service", "web", "Website", spec={"selector": {"app": "site"}})
+    first = WEBSITE | {"spec": {"labels": {"app": "site"}}}
+    assert not [*services_with_foreign_pods([first, second, pod, service], NAMES)]
+
+
 def test_a_resource_whose_spec_has_its_own_name_gets_no_second_one() -> None:
     assert [*SecondResource.plan(undisturbed())]
     assert not [*SecondResource.plan(undisturbed(manifest=[WEBSITE | {"spec": {"deploymentName": "web"}}]))]

@@ -103,6 +103,11 @@ def test_a_key_is_compared_in_data_and_in_the_spec_of_a_custom_resource_but_not_
     assert comparable_fields(website) == {f"spec.{key}": '"a"'}
 
 
+def test_the_count_of_a_stateful_set_that_depends_on_its_earlier_revision_is_ignored() -> None:
+    status = {"currentRevision": "web-1", "currentReplicas": 1, "updatedReplicas": 1}
+    assert comparable_fields({"kind": "StatefulSet", "status": status}) == {"status.updatedReplicas": "1"}
+
+
 def test_allocated_addresses_of_a_service_are_ignored_but_not_that_it_is_headless() -> None:
     allocated = {"clusterIP": "10.0.0.7", "clusterIPs": ["10.0.0.7"], "ports": [{"nodePort": 30007}]}
     assert comparable_fields({"kind": "Service", "spec": allocated}) == {}

@@ -111,14 +111,23 @@ class SecondResource(ExternalChangeInjection):
 
 
 def services_with_foreign_pods(documents: Sequence[Document], names: NamePatterns) -> Iterator[Difference]:
-    """Yield the Services of the scenario's resource that also select pods of the second one. Pure."""
+    """Yield the Services of the scenario's resource that also select pods of the second one. Pure.
+
+    The second resource has a copy of the spec. So a selector that the user has written into the spec does not count.
+    """
     resources = custom_resources(documents)
     second = [each for one in resources if one["metadata"]["name"] == _NAME for each in dependents(one, documents)]
     for resource in (each for each in resources if each["metadata"]["name"] != _NAME):
         for service in (each for each in dependents(resource, documents) if each["kind"] == "Service"):
             selector = service["spec"].get("selector")
             is_own = resource["metadata"]["name"] in service["metadata"]["name"] and service not in second
+            is_own = is_own and not _is_part_of(selector, resource.get("spec"))
             pods = (each["metadata"].get("labels") for each in second if each["kind"] == "Pod")
             if selector and is_own and any(label_selector_matches({"matchLabels": selector}, each) for each in pods):
                 text = "also selects the pods of the other resource"
                 yield Difference(DifferenceKind.DANGLING, 0, object_id(service, names), "spec.selector", actual=text)
+
+
+def _is_part_of(labels: object, value: object) -> bool:
+    parts = value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
+    return labels == value or any(_is_part_of(labels, each) for each in parts)

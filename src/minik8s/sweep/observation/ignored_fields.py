@@ -32,6 +32,7 @@ IGNORED_FIELDS = {
     ),
     "Pod": ("spec.nodeName",),
     "Service": ("spec.clusterIP", "spec.clusterIPs", "spec.ports[*].nodePort", "spec.healthCheckNodePort"),
+    "StatefulSet": ("status.currentReplicas",),  # It counts the pods of `currentRevision`.
     "VolumeAttachment": ("spec.nodeName",),
 }
 """Kind → the paths that are ignored with all fields below them. `*` stands for any text."""
