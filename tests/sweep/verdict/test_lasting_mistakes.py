@@ -18,9 +18,9 @@ POD = document(
 )
 
 
-def mistakes(made: Document, *, is_left: bool, resource: Document = WEBSITE) -> list[str]:
+def mistakes(made: Document, *, is_left: bool, resource: Document = WEBSITE, diagnosis: str = "") -> list[str]:
     plural, name = f"{made['kind'].lower()}s", made["metadata"]["name"]
-    run = RunOutcome([[resource, made, POD], [made] * is_left], ["apply"])
+    run = RunOutcome([[resource, made, POD], [made] * is_left], ["apply"], diagnoses={0: [diagnosis]})
     run.requests = [LoggedRequest("create", plural, "default", name, code=201, has_changed=True)]
     run.changes = [StoreChange(f"{plural}/{name}", json.dumps(made).encode(), True, 1, 0.0)]
     undisturbed = UndisturbedRuns([run], NamePatterns([["web", name]]), manifest=[resource])
@@ -70,3 +70,14 @@ def test_an_item_that_each_reconciliation_appends_is_one_finding_and_no_differen
         "Without any disturbance, `status.conditions` of Website web has the same item 3 times."
     ]
     assert comparable_fields(website(3)) == comparable_fields(website(1))
+
+
+@pytest.mark.parametrize(
+    ("name", "spec", "count"),
+    [("web-peers", {}, 1), ("web-peers", {"config": "web-peers"}, 0), ("trusted-ca", {}, 0)],
+    ids=["named after the resource", "named by the user", "a prerequisite"],
+)
+def test_a_pod_must_not_wait_for_a_config_map_of_the_program(name: str, spec: Document, count: int) -> None:
+    made = document("Pod", "web-0", spec={"containers": [], "volumes": [{"configMap": {"name": name}}]})
+    diagnosis = f"Pod web-0 does not start: there is no ConfigMap default/{name} (it is named in spec.volumes)"
+    assert len(mistakes(made, is_left=False, resource=WEBSITE | {"spec": spec}, diagnosis=diagnosis)) == count

@@ -3,6 +3,7 @@
 No comparison shows these mistakes, as the baseline has them, too. They do not hinder the disturbed runs.
 """
 
+import json
 import re
 from collections.abc import Iterator
 from typing import Any
@@ -31,6 +32,8 @@ _OF_OTHER_PROJECTS = (
     *("HTTPRoute", "IngressRoute", "VirtualService", "ScaledObject", "PodGroup"),
 )
 """Kinds of other projects that only describe a workload."""
+_MISSING_CONFIG_MAP = re.compile(r"there is no ConfigMap (?:(?P<namespace>[\w-]+)/)?(?P<name>[\w.-]*\w)")
+"""How `minik8s why` explains a pod that does not start."""
 _EQUAL_ITEMS_MAX = 2
 _KEEPS_OBJECTS = re.compile(r"(?i)retain|orphan|keep(?!er|alive)|preserve")
 _ABOUT_DATA = re.compile(r"(?i)volume|pvc|storage|retention|backup")
@@ -41,7 +44,8 @@ def lasting_mistakes(undisturbed: UndisturbedRuns, exemptions: Exemptions | None
     if not custom_resources(undisturbed.primary_objects):
         return []
     runs, exemptions = undisturbed.runs, exemptions or Exemptions()
-    checks = (_repeated_items, _malformed, *((_broken_references, _left_objects) if undisturbed.is_finished else ()))
+    of_finished_work = (_broken_references, _left_objects) if undisturbed.is_finished else ()
+    checks = (_repeated_items, _malformed, _forgotten_config_maps, *of_finished_work)
     of_runs = [
         {each.id: each for check in checks for each in check(run, undisturbed) if not exemptions.is_ignored(each)}
         for run in runs
@@ -96,6 +100,24 @@ def _broken_references(run: RunOutcome, undisturbed: UndisturbedRuns) -> Iterato
         yield from (
             each for each in broken if each.object in undisturbed.created_objects and each.path != "spec.selector"
         )
+
+
+def _forgotten_config_maps(run: RunOutcome, undisturbed: UndisturbedRuns) -> Iterator[Difference]:
+    """Yield the workloads whose pods wait for a ConfigMap that only the programs can be meant to create.
+
+    That is so if it is named after a resource, or if the programs have created its namespace.
+    """
+    if len(run.steps) > 1 or run.has_simulated_exec:
+        return
+    resources = [each["metadata"]["name"] for each in undisturbed.primary_objects]
+    namespaces = {each.name for each in undisturbed.created_objects if each.kind == "Namespace"}
+    for match in filter(None, map(_MISSING_CONFIG_MAP.search, run.diagnoses.get(0, ()))):
+        name = match["name"]
+        is_own = match["namespace"] in namespaces or any(each in name for each in resources)
+        users = (each for each, made in undisturbed.created_objects.items() if json.dumps(name) in json.dumps(made))
+        if is_own and json.dumps(name) not in json.dumps(undisturbed.manifest) and (user := next(users, None)):
+            text = f"names ConfigMap {name}, which the program does not create"
+            yield Difference(DifferenceKind.DANGLING, 0, user, "spec", actual=text)
 
 
 def _left_objects(run: RunOutcome, undisturbed: UndisturbedRuns) -> Iterator[Difference]:
