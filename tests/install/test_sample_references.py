@@ -97,3 +97,5 @@ def test_a_sample_gets_the_storage_classes_and_node_labels_that_it_names() -> No
     (added,) = missing_storage_classes(claims, [{"metadata": {"name": "standard", "uid": "1"}, "provisioner": "local"}])
     assert (added["metadata"], added["provisioner"]) == ({"name": "gp2"}, "local")
     assert selected_node_labels([resource("Db", "a", {"leader": {"nodeSelector": {"disk": "ssd"}}})]) == {"disk": "ssd"}
+    selector = {"nodeSelectors": {"matchLabels": {"disk": "ssd"}}}
+    assert selected_node_labels([resource("Db", "a", selector)]) == {"disk": "ssd"}

@@ -13,6 +13,7 @@ from minik8s.install.manifest_lookup import Document, is_built_in
 
 _WORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z0-9]+")
 _REFERENCE_WORDS = ("name", "names", "ref", "refs", "reference", "selector", "key")
+_NODE_SELECTOR = re.compile(r"[nN]ode(Label)?Selectors?$")
 _NAME = re.compile(r"[a-z0-9]([-a-z0-9.]*[a-z0-9])?")
 _NO_REFERENCE = re.compile(r"(?i)image$|^(apiVersion|apiGroup|group|kind)$|^app\.kubernetes\.io/")
 _USUAL_KEYS = {"Secret": ("username", "password"), "ConfigMap": ()}
@@ -120,7 +121,7 @@ def invented_inputs(objects: Sequence[Document], pods: Sequence[Document] = ()) 
 def selected_node_labels(objects: Sequence[Document]) -> dict[str, str]:
     """Return the labels that the custom resources among some objects require of nodes."""
     blocks = (each for one in objects if not is_built_in(one) for each in _blocks(one.get("spec"), ""))
-    selectors = (block for field, block in blocks if field == "nodeSelector")
+    selectors = (block.get("matchLabels") or block for field, block in blocks if _NODE_SELECTOR.search(field))
     return {key: value for each in selectors for key, value in each.items() if isinstance(value, str)}
 
 
