@@ -547,3 +547,12 @@ def test_a_long_name_is_only_excused_by_a_refusal_in_the_words_of_the_program(
 ) -> None:
     reports = [Difference("reported", actual=report)] * bool(report)
     assert [each.kind for each in long_name_verdict([TOO_LONG] * attempts, reports)] == kinds
+
+
+@pytest.mark.parametrize(("owner", "count"), [("example.com/v1", 1), ("apps/v1", 0)])
+def test_an_object_with_a_generated_name_is_the_programs_unless_a_workload_owns_it(owner: str, count: int) -> None:
+    made = document("Pod", "web-x7k2p", metadata={"generateName": "web-", "ownerReferences": [{"apiVersion": owner}]})
+    run = RunOutcome([[made]], ["apply"])
+    run.requests = [LoggedRequest("create", "pods", "default", code=201, has_changed=True, revisions=(7,))]
+    run.changes = [StoreChange("pods/web-x7k2p", json.dumps(made).encode(), True, 7, 0.0)]
+    assert len(UndisturbedRuns([run], NAMES).created_objects) == count

@@ -23,3 +23,8 @@ def test_only_objects_created_by_the_scenario_are_deleted_at_its_end(
 ) -> None:
     request = LoggedRequest(verb, resource, "default", "web", code=code, has_changed=True)
     assert has_created_object(request) is expected
+
+
+def test_a_request_without_a_name_creates_an_object_if_the_store_is_written() -> None:
+    assert has_created_object(LoggedRequest("create", "pods", "default", code=201, has_changed=True, revisions=(7,)))
+    assert not has_created_object(LoggedRequest("create", "tokenreviews", code=201, has_changed=True))

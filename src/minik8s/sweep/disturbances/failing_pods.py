@@ -19,6 +19,7 @@ from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import custom_resources, is_ready
 from minik8s.sweep.observation.outcomes import StateAfterStep
+from minik8s.sweep.observation.server_pods import is_server_pod_cel
 
 _SLOW_S = 10
 _LOST_S = 3.0
@@ -62,9 +63,7 @@ class FailingPods(AdmissionMutationInjection):
             [label_or_annotation_patch_cel("annotations", f"{_DOMAIN}/{key}", value) for key, value in annotations],
         )
         # A failure of other pods is a result, which the program need not undo.
-        found[0]["spec"]["matchConditions"] = [
-            {"name": "server", "expression": 'object.spec.restartPolicy == "Always"'}
-        ]
+        found[0]["spec"]["matchConditions"] = [{"name": "server", "expression": is_server_pod_cel()}]
         return found
 
     def poll(self, now_s: float) -> bool:

@@ -34,6 +34,7 @@ from minik8s.sweep.observation.readiness_claims import (
     untrue_statuses,
     untrue_statuses_of_workload,
 )
+from minik8s.sweep.observation.server_pods import is_server_pod_cel
 from minik8s.sweep.observation.status_counts import wrong_counts
 from minik8s.why.conditions import is_outdated, readiness
 
@@ -153,7 +154,7 @@ class PodsNeverReady(HeldFault):
         """Let admission annotate each new pod that runs until it is stopped."""
         patch = label_or_annotation_patch_cel("annotations", "fake.minik8s.io/ready-after-seconds", str(_NEVER_S))
         policy, binding = mutating_policy("pods", ["pods"], [patch])
-        policy["spec"]["matchConditions"] = [{"name": "server", "expression": 'object.spec.restartPolicy == "Always"'}]
+        policy["spec"]["matchConditions"] = [{"name": "server", "expression": is_server_pod_cel()}]
         try:
             enforce_policies(self.run.client, [policy, binding])
         except RequestDeniedByCluster as error:

@@ -35,6 +35,7 @@ from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import is_ready
 from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.observation.readiness_claims import pods_of, serving_workloads
+from minik8s.sweep.observation.server_pods import is_server_pod_cel
 from minik8s.why.conditions import conditions_of, is_outdated, overall_readiness, phase_of
 
 _VERSION = "admissionregistration.k8s.io/v1"
@@ -222,7 +223,7 @@ def _summary(resource: Document) -> object:
 
 def _policy_against_replacements() -> list[Document]:
     rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE", "DELETE"], "resources": ["pods"]}
-    expression = '(object == null ? oldObject : object).spec.restartPolicy != "Always"'
+    expression = "!" + is_server_pod_cel("(object == null ? oldObject : object)")
     spec = {
         "matchConstraints": {"resourceRules": [rule]},
         "validations": [{"expression": expression, "message": _REFUSAL, "reason": "Forbidden"}],

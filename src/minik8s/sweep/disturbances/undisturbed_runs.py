@@ -19,6 +19,7 @@ from minik8s.sweep.observation.comparable_objects import (
 )
 from minik8s.sweep.observation.end_state_problems import custom_resources, is_custom_resource, is_ready
 from minik8s.sweep.observation.outcomes import RunOutcome
+from minik8s.sweep.observation.server_pods import is_server_pod
 from minik8s.sweep.setup.scenario import has_created_object
 from minik8s.why.conditions import readiness
 
@@ -116,7 +117,8 @@ class UndisturbedRuns:
         return {
             each: document
             for each, document in self.usual_objects.items()
-            if {(self.resource_of(each.kind), each[1], name) for name in (each.name, "")} & places
+            if (self.resource_of(each.kind), each[1], each.name) in places
+            or ((self.resource_of(each.kind), each[1], "") in places and _has_name_generated_for_program(document))
         }
 
     @cached_property
@@ -179,13 +181,18 @@ class UndisturbedRuns:
 
 
 def is_long_running_pod(document: Document) -> bool:
-    """Whether an object is a running pod whose containers are restarted when they end."""
+    """Whether an object is a running pod that does not end by itself."""
     return (
-        document["kind"] == "Pod"
+        is_server_pod(document)
         and document.get("status", {}).get("phase") == "Running"
-        and document["spec"].get("restartPolicy") == "Always"
         and not (document.get("isDeleted") or "deletionTimestamp" in document["metadata"])
     )
+
+
+def _has_name_generated_for_program(document: Document) -> bool:
+    """Whether the API server has generated the name of an object, and not for the controller of a workload."""
+    owners = (each.get("apiVersion") for each in document["metadata"].get("ownerReferences", ()))
+    return "generateName" in document["metadata"] and {"apps/v1", "batch/v1"}.isdisjoint(owners)
 
 
 def _kind_and_name(document: Document) -> tuple[str, str]:

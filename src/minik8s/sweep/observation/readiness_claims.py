@@ -8,6 +8,7 @@ from minik8s.sweep.observation.comparable_objects import BASE, Document, NamePat
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import custom_resources, is_custom_resource, is_ready
+from minik8s.sweep.observation.server_pods import is_server_pod
 from minik8s.why.conditions import conditions_of, is_outdated, overall_readiness, phase_of
 
 _OTHER_THAN_SERVING = re.compile(r"active|succe\w+|completed?|bound", re.IGNORECASE)
@@ -160,7 +161,7 @@ def _has_usually_bound_claims(usual: Sequence[Document]) -> bool:
 
 
 def _servers(documents: Sequence[Document]) -> list[Document]:
-    return [each for each in documents if each["kind"] == "Pod" and each["spec"].get("restartPolicy") == "Always"]
+    return [*filter(is_server_pod, documents)]
 
 
 def _owner_uids(document: Document) -> set[str]:

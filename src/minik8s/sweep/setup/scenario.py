@@ -103,14 +103,19 @@ def namespace_flags(namespace: str) -> tuple[str, ...]:
 
 
 def has_created_object(request: LoggedRequest) -> bool:
-    """Whether a request has created an object, also by server-side apply, and not only changed one."""
+    """Whether a request has created an object, also by server-side apply, and not only changed one.
+
+    The request has no name if the API server has generated it.
+    """
     is_creation = request.verb == "create" or (request.verb == "patch" and request.code != 200)
-    return is_creation and request.has_changed and bool(request.name) and "/" not in request.resource
+    is_stored = bool(request.name or request.revisions)  # Unlike a TokenReview.
+    return is_creation and request.has_changed and is_stored and "/" not in request.resource
 
 
 def deletion_step(requests: Iterable[LoggedRequest]) -> Step:
     """Return the step that deletes the objects that these requests have created, the newest first."""
-    names = [(each.namespace, f"{each.resource}/{each.name}") for each in requests if has_created_object(each)]
+    created = (each for each in requests if has_created_object(each) and each.name)
+    names = [(each.namespace, f"{each.resource}/{each.name}") for each in created]
 
     def delete(cluster: "FaultInjection") -> None:
         for namespace, name in reversed(dict.fromkeys(names)):

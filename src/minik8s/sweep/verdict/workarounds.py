@@ -4,17 +4,20 @@ A missing permission or a write loop hides all bugs behind it. So the sweep repo
 and learns the baseline again.
 """
 
+import json
 import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.install.stand_ins import all_permissions_binding, missing_definitions
+from minik8s.sweep.disturbances.admission_mutations import label_or_annotation_patch_cel, mutating_policy
 from minik8s.sweep.observation.comparable_objects import Document, ObjectId, values_in_most_runs
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, Exemptions
 from minik8s.sweep.observation.end_state_problems import UNFINISHED
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
+from minik8s.sweep.observation.server_pods import COMPLETION, completed_server_containers
 from minik8s.sweep.verdict.findings import Finding, last_requests
 
 _RBAC = "rbac.authorization.k8s.io"
@@ -55,7 +58,10 @@ def find_workaround(
     granted = _granted_permissions(runs, problems, baseline.exemptions, has_granted=has_granted)
     if granted and granted.needs_new_runs:
         return granted
-    return _defined_kinds(problems, baseline.exemptions) or _ignored_loops(problems, baseline.exemptions) or granted
+    exemptions = baseline.exemptions
+    return (
+        _defined_kinds(problems, exemptions) or _ignored_loops(problems, exemptions) or _kept_servers(runs) or granted
+    )
 
 
 def role_for_resource(request: LoggedRequest, verbs: Sequence[str]) -> list[Document]:
@@ -145,6 +151,20 @@ def _defined_kinds(problems: Sequence[Finding], exemptions: Exemptions) -> Worka
         return None
     names = ", ".join(each["metadata"]["name"] for each in definitions)
     return Workaround(f"with a CRD without a schema for {names}", objects=definitions)
+
+
+def _kept_servers(runs: Sequence[RunOutcome]) -> Workaround | None:
+    """The simulated pod of a Job completes at once. If it is a server, the programs never see it at work."""
+    names = values_in_most_runs([completed_server_containers(each) for run in runs for each in run.phases[:1]])
+    if not names:
+        return None
+    # Admission applies policies in the order of their names, and those of the disturbances read this annotation.
+    policy = mutating_policy(
+        "long-running", ["pods"], [label_or_annotation_patch_cel("annotations", COMPLETION, "never")]
+    )
+    expression = f"object.spec.containers.exists(each, each.name in {json.dumps(names)})"
+    policy[0]["spec"]["matchConditions"] = [{"name": "server", "expression": expression}]
+    return Workaround(f"with the container {', '.join(names)} kept running, as a Service leads to it", objects=policy)
 
 
 def _ignored_loops(problems: Sequence[Finding], exemptions: Exemptions) -> Workaround | None:
