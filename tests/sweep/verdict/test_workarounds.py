@@ -4,6 +4,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
+import msgspec
 import pytest
 
 from minik8s.cluster.clients.request_log import LoggedRequest
@@ -39,6 +40,10 @@ def refused(verb: str, *, has_objects: bool = True) -> RunOutcome:
     return run if has_objects else replace(run, phases=[[], []])
 
 
+def refused_informer() -> RunOutcome:
+    return replace(outcome(), requests=[CREATE, msgspec.structs.replace(forbidden("list"), may_be_stale=True)])
+
+
 def without_kind() -> RunOutcome:
     return replace(outcome(""), errors={0: ['ERROR no matches for kind "Route" in version "route.example/v1"']})
 
@@ -58,10 +63,11 @@ def with_completed_server() -> RunOutcome:
         (lambda: refused("patch"), ["forbidden:nodes:patch"], "with the permission `patch nodes`"),
         (lambda: refused("list", has_objects=False), ["forbidden:nodes:list"], "with the permission `list nodes`"),
         (lambda: refused("list"), [], "with the permission `list nodes`"),
+        (refused_informer, ["forbidden:nodes:list"], "with the permission `list nodes`"),
         (without_kind, [], "with a CRD without a schema for routes.route.example"),
         (with_completed_server, [], "with the container shell kept running, as a Service leads to it"),
     ],
-    ids=["loop", "write", "needed read", "optional read", "kind", "server"],
+    ids=["loop", "write", "needed read", "optional read", "informer", "kind", "server"],
 )
 def test_an_obstacle_hides_no_other_bug(hindered: Callable[[], RunOutcome], ids: list[str], how: str) -> None:
     result = swept_after(hindered())

@@ -91,7 +91,7 @@ def _granted_permissions(
         found = repeated or Finding(None, [forbidden], last_requests(run), len(seen), len(runs), outcome=run)
         if not exemptions.is_exempt(found.differences[0]):
             grants.append(grant)
-            (reads if grant.verb in ("get", "list") and not repeated else findings).setdefault(found.id, found)
+            (reads if _may_be_probe(request) and not repeated else findings).setdefault(found.id, found)
     if not grants:
         return None
     # Most programs go on without their Events. A script, or a handler that does not, shows a problem.
@@ -107,6 +107,11 @@ def _granted_permissions(
     objects = [document for each in grants for document in _role_with_binding(each)]
     description = f"with the permission {names}"
     return Workaround(description, [*findings.values()], objects, (), [*reads.values()], (), needs_new_runs)
+
+
+def _may_be_probe(request: LoggedRequest) -> bool:
+    """Whether a program may make a request only to learn what it may do. An informer repeats its list for ever."""
+    return request.verb == "get" or (request.verb == "list" and not request.may_be_stale)
 
 
 def _refused_for_permissions(run: RunOutcome) -> Iterator[tuple[_Grant, LoggedRequest]]:
