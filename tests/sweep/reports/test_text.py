@@ -1,7 +1,7 @@
 """How a sweep explains what it has found."""
 
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.sweep.disturbances.catalog import parse_disturbance
+from minik8s.sweep.disturbances.catalog import describe_cause, parse_disturbance
 from minik8s.sweep.disturbances.disturbance import USER
 from minik8s.sweep.observation.comparable_objects import ObjectId
 from minik8s.sweep.observation.differences import Difference
@@ -125,7 +125,8 @@ def test_summary_names_the_error_or_interrupt_that_ended_the_sweep() -> None:
     result = SweepResult(planned=6, tried=5, error="KeyError: 'a'", unconfirmed=[LOST])
     assert summary_lines(result)[1:] == [
         "ended early by an error (KeyError: 'a'): 5 of 6 disturbances were tried",
-        "1 more had an effect, which is not confirmed",
+        "1 more had an effect, which is not confirmed:",
+        f"  if {describe_cause(LOST)}",
     ]
     result.is_interrupted = True
     assert summary_lines(result)[1] == "interrupted: 5 of 6 disturbances were tried"

@@ -129,7 +129,8 @@ def summary_lines(result: SweepResult) -> list[str]:
         lines.append("nothing was disturbed, as the scenario goes wrong without that: correct or accept the findings")
     if result.unconfirmed:
         how = ", which is not confirmed" if result.has_ended_early else " once, but not when they were repeated"
-        lines.append(f"{len(result.unconfirmed)} more had an effect{how}")
+        causes = [f"if {describe_cause(each)}" for each in result.unconfirmed]
+        lines += list_with_heading(f"{len(causes)} more had an effect{how}:", causes)
     lines += list_with_heading(
         f"{len(result.without_effect)} more took no effect:", _reason_lines(result.without_effect)
     )
