@@ -14,6 +14,7 @@ from minik8s.sweep.setup.clusters import NewCluster, cluster_factory
 from minik8s.sweep.setup.scenario import Scenario, manifest_steps
 from minik8s.sweep.sweep import Sweep, SweepResult
 from minik8s.testing.exit_guard import kill_at_exit
+from minik8s.testing.fault_injection import FaultInjection
 from tests.sweep.test_examples import EXAMPLES, TIMEOUTS
 
 pytestmark = pytest.mark.slow
@@ -89,3 +90,37 @@ def test_an_interrupted_update_must_still_restart_the_pods(
     result = swept(site, version, "restarting_operator.py", only)
     assert ([each.id for each in result.findings], result.disturbances) == (expected, 2)
     assert [len(each.alike) for each in result.findings] == [1] * len(expected)
+
+
+LATE, DELETED_FIRST = "applied-late:Secret:default/login", "deleted-first:Secret:default/login"
+
+
+@pytest.mark.parametrize(
+    ("version", "findings", "remarks"),
+    [
+        ("broken", {LATE: "missing:ConfigMap:home", DELETED_FIRST: "left:Website:home"}, []),
+        ("fixed", {}, []),
+        ("final", {}, [LATE, DELETED_FIRST]),
+    ],
+)
+def test_the_order_of_a_resource_and_its_secret_must_not_matter(
+    site: tuple[Scenario, NewCluster], tmp_path: Path, version: str, findings: dict[str, str], remarks: list[str]
+) -> None:
+    (website,) = site[0].first_objects
+    objects = [
+        {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "login"}},
+        website | {"spec": {"text": "login"}},
+    ]
+    (sample := tmp_path / "sample.yaml").write_text(yaml.safe_dump_all(objects))
+    steps, deletion = manifest_steps([sample])
+
+    def delete_website(cluster: FaultInjection) -> None:
+        """Keep the Secret until the Website has gone, so that the undisturbed runs have no race."""
+        has_secret = cluster.kubectl("get", "secret/login", "--ignore-not-found")
+        cluster.kubectl("delete", "website/home", f"--wait={str(bool(has_secret)).lower()}")
+
+    scenario = replace(site[0], steps=steps, deletion=[delete_website, *deletion], first_objects=objects)
+    result = swept((scenario, site[1]), version, "referring_operator.py", [LATE, DELETED_FIRST])
+    assert {each.disturbance.id: each.id for each in result.findings if each.disturbance} == findings
+    assert [one.id for each in result.harmless for one in (each.disturbance, *each.alike) if one] == remarks
+    assert result.disturbances == 2

@@ -106,7 +106,7 @@ def _parse_shard(context: click.Context, parameter: click.Parameter, text: str) 
     "(idle-restart, upgraded), others (deleted, edited, stripped, annotated, rollout-restarted, sidecar, labeled, "
     "defaulted, denied), user "
     "(namespace-deleted, foreground-deletion, early-deletion, recreated, idle-recreated, early-change, namesake, "
-    "second-resource, different-namesake, different-neighbor, long-name), "
+    "second-resource, different-namesake, different-neighbor, long-name, applied-late, deleted-first), "
     "cluster (pod-evicted, pod-failed, pod-crashed, pod-slow, node-lost, unreadable, timed-out, update-failed, "
     "update-killed), "
     "status (never-ready, pods-down, workload-down, claim-unbound, always-denied, rollout-held, update-denied) "

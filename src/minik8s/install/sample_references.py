@@ -78,6 +78,20 @@ def with_reference_renamed(resource: Document, old: str, new: str) -> Document:
     return resource
 
 
+def refers_to(resource: Document, other: Document) -> bool:
+    """Whether a resource names another object in a field of its spec, or in a label that is named after that kind."""
+    name, labels = other["metadata"].get("name"), resource["metadata"].get("labels") or {}
+    return bool(name) and (
+        any(value == name and _names_kind(key.rpartition("/")[2], other["kind"]) for key, value in labels.items())
+        or any(
+            value == name or (isinstance(value, list) and name in value)
+            for _, block in _blocks(resource.get("spec"), "")
+            for key, value in block.items()
+            if not _NO_REFERENCE.search(key)
+        )
+    )
+
+
 def has_name_within_value(resource: Document, name: str) -> bool:
     """Whether a resource mentions a name in a way that `with_reference_renamed` does not follow, as in a host's name.
 

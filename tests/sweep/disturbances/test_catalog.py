@@ -117,6 +117,23 @@ def test_the_pods_of_a_workload_are_derived_also_beside_those_of_the_program() -
     assert derived == {"web-0": True, "web": False}
 
 
+@pytest.mark.parametrize(
+    ("fields", "is_referenced"),
+    [
+        ({"spec": {"auth": {"secretName": "login"}}}, True),
+        ({"spec": {"pullSecrets": ["login"]}}, True),
+        ({"metadata": {"labels": {"example.com/secret": "login"}}}, True),
+        ({"metadata": {"labels": {"app": "login"}}}, False),
+        ({"spec": {"image": "login", "text": "the login"}}, False),
+    ],
+)
+def test_the_order_is_disturbed_for_objects_to_which_a_resource_refers(fields: Document, is_referenced: bool) -> None:
+    manifest = [document("Website", **fields), document("Secret", "login"), document("Namespace", "login")]
+    runs = replace(undisturbed(manifest=manifest), names=NamePatterns([["web", "web-0", "login"]]))
+    of_order = [each for each in planned(runs) if each.endswith("/login")]
+    assert of_order == ["applied-late:Secret:default/login", "deleted-first:Secret:default/login"] * is_referenced
+
+
 def test_a_class_that_cannot_be_planned_leaves_the_others(monkeypatch: pytest.MonkeyPatch) -> None:
     others = [each for each in plan_all_disturbances(undisturbed()) if each.kind != "namesake"]
     monkeypatch.setattr(SameNameInOtherNamespace, "plan", Mock(side_effect=KeyError))

@@ -39,6 +39,7 @@ from minik8s.sweep.disturbances.idle_recreation import IdleRecreation
 from minik8s.sweep.disturbances.injection import DisturbanceInjection
 from minik8s.sweep.disturbances.interrupted_updates import InterruptedUpdate
 from minik8s.sweep.disturbances.kills import KillAfterWrite, RestartWithDelayedWatch
+from minik8s.sweep.disturbances.manifest_order import DeletedReference, LateReference
 from minik8s.sweep.disturbances.namespaces_and_long_names import (
     DeletedNamespace,
     LongResourceNameInjection,
@@ -68,6 +69,8 @@ CLASSES: tuple[type[DisturbanceInjection], ...] = (
     DeniedCreation,
     DeletedNamespace,
     ForegroundDeletion,
+    LateReference,
+    DeletedReference,
     DeletionDuringReconcile,
     RecreationDuringReconcile,
     IdleRecreation,
@@ -104,7 +107,7 @@ _LIKELIEST = (
     *("upgraded", "idle-restart", "pods-down", "workload-down", "never-ready", "claim-unbound"),
     *("annotated", "rollout-restarted", "rollout-held", "update-denied", "pod-failed"),
     *("namespace-deleted", "long-name", "second-resource", "namesake", "sidecar", "deleted", "always-denied", "edited"),
-    *("stripped", "different-namesake", "different-neighbor"),
+    *("stripped", "applied-late", "deleted-first", "different-namesake", "different-neighbor"),
     *("foreground-deletion", "defaulted", "timed-out", "idle-recreated", "update-killed", "update-failed"),
     *("error", "lost", "killed", "conflict", "pod-evicted", "early-deletion", "recreated", "changed"),
     *("slow", "node-lost", "pod-crashed", "failing", "late", "restarted"),

@@ -1,0 +1,127 @@
+"""An object to which a resource refers, such as its Secret, is applied after the resource, or deleted before it.
+
+Kubernetes promises no order. A deployment tool applies a folder by the names of its files, and a Secret that another
+operator fetches from a vault comes some seconds late.
+"""
+
+from collections.abc import Callable, Iterator
+from functools import cached_property
+from typing import ClassVar
+
+from minik8s.install.apply_objects import kubectl_input
+from minik8s.install.sample_references import refers_to
+from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget
+from minik8s.sweep.disturbances.external_changes import first_of_each_kind
+from minik8s.sweep.disturbances.injection import ExternalChangeInjection
+from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
+from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
+from minik8s.sweep.observation.comparable_objects import Document, ObjectId, object_id
+from minik8s.sweep.observation.differences import Difference, is_harmful
+from minik8s.sweep.observation.end_state_problems import custom_resources
+from minik8s.sweep.observation.outcomes import StateAfterStep
+from minik8s.testing.cluster_handle import KubectlError
+
+_PREREQUISITES = ("Namespace", "CustomResourceDefinition", "PersistentVolume", "StorageClass", "PriorityClass")
+"""Without objects of these kinds, Kubernetes itself refuses or postpones the work, whatever the programs do."""
+_PER_KIND = 2
+
+
+def referenced_manifest_objects(undisturbed: UndisturbedRuns) -> dict[ObjectId, Document]:
+    """Return the objects of the manifest to which one of its custom resources refers."""
+    resources = custom_resources(undisturbed.primary_objects)
+    return {
+        object_id(each, undisturbed.names): each
+        for each in undisturbed.manifest_objects
+        if each["kind"] not in _PREREQUISITES
+        if any(resource is not each and refers_to(resource, each) for resource in resources)
+    }
+
+
+class ReferenceInjection(ExternalChangeInjection):
+    """A disturbance in which a resource exists for a while without an object to which it refers."""
+
+    group, parts = "user", ("object",)
+
+    @classmethod
+    def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
+        # Later steps may apply other versions of these objects.
+        referenced = referenced_manifest_objects(undisturbed) if len(undisturbed.runs[0].steps) == 1 else {}
+        for each in first_of_each_kind([*referenced], _PER_KIND):
+            yield from (Disturbance(kind, DisturbanceTarget.for_object(each)) for kind in cls.kinds)
+
+    def before_steps(self) -> None:
+        if not self.referenced:
+            self.end_run_as_not_injectable("no resource of the manifest refers to this object")
+
+    @cached_property
+    def referenced(self) -> Document:
+        """The object that is disturbed; empty if the manifest does not have it."""
+        moment = self.disturbance.moment
+        target = ObjectId((moment.resource, moment.namespace, moment.name))
+        return referenced_manifest_objects(self.run.undisturbed).get(target, {})
+
+
+class LateReference(ReferenceInjection):
+    """The programs must go on when the object appears.
+
+    A program may also give up for good, as with a backup that has failed. That is a remark if the resource says so,
+    and if not even a restart of the program makes it go on.
+    """
+
+    kinds: ClassVar = {"applied-late": "{object} is applied after the resource that refers to it"}
+
+    def run_step(self, phase: int, step: Callable[[], None]) -> None:
+        if phase or (self.referenced and self._apply_other_objects()):
+            step()
+
+    def _apply_other_objects(self) -> bool:
+        """Apply the manifest without the object, and return whether the run can go on."""
+        others = [each for each in self.run.undisturbed.manifest_objects if each is not self.referenced]
+        self.mark_disturbed()
+        try:
+            self.run.cluster.kubectl("apply", "--validate=false", "-f", "-", stdin=kubectl_input(others))
+        except KubectlError as error:
+            self.end_run_as_not_injectable(f"the cluster does not allow it: {str(error).strip().splitlines()[-1]}")
+            return False
+        self.run.wait_until_settled()
+        if self.run.client.get(self.referenced):
+            self.end_run_as_not_injectable("the program creates this object if it is missing")
+        return not self.is_over
+
+    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
+        if end.phase or not any(map(is_harmful, differences)):
+            return differences
+        if not (refusal := self.new_failure_status_or_warning(end)):
+            return differences
+        self.run.restart_programs()
+        return differences if self.run.wait_for_recovery(self._has_usual_objects) else refusal
+
+    def _has_usual_objects(self) -> bool:
+        return not any(map(is_harmful, self.relevant_differences(self.run.state_after_step(), self.run.differences())))
+
+
+class DeletedReference(ReferenceInjection):
+    """The deletion of the resource must end without the object, unless the resource says why it does not."""
+
+    kinds: ClassVar = {"deleted-first": "{object} is deleted before the resource that refers to it"}
+    _earlier_report: list[Difference] | None = None
+
+    def run_step(self, phase: int, step: Callable[[], None]) -> None:
+        if phase:
+            self.mark_disturbed()
+            try:
+                self.run.client.delete(self.referenced)
+            except RequestDeniedByCluster as error:
+                self.end_run_as_not_injectable(f"the cluster does not allow it: {error}")
+                return
+            self.run.wait_for_change(self.run.undisturbed.resource_of(self.referenced["kind"]))
+            self.run.wait_until_settled()
+            self.mark_disturbed()  # What the programs have reported so far does not explain a stuck deletion.
+            self._earlier_report = self.new_failure_status_or_warning(self.run.state_after_step())
+        step()
+
+    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
+        if self._earlier_report is None or not any(map(is_harmful, differences)):
+            return differences
+        report = self.new_failure_status_or_warning(end)
+        return report if report and report != self._earlier_report else differences
