@@ -15,6 +15,7 @@ from minik8s.install.sample_candidates import sample_candidates
 from minik8s.install.stand_ins import operator_deployment
 from tests.install import greeter
 from tests.install.test_manifest_repair import OLD_DEFINITION
+from tests.install.test_project import write_bundle
 
 DOCUMENTS = render(greeter.MANIFESTS)
 GREETING = "apiVersion: example.com/v1\nkind: Greeting\nmetadata: %s\nspec: %s\n"
@@ -276,3 +277,12 @@ def test_a_bundle_for_olm_is_another_way_to_install_but_the_templates_of_an_oper
     assert [each["kind"] for each in documents[-4:]] == ["ServiceAccount", role, f"{role}Binding", "Deployment"]
     assert granted_rules(documents, "operator") == rules
     assert documents[-1]["spec"]["template"]["metadata"]["annotations"]["olm.targetNamespaces"] == watched
+
+
+def test_plain_manifests_are_preferred_to_a_bundle_in_a_usual_folder(tmp_path: Path) -> None:
+    for name in ("manifests", "install"):
+        (tmp_path / name).mkdir()
+    write_bundle(tmp_path / "manifests/a.json")
+    assert find_manifests(tmp_path).paths == [tmp_path / "manifests"]
+    (tmp_path / "install/a.json").write_text("\n".join(map(json.dumps, operator_deployment("default"))))
+    assert find_manifests(tmp_path).paths == [tmp_path / "install"]

@@ -19,3 +19,35 @@ def test_manifests_are_read_without_a_home_directory(tmp_path: Path, monkeypatch
     manifest = tmp_path / "operator.json"
     manifest.write_text("\n".join(map(json.dumps, operator_deployment("default"))))
     assert [each.workload for each in load_installation([manifest], [[sys.executable]]).containers] == ["operator"]
+
+
+def write_bundle(file: Path) -> Path:
+    """Write a bundle whose ClusterServiceVersion has the Deployment `shipped`, beside its ServiceAccount."""
+    account, _, deployment = operator_deployment("default")
+    strategy = {
+        "deployments": [{"name": "shipped", "spec": deployment["spec"]}],
+        "permissions": [{"serviceAccountName": "operator", "rules": []}],
+    }
+    version = {"apiVersion": "operators.coreos.com/v1alpha1", "kind": "ClusterServiceVersion"}
+    version |= {"metadata": {"name": "a"}, "spec": {"install": {"spec": strategy}}}
+    file.write_text("\n".join(map(json.dumps, [account | {"automountServiceAccountToken": False}, version])))
+    return file
+
+
+def test_a_program_replaces_the_deployment_of_a_bundle_and_gets_the_bundles_own_account(tmp_path: Path) -> None:
+    plan = load_installation([write_bundle(tmp_path / "bundle.json")], [[sys.executable]])
+    assert [each.workload for each in plan.containers] == ["shipped"]
+    (account,) = (each for each in plan.documents if each["kind"] == "ServiceAccount")
+    assert account["automountServiceAccountToken"] is False
+
+
+def test_a_bundle_is_applied_as_it_is_without_a_program(tmp_path: Path) -> None:
+    plan = load_installation([write_bundle(tmp_path / "bundle.json")], [])
+    assert [each["kind"] for each in plan.documents] == ["ServiceAccount", "ClusterServiceVersion"]
+
+
+def test_a_bundle_adds_neither_a_deployment_nor_roles_to_manifests_with_a_deployment(tmp_path: Path) -> None:
+    manifest = tmp_path / "operator.json"
+    manifest.write_text(json.dumps(operator_deployment("default")[-1]))
+    plan = load_installation([write_bundle(tmp_path / "bundle.json"), manifest], [[sys.executable]])
+    assert [each["kind"] for each in plan.documents] == ["ServiceAccount", "ClusterServiceVersion", "Deployment"]

@@ -38,6 +38,7 @@ from minik8s.install.manifest_repair import (
     repair_manifests,
     unset_variables,
 )
+from minik8s.install.olm_bundles import with_installed_objects
 from minik8s.install.project import generated_manifests_directory
 from minik8s.install.sample_candidates import SampleCandidate, sample_candidates
 from minik8s.install.stand_ins import ADMINISTRATOR_BINDING, definitions_without_webhooks, operator_deployment
@@ -91,6 +92,7 @@ def infer_missing_flags(
             path, namespace=namespace, values=install.values, api_versions=api_versions_of(documents)
         )
         documents = [*documents, *manifest_discovery.require_complete_objects(path, objects)]
+    documents = with_installed_objects(documents, namespace)
     if not install.paths:
         paths, documents = _find_manifests()
         install = replace(install, paths=paths)

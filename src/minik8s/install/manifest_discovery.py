@@ -18,6 +18,7 @@ from minik8s.install.installation_plan import plan_installation
 from minik8s.install.manifest_lookup import CRD, Document, api_group_of, granted_rules, kinds_defined_by_crds, workloads
 from minik8s.install.manifest_rendering import is_chart, is_kustomization, render, render_installation
 from minik8s.install.manifest_repair import is_in_removed_version
+from minik8s.install.olm_bundles import with_installed_objects
 from minik8s.install.repository_files import own_files, own_texts
 from minik8s.install.samples import MANIFEST_ENDINGS, custom_resources, parse_objects
 from minik8s.install.stand_ins import operator_deployment
@@ -118,7 +119,7 @@ def find_other_manifests(root: Path, tried: Sequence[Path]) -> Iterator[FoundMan
             yield files.completed(found)
     for path in [*_matching_paths(root, _BUNDLES)][:1]:
         try:
-            documents = require_complete_objects(path, render_installation(path))
+            documents = require_complete_objects(path, with_installed_objects(render(path), "default"))
         except InstallError:
             continue
         if workloads(documents):
@@ -140,7 +141,7 @@ def _has_operator(documents: Sequence[Document]) -> bool:
 
 
 def _usual_manifests(root: Path, report: Callable[[str], None]) -> Iterator[FoundManifests]:
-    """Yield the manifests with a Deployment in the usual places. `report` is told why one cannot be read."""
+    """Yield the manifests with a Deployment in the usual places, bundles last. `report` is told of errors."""
     charts = [file.parent for file in own_files(root) if file.name == "Chart.yaml" and _is_for_installation(root, file)]
     usual = [path for path in _matching_paths(root, (*_CHARTS, *_NESTED_CHARTS)) if (path / "Chart.yaml").is_file()]
     candidates = [
@@ -148,15 +149,20 @@ def _usual_manifests(root: Path, report: Callable[[str], None]) -> Iterator[Foun
         *sorted(usual or charts, key=lambda path: (not re.search("operator|controller", path.name), len(path.name))),
         *_matching_paths(root, _MANIFESTS),
     ]
+    bundles = []
     for path in [*dict.fromkeys(candidates)][:_CANDIDATES_MAX]:
         try:
-            documents = require_complete_objects(path, render_installation(path))
+            rendered = render_installation(path)
+            documents = require_complete_objects(path, with_installed_objects(rendered, "default"))
         except InstallError as error:
             report(str(error))
             continue
         has_samples = path.is_dir() and not (is_chart(path) or is_kustomization(path)) and _own_samples(documents)
-        if workloads(documents) and not has_samples:
+        if workloads(rendered) and not has_samples:
             yield FoundManifests([path], documents)
+        elif workloads(documents) and not has_samples:
+            bundles.append(FoundManifests([path], documents))
+    yield from bundles
 
 
 def _own_kustomizations(root: Path) -> Iterator[Path]:

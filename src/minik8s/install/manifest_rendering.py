@@ -10,7 +10,6 @@ from typing import Any
 
 from minik8s.install.errors import InstallError
 from minik8s.install.helm_charts import HelmRelease, RenderedSource, helm_hooks, render_chart, with_version
-from minik8s.install.olm_bundles import with_installed_objects
 from minik8s.install.render_programs import find_kustomize, run_renderer
 from minik8s.kubectl import manifests
 from minik8s.kubectl.connection.errors import CommandError
@@ -35,13 +34,12 @@ def render(
 def render_installation(
     path: Path, *, namespace: str = "default", values: Sequence[Path] = (), api_versions: Collection[str] = ()
 ) -> list[Document]:
-    """Like `render`, but also for a chart that only gets its version at a release, and for a bundle of OLM."""
+    """Like `render`, but also for a chart that only gets its version at a release."""
     with with_version(path) as source:
         try:
-            documents = render(source, namespace=namespace, values=values, api_versions=api_versions)
+            return render(source, namespace=namespace, values=values, api_versions=api_versions)
         except InstallError as error:
             raise InstallError(str(error).replace(str(source), str(path))) from error
-    return with_installed_objects(documents, namespace)
 
 
 def render_source(path: Path, release: HelmRelease) -> RenderedSource:

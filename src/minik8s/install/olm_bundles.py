@@ -20,16 +20,18 @@ def with_installed_objects(documents: Sequence[Document], namespace: str) -> lis
     if len(versions) == 1 and not workloads(documents):
         with suppress(AttributeError, KeyError, TypeError):
             if not versions[0]["spec"].get("webhookdefinitions"):
-                return [*(each for each in documents if each not in versions), *_objects(versions[0], namespace)]
+                others = [each for each in documents if each not in versions]
+                accounts = {each["metadata"]["name"] for each in others if each["kind"] == "ServiceAccount"}
+                return [*others, *_objects(versions[0], namespace, {"default", *accounts})]
     return [*documents]
 
 
-def _objects(version: Document, namespace: str) -> Iterator[Document]:
+def _objects(version: Document, namespace: str, existing_accounts: set[str]) -> Iterator[Document]:
     strategy = version["spec"]["install"]["spec"]
     is_global = {"type": "AllNamespaces", "supported": True} in (version["spec"].get("installModes") or ())
     grants = [("ClusterRole", each) for each in strategy.get("clusterPermissions") or ()]
     grants += [("ClusterRole" if is_global else "Role", each) for each in strategy.get("permissions") or ()]
-    for name in sorted({each["serviceAccountName"] for _, each in grants} - {"default"}):
+    for name in sorted({each["serviceAccountName"] for _, each in grants} - existing_accounts):
         yield {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": name}}
     for number, (kind, grant) in enumerate(grants):
         account = grant["serviceAccountName"]

@@ -15,6 +15,7 @@ from minik8s.install.helm_charts import api_versions_of
 from minik8s.install.installation_plan import InstallationPlan, plan_installation
 from minik8s.install.manifest_lookup import workloads
 from minik8s.install.manifest_rendering import Document, is_chart, render_installation
+from minik8s.install.olm_bundles import with_installed_objects
 from minik8s.install.stand_ins import operator_deployment
 
 
@@ -30,7 +31,8 @@ def load_installation(
 ) -> InstallationPlan:
     """Plan the installation of the objects of some paths. Raises InstallError.
 
-    With `may_add_deployment`, manifests without a Deployment get one for the program.
+    If there is a program and no Deployment, a bundle for OLM provides its own. With `may_add_deployment`, other
+    manifests get one, too.
     """
     if values and not any(map(is_chart, paths)):
         raise InstallError(f"--values is for a Helm chart, but {paths[0]} is none")
@@ -39,6 +41,8 @@ def load_installation(
             state = "is not executable" if Path(name).is_file() else "does not exist: build it first"
             raise InstallError(f"the program {name} {state}")
     documents = render_in_order(paths, namespace=namespace, values=values)
+    if programs:
+        documents = with_installed_objects(documents, namespace)
     if may_add_deployment and programs and not workloads(documents):
         documents += operator_deployment(namespace)
     plan = plan_installation(
