@@ -38,7 +38,7 @@ def root(tmp_path: Path) -> Path:
 def test_copied_files_are_traced_to_the_repository(root: Path, text: str, expected: dict[str, str]) -> None:
     (root / "Dockerfile").write_text(text)
     files = read_dockerfile(root / "Dockerfile", root).files
-    assert {place: str(Path(source).relative_to(root)) for place, source in files.items()} == expected
+    assert {place: str(Path(source).relative_to(root)) for place, source in files} == expected
 
 
 def test_the_image_is_chosen_by_its_command_and_keeps_the_machines_own_variables(root: Path) -> None:
@@ -56,3 +56,29 @@ def test_files_of_the_image_hide_neither_volumes_nor_files_of_the_machine(root: 
         root / "main.py": root / "src/main.py",
         root / "conf": root / "src/conf",
     }
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "FROM a\nWORKDIR /op\nCOPY src/conf assets\nCOPY data assets",
+        "FROM a\nWORKDIR /op\nCOPY src/conf data assets/",
+        "FROM a\nWORKDIR /op\nCOPY src/conf/a assets/a\nCOPY data/b assets",
+        "FROM a AS b\nCOPY src/conf /w\nCOPY data/b /w/\nFROM c\nWORKDIR /op\nCOPY --from=b /w assets",
+    ],
+    ids=["two instructions", "one instruction", "into an implied directory", "in an earlier stage"],
+)
+def test_a_directory_is_assembled_from_several_sources(root: Path, text: str) -> None:
+    (root / "Dockerfile").write_text(text)
+    assert image_mounts(read_dockerfile(root / "Dockerfile", root), [], root) == {
+        folder / "assets" / Path(name).name: root / name
+        for folder in (Path("/op"), root)
+        for name in ("src/conf/a", "data/b")
+    }
+
+
+def test_a_later_copy_replaces_a_file_and_keeps_the_others(root: Path) -> None:
+    (root / "Dockerfile").write_text("FROM a\nCOPY src /op\nCOPY src/main.py /op/b\nCOPY data /op")
+    image = read_dockerfile(root / "Dockerfile", root)
+    assert image.source_of("/op/main.py") == root / "src/main.py"
+    assert image.source_of("/op/b") == image_mounts(image, [], root)[Path("/op/b")] == root / "data/b"

@@ -228,3 +228,32 @@ def test_a_slow_start_is_reported_once_with_the_last_lines_of_the_program(tmp_pa
     finally:
         operator.stop()
     assert lines == ["still waiting for Deployment a/b after 11 s: it is silent. Its last lines:\n  no answer"]
+
+
+ASSEMBLED = """
+import os, time
+from pathlib import Path
+import helper, license_check
+print(sorted(os.listdir(Path(__file__).parents[1] / "templates")), sorted(os.listdir("rules")), flush=True)
+print(sorted(os.listdir("/greeter-app/rules")), flush=True)
+time.sleep(100)
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("namespaces")
+def test_a_script_finds_the_modules_and_directories_that_its_image_assembles(
+    snapshot: ClusterSnapshot, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    for name in ("src/op/main.py", "lib/helper.py", "lib/license_check.py", "web/page", "one/a", "two/b"):
+        Path(name).parent.mkdir(parents=True, exist_ok=True)
+        Path(name).write_text(ASSEMBLED if "main" in name else "")
+    copies = ("src/op code", "lib code", "web templates", "one rules", "two rules")
+    Path("Dockerfile").write_text("FROM python\nWORKDIR /greeter-app\n" + "".join(f"COPY {each}\n" for each in copies))
+    file = write_manifests(Path("a.json"), deployment({}))
+    files = sorted(Path().rglob("*"))
+    with snapshot.fork() as cluster, cluster.installed(file, sys.executable, "src/op/main.py") as (log,):
+        wait_until(lambda: log.read_text().count("\n") > 1, "the program prints its files")
+        assert log.read_text() == "['page'] ['a', 'b']\n['a', 'b']\n"
+    assert sorted(Path().rglob("*")) == files

@@ -38,16 +38,25 @@ class ImageContent(msgspec.Struct, kw_only=True):
     variables: dict[str, str] = {}
     working_directory: str = "/"
     directories: frozenset[str] = frozenset()  # those that `WORKDIR` and `mkdir` create
-    files: dict[str, str] = {}
-    """Paths in the image, each with the absolute path of the file or directory that is copied there."""
+    files: Sequence[tuple[str, str]] = ()
+    """Paths in the image, each with the absolute path of a file or directory that is copied there, the latest last.
+
+    Directories that are copied to the same path are merged.
+    """
 
     def source_of(self, word: str) -> Path | None:
         """Return the file or directory of the repository that a path in the image is a copy of."""
+        return next((source for inner, source in reversed([*self.copies_at(word)]) if not inner.parts), None)
+
+    def copies_at(self, word: str) -> Iterator[tuple[PurePosixPath, Path]]:
+        """Yield all that is copied to a path in the image or below it: the place relative to it, and the source."""
         path = PurePosixPath(posixpath.normpath(posixpath.join(self.working_directory, word)))
-        for place, source in reversed(self.files.items()):
-            if path.is_relative_to(place) and (found := Path(source, path.relative_to(place))).exists():
-                return found
-        return None
+        for place, source in self.files:
+            if not path.is_relative_to(place):
+                if PurePosixPath(place).is_relative_to(path):
+                    yield PurePosixPath(place).relative_to(path), Path(source)
+            elif (found := Path(source, path.relative_to(place))).exists():
+                yield PurePosixPath(), found
 
 
 def project_images(root: Path) -> Iterator[ImageContent]:
@@ -81,7 +90,7 @@ def read_dockerfile(file: Path, root: Path) -> ImageContent:
         if instruction == "FROM":
             base, *name = [word.lower() for word in expanded.split() if not word.startswith("--")] or [""]
             old = stages.get(base) or ImageContent()
-            image = msgspec.structs.replace(old, variables=dict(old.variables), files=dict(old.files))
+            image = msgspec.structs.replace(old, variables=dict(old.variables))
             stages[name[-1] if name else str(len(stages))] = image
         elif instruction == "ARG":
             build_arguments |= _assignments(expanded)
@@ -94,7 +103,7 @@ def read_dockerfile(file: Path, root: Path) -> ImageContent:
             words = " ".join(re.findall(r"mkdir ([^;&|]+)", expanded)).split()
             image.directories |= set(map(posixpath.normpath, words))
         elif instruction in ("COPY", "ADD"):
-            image.files |= _copied_files(expanded, image, stages, contexts)
+            image.files = [*image.files, *_copied_files(expanded, image, stages, contexts)]
         elif instruction in ("ENTRYPOINT", "CMD"):
             words = _json_words(rest) or ["sh", "-c", rest]
             if instruction == "CMD":
@@ -134,23 +143,26 @@ def _assignments(text: str) -> dict[str, str]:
 
 def _copied_files(
     text: str, image: ImageContent, stages: Mapping[str, ImageContent], contexts: Sequence[Path]
-) -> dict[str, str]:
-    """Return what one `COPY` puts where. Sources outside of all contexts are left out."""
+) -> Iterator[tuple[str, str]]:
+    """Yield what one `COPY` puts where. Sources outside of all contexts are left out."""
     stage = re.search(r"--from=(\S+)", text)
     text = re.sub(r"^(--\S+\s+)*", "", text)
     *names, target = _json_words(text) or shell_words(text) or [""]
-    place, copied = posixpath.normpath(posixpath.join(image.working_directory, target)), {}
+    place = posixpath.normpath(posixpath.join(image.working_directory, target))
+    is_into = target.endswith(("/", ".")) or len(names) > 1 or place in image.directories
+    is_into = is_into or os.path.isdir(place)  # noqa: PTH112 - pathlib may raise
+    is_into = is_into or any(inner.parts or source.is_dir() for inner, source in image.copies_at(place))
     for name in names:
         if stage:
-            earlier = stages.get(stage[1].lower()) or ImageContent()
-            sources = [*filter(None, [earlier.source_of(posixpath.join("/", name))])]
+            copies = [*(stages.get(stage[1].lower()) or ImageContent()).copies_at(posixpath.join("/", name))]
         else:
             sources = next(filter(None, (_matching(context, name) for context in contexts)), [])
-        for source in (each for each in sources if any(map(each.resolve().is_relative_to, contexts))):
-            is_into = target.endswith(("/", ".")) or len(names) > 1 or place in image.directories
-            is_into = is_into or os.path.isdir(image.files.get(place, place))  # noqa: PTH112 - pathlib may raise
-            copied[posixpath.join(place, source.name) if source.is_file() and is_into else place] = str(source)
-    return copied
+            copies = [(PurePosixPath(), source) for source in sources]
+        for inner, source in copies:
+            if any(map(source.resolve().is_relative_to, contexts)):
+                own_name = posixpath.basename(name) if stage else source.name
+                is_named = is_into and source.is_file() and not inner.parts
+                yield str(PurePosixPath(place, own_name if is_named else inner)), str(source)
 
 
 def _matching(context: Path, pattern: str) -> list[Path]:

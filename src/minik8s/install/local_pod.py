@@ -240,7 +240,7 @@ class LocalPodEnvironment:
             variables["TMPDIR"] = str(self._create_linked_tmpdir(mounts))
         else:
             root, address = self._directory / "root", (api.hostname, api.port)
-            of_image = pod_files.image_mounts(image, mounts, Path.cwd()) if (image := self._replaced.image) else {}
+            of_image = pod_files.image_mounts(self._replaced.image or ImageContent(), mounts, Path.cwd(), command)
             mounts |= of_image  # They are read-only, as a write would change the user's repository.
             declared = {*ports, *(port.containerPort for port in self._container.ports or ())}
             own = open_sandbox(

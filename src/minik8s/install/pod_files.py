@@ -2,6 +2,7 @@
 
 import os
 import re
+from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 
@@ -15,7 +16,7 @@ from minik8s.node.kubelet.volumes.volumes import sub_path_of
 
 ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 SERVING_CERTS = Path("/tmp/k8s-webhook-server")  # noqa: S108 - controller-runtime's default, which some operators fill
-_NOT_READ = re.compile(r"(?i)licen[sc]e|notice|readme|\.git")
+_NOT_READ = re.compile(r"(?i)(?!.*\.(py|js)$)(licen[sc]e|notice|readme|\.git)")
 _LEADER_ELECTION = re.compile(r"(--leader-elect|--enable-leader-election)(=true)?")
 
 
@@ -70,22 +71,52 @@ def read_only_paths(pod: Pod, container: Container) -> set[Path]:
     return {ACCOUNT} | {_path_in_container(each.mountPath) for each in mounts if each.readOnly or each.name in filled}
 
 
-def image_mounts(image: ImageContent, volumes: Collection[Path], directory: Path) -> dict[Path, Path]:
+def image_mounts(
+    image: ImageContent, volumes: Collection[Path], directory: Path, command: Sequence[str] = ()
+) -> dict[Path, Path]:
     """Return the paths of an image's files, each with its source. They hide neither files of the machine nor volumes.
 
-    The program runs in `directory`, so the files of the image's working directory appear there, too.
+    The program runs in `directory`, so the files of the image's working directory appear there, too. Likewise, the
+    files around a script of the `command` appear around its original.
     """
-    wanted = [(Path(place), Path(source)) for place, source in reversed(image.files.items())]
-    for place, source in [*wanted]:
-        if place.is_relative_to(image.working_directory):
-            wanted.append((directory / place.relative_to(image.working_directory), source))
-        elif inner := image.source_of(".") if Path(image.working_directory).is_relative_to(place) else None:
-            wanted.append((directory, inner))
+    folders = [("/", Path("/")), (image.working_directory, directory), *_script_folders(image, directory, command)]
+    wanted = [
+        (place / inner, source) for folder, place in folders for inner, source in reversed([*image.copies_at(folder)])
+    ]
     mounts: dict[Path, Path] = {}
     # The inner ones come first. Their mount points must not be created in a directory of the repository.
-    for place, source in sorted(wanted, key=lambda pair: -len(pair[0].parts)):
+    for place, source in sorted(_merged(wanted), key=lambda pair: -len(pair[0].parts)):
         mounts |= dict(_free_places(place, source, [*volumes, *mounts]))
     return mounts
+
+
+def _script_folders(image: ImageContent, directory: Path, command: Sequence[str]) -> Iterator[tuple[str, Path]]:
+    """Yield the image's folders above each script, each with the folder that is as far above it in the repository."""
+    scripts = [(directory / word).resolve() for word in command if word.endswith((".py", ".js"))]
+    for script in (each for each in scripts if each.is_relative_to(directory)):
+        for place, source in image.files:
+            if script.is_relative_to(source):
+                folder, original = Path(place, script.relative_to(source)).parent, script.parent
+                yield str(folder), original
+                while original != directory and len(folder.parts) > 2:
+                    folder, original = folder.parent, original.parent
+                    yield str(folder), original
+
+
+def _merged(copies: Sequence[tuple[Path, Path]]) -> Sequence[tuple[Path, Path]]:
+    """Return places with their sources, in the same order, with its entries for a directory that others add to."""
+    while True:
+        copies = [*dict.fromkeys(copies)]
+        shared = {place for place, count in Counter(place for place, _ in copies).items() if count > 1}
+        shared |= {parent for place, _ in copies for parent in place.parents}
+        split = {(place, source) for place, source in copies if place in shared and source.is_dir()}
+        if not split:
+            return copies
+        copies = [part for each in copies for part in (_entries(*each) if each in split else [each])]
+
+
+def _entries(place: Path, source: Path) -> list[tuple[Path, Path]]:
+    return [(place / entry.name, entry) for entry in sorted(source.iterdir()) if not entry.is_symlink()]
 
 
 def _free_places(place: Path, source: Path, taken: Collection[Path]) -> Iterator[tuple[Path, Path]]:
@@ -94,9 +125,8 @@ def _free_places(place: Path, source: Path, taken: Collection[Path]) -> Iterator
     if not (os.path.lexists(place) or any(path.is_relative_to(place) for path in taken)):
         yield place, source
     elif source.is_dir() and not os.path.isfile(place):  # noqa: PTH113 - pathlib raises PermissionError
-        for entry in sorted(source.iterdir()):
-            if not entry.is_symlink():
-                yield from _free_places(place / entry.name, entry, taken)
+        for inner, entry in _entries(place, source):
+            yield from _free_places(inner, entry, taken)
 
 
 def _path_in_container(text: str) -> Path:
