@@ -56,11 +56,23 @@ def test_sub_path_expr_is_expanded_from_env_variables() -> None:
         ("./run/b.yaml", "/op", "/op/run/b.yaml"),
         ("--config-dir=run", "/op", "--config-dir=/op/run"),
         ("run", "/op", "run"),
+        ("--configmap-name=run", "/op", "--configmap-name=run"),
+        ("--profile=run", "/op", "--profile=run"),
         ("--config=a.yaml", "/op", "--config=a.yaml"),
         ("run/missing.yaml", "/op", "run/missing.yaml"),
         ("b.yaml", "/op/run", "b.yaml"),
     ],
-    ids=["file", "in a volume", "directory", "subcommand", "elsewhere", "missing", "in the repository"],
+    ids=[
+        "file",
+        "in a volume",
+        "directory",
+        "subcommand",
+        "name",
+        "profile",
+        "elsewhere",
+        "missing",
+        "in the repository",
+    ],
 )
 def test_a_relative_path_leads_into_a_volume_from_the_containers_working_directory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, text: str, directory: str, expected: str

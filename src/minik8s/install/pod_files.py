@@ -17,6 +17,7 @@ from minik8s.node.kubelet.volumes.volumes import sub_path_of
 ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 SERVING_CERTS = Path("/tmp/k8s-webhook-server")  # noqa: S108 - controller-runtime's default, which some operators fill
 _NOT_READ = re.compile(r"(?i)(?!.*\.(py|js)$)(licen[sc]e|notice|readme|\.git)")
+_PATH_FLAG = re.compile(r"(?i)(dir|directory|path|(?<!pro)file|config)s?$")
 _LEADER_ELECTION = re.compile(r"(--leader-elect|--enable-leader-election)(=true)?")
 
 
@@ -140,7 +141,7 @@ def with_absolute_path(text: str, working_directory: str, places: Mapping[Path, 
     so it only counts as a path after a flag such as `--config-dir`.
     """
     flag, equals, value = text.rpartition("=")
-    is_path = re.search("[./]", value) or (value and re.search("(?i)dir|path|file|config", flag))
+    is_path = re.search("[./]", value) or (value and _PATH_FLAG.search(flag))
     if not is_path or value.startswith(("/", "-")) or os.path.lexists(value):
         return text
     path = _path_in_container(str(Path(working_directory, value)))
