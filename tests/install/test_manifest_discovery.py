@@ -286,3 +286,39 @@ def test_plain_manifests_are_preferred_to_a_bundle_in_a_usual_folder(tmp_path: P
     assert find_manifests(tmp_path).paths == [tmp_path / "manifests"]
     (tmp_path / "install/a.json").write_text("\n".join(map(json.dumps, operator_deployment("default"))))
     assert find_manifests(tmp_path).paths == [tmp_path / "install"]
+
+
+@pytest.mark.parametrize(
+    ("listed", "expected"),
+    [
+        (
+            "resources: [../rbac/role.yaml, ../manager/a.yaml, gone.yaml, ../../../outside.yaml]",
+            "config/manager/a.yaml",
+        ),
+        ("bases: [../rbac, ../manager, ../default, ../samples/a.yaml]", "config/manager"),
+    ],
+    ids=["files", "folders"],
+)
+def test_a_kustomization_in_an_old_syntax_is_replaced_by_the_resources_that_it_lists(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, listed: str, expected: str
+) -> None:
+    (tmp_path / "project").mkdir()
+    monkeypatch.chdir(tmp_path / "project")
+    _, binding, deployment = operator_deployment("default")
+    del deployment["spec"]["template"]["spec"]["serviceAccountName"]
+    write_files(
+        {
+            "../outside.yaml": json.dumps(binding | {"metadata": {"name": "outside"}}),
+            "config/crds/cart.yaml": OLD_DEFINITION,
+            "config/default/kustomization.yaml": f"{listed}\npatches: [image.yaml]",
+            "config/manager/kustomization.yaml": "resources: [a.yaml]",
+            "config/manager/a.yaml": json.dumps(deployment),
+            "config/rbac/kustomization.yaml": "resources: [role.yaml]\npatches: [rules.yaml]",
+            "config/rbac/role.yaml": json.dumps(binding),
+            "config/samples/a.yaml": GREETING % ("{name: a}", "{}"),
+        }
+    )
+    problems: list[str] = []
+    paths, _ = find_manifests(Path(), problems.append)
+    assert [*map(str, paths)] == ["config/crds/cart.yaml", "config/rbac/role.yaml", expected]
+    assert "config/default" in problems[0]

@@ -16,7 +16,7 @@ from minik8s.install.errors import InstallError
 from minik8s.install.image_command import interpreted_command
 from minik8s.install.installation_plan import plan_installation
 from minik8s.install.manifest_lookup import CRD, Document, api_group_of, granted_rules, kinds_defined_by_crds, workloads
-from minik8s.install.manifest_rendering import is_chart, is_kustomization, render, render_installation
+from minik8s.install.manifest_rendering import is_chart, is_kustomization, listed_resources, render, render_installation
 from minik8s.install.manifest_repair import is_in_removed_version
 from minik8s.install.olm_bundles import with_installed_objects
 from minik8s.install.repository_files import own_files, own_texts
@@ -98,7 +98,10 @@ def find_manifests(root: Path, report: Callable[[str], None] = lambda line: None
     Without a Deployment, only the definitions are returned. `report` is told why a likelier place is passed over.
     """
     files, problems = _ManifestFiles(root), list[str]()
-    found = next(_usual_manifests(root, problems.append), None) or files.around_deployment()
+    if not (found := next(_usual_manifests(root, problems.append), None)):
+        found = files.around_deployment()
+        if not _has_operator(files.completed(found).documents):
+            found = next(_listed_manifests(root), found)
     if (found := files.completed(found)).paths:
         for problem in problems[:1]:
             report(f"other manifests are used, because {problem}")
@@ -163,6 +166,27 @@ def _usual_manifests(root: Path, report: Callable[[str], None]) -> Iterator[Foun
         elif workloads(documents) and not has_samples:
             bundles.append(FoundManifests([path], documents))
     yield from bundles
+
+
+def _listed_manifests(root: Path) -> Iterator[FoundManifests]:
+    """Yield the resources of each kustomization that cannot be built, without its patches, if they have a workload."""
+    for folder in filter(is_kustomization, [*_own_kustomizations(root), *_matching_paths(root, _MANIFESTS)]):
+        if not _read_objects(folder):
+            parts = dict(_listed_parts(root, folder, set()))
+            if workloads(documents := [each for objects in parts.values() for each in objects]):
+                yield FoundManifests([*parts], documents)
+
+
+def _listed_parts(root: Path, folder: Path, seen: set[Path]) -> Iterator[tuple[Path, list[Document]]]:
+    """Yield the paths in the repository that a kustomization lists, with their objects."""
+    seen.add(folder.resolve())
+    for name in listed_resources(folder):
+        path = Path(os.path.normpath(folder / name))
+        if path.exists() and path.resolve().is_relative_to(root.resolve()) and path.resolve() not in seen:
+            if not (objects := _read_objects(path)):
+                yield from _listed_parts(root, path, seen)
+            elif all(map(_is_complete, objects)) and any(map(_is_installed_kind, objects)):
+                yield path, objects
 
 
 def _own_kustomizations(root: Path) -> Iterator[Path]:

@@ -5,6 +5,7 @@ what it cannot build in the same way. Charts need helm.
 """
 
 from collections.abc import Collection, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +14,7 @@ from minik8s.install.helm_charts import HelmRelease, RenderedSource, helm_hooks,
 from minik8s.install.render_programs import find_kustomize, run_renderer
 from minik8s.kubectl import manifests
 from minik8s.kubectl.connection.errors import CommandError
+from minik8s.kubectl.connection.yaml_text import load_yaml
 from minik8s.kubectl.kustomize.build import KUSTOMIZATIONS, build
 
 Document = dict[str, Any]
@@ -77,6 +79,17 @@ def is_chart(path: Path) -> bool:
 def is_kustomization(path: Path) -> bool:
     """Whether a path is a directory with a kustomization."""
     return any((path / name).is_file() for name in KUSTOMIZATIONS)
+
+
+def listed_resources(path: Path) -> list[str]:
+    """Return the `bases` and `resources` of a kustomization, whatever its other fields are; nothing if it is none."""
+    for name in KUSTOMIZATIONS:
+        with suppress(OSError, ValueError, AttributeError, TypeError):
+            layer = load_yaml((path / name).read_bytes())
+            return [
+                each for field in ("bases", "resources") for each in layer.get(field) or () if isinstance(each, str)
+            ]
+    return []
 
 
 def _render_kustomization(path: Path) -> list[Document]:
