@@ -7,7 +7,9 @@ from pathlib import Path
 
 import click
 import pytest
+import yaml
 
+from minik8s.cli import sweep_project
 from minik8s.cli.options.installation import InstallFlags
 from minik8s.cli.sweep import command
 from minik8s.cli.sweep_project import (
@@ -16,7 +18,11 @@ from minik8s.cli.sweep_project import (
     infer_missing_flags,
     max_clusters_fitting_memory,
 )
+from minik8s.install.sample_candidates import SampleCandidate
+from minik8s.install.samples import Sample
 from minik8s.install.stand_ins import operator_deployment, schemaless_definition
+from minik8s.sweep.setup.operator_trial import OperatorStartError, Reaction
+from minik8s.sweep.setup.sample_trial import ChosenSample
 from minik8s.sweep.setup.scenario import Scenario
 
 OPERATOR = ["operator/.venv/bin/python", "-m", "shop_operator"]
@@ -83,3 +89,42 @@ def test_the_operators_own_command_gets_a_sample_in_a_repository_without_manifes
     Path("main.py").write_text("import kopf\n@kopf.on.create('shop.example', 'v1', 'carts')\ndef create(**_): ...\n")
     given = ProjectUnderTest(InstallFlags(), [], ["kopf", "run", script, "--standalone"])
     assert _needs_discovery(given, Scenario((), ()), has_crds=False) is expected
+
+
+@pytest.mark.usefixtures("repository")
+@pytest.mark.parametrize("invented", ["nothing", "label", "variable", "sample", "manifests"])
+def test_found_flags_are_only_saved_if_they_repeat_the_sweep(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, invented: str
+) -> None:
+    def choose_sample(scenario: Scenario, root: Path, *, has_other_kinds: bool) -> ChosenSample:
+        assert scenario.installation
+        if invented == "variable" and "SHOP_URL" not in scenario.environment:
+            raise OperatorStartError("the program has ended:\nSHOP_URL is not set")
+        if invented == "manifests" and "access-manager" in str(scenario.installation.documents):
+            raise OperatorStartError("a Secret is missing")
+        objects = [yaml.safe_load(Path("cart.yaml").read_text())]
+        sample = SampleCandidate(Sample(Path("cart.yaml"), objects), objects, is_unchanged=invented != "sample")
+        return ChosenSample(sample, Reaction.CREATES_PODS, node_labels={"disk": "ssd"} if invented == "label" else {})
+
+    def save(*arguments: str) -> ProjectUnderTest:
+        with command.make_context("sweep", [*arguments, "--save"]) as context:
+            flags = context.params
+            install = InstallFlags(flags["install"], deployments=flags["deployment"])
+            given = ProjectUnderTest(install, [*filter(None, [flags["applied"]])], flags["program"])
+            project = infer_missing_flags(given, "default", has_crds=False)
+            flags["file"].save(context)
+        return project
+
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path / ".data"))
+    monkeypatch.setattr(sweep_project, "choose_sample", choose_sample)
+    monkeypatch.setattr(sweep_project, "has_own_network", lambda scenario: True)
+    first, second = save("--clusters=2"), save()
+    saved = yaml.safe_load(Path("minik8s-sweep.yaml").read_text())
+    assert saved.keys() - {"clusters"} == (
+        {"install", "deployment", "apply", "program"} if invented == "nothing" else set()
+    )
+    assert ([*second.install.paths], second.steps, second.variables) == (
+        [*first.install.paths],
+        first.steps,
+        first.variables,
+    )

@@ -17,6 +17,7 @@ import msgspec
 from click.core import ParameterSource
 
 from minik8s.cli.options.installation import InstallFlags, split_program_command_lines
+from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.install import manifest_discovery
 from minik8s.install.container_replacement import (
     WorkloadContainer,
@@ -106,22 +107,38 @@ def infer_missing_flags(
     if steps or (given.install.paths and _is_certain(candidates, documents)):
         project = project._replace(steps=steps or [_sample_path(candidates[0])])
         project = _with_provided_kinds(project, base) if has_changes else project
-        is_sample_saved = not steps and candidates[0].is_unchanged
     else:
         found = () if given.install.paths else documents
         project, chosen = _try_installations([project, *others], base, found, has_changes)
         project = _with_chosen_sample(project, chosen)
-        is_sample_saved = chosen.sample.is_unchanged
     if project._replace(provided=()) != given:
         click.echo(f"{_command_line(given, project)} -- {shlex.join(project.program)}", err=True)
+    _offer_for_saving(given, project)
+    return project
+
+
+def _offer_for_saving(given: ProjectUnderTest, project: ProjectUnderTest) -> None:
+    """Let --save write the flags that were found, unless something is invented.
+
+    The file has no place for invented things, and only the search provides them, which saved flags would skip.
+    """
     context = click.get_current_context()
-    install = given.install if project.install_problem else project.install  # Generated manifests are not saved.
-    flags = {"install": install.paths, "deployment": install.deployments, "program": project.program}
-    for name, value in (flags | {"applied": is_sample_saved and project.steps[0]}).items():
-        if value and not context.params[name]:  # --save writes it, too.
+    added = {*project.install.paths, *project.steps} - {*given.install.paths, *given.steps}
+    if project.variables or any(map(_is_generated, added)):
+        if context.params.get("save") or context.params.get("accept"):
+            _print_once("only your own flags are saved: the next sweep must search again, to get what is invented")
+        return
+    flags = {"install": project.install.paths, "deployment": project.install.deployments, "program": project.program}
+    for name, value in (flags | {"applied": not given.steps and project.steps[0]}).items():
+        if value and not context.params[name]:
             context.params[name] = value
             context.set_parameter_source(name, ParameterSource.COMMANDLINE)
-    return project
+
+
+def _is_generated(path: Path) -> bool:
+    with suppress(ClusterError):  # Without a home directory, nothing can be generated.
+        return path.is_relative_to(generated_manifests_directory())
+    return False
 
 
 def _needs_discovery(given: ProjectUnderTest, base: Scenario, *, has_crds: bool) -> bool:
