@@ -48,6 +48,13 @@ def test_the_image_is_chosen_by_its_command_and_keeps_the_machines_own_variables
     assert image and image.variables == {"A": "1", "B": "1 2"}
 
 
+def test_of_two_images_with_the_same_command_that_of_the_operator_is_taken(root: Path) -> None:
+    for name in ("Dockerfile", "Dockerfile.operator", "Dockerfile.operator.other"):
+        (root / name).write_text(f'FROM a\nENV FILE {name}\nENTRYPOINT ["/manager"]')
+    image = image_that_runs(root, ["manager"])
+    assert image and image.variables == {"FILE": "Dockerfile.operator"}
+
+
 def test_files_of_the_image_hide_neither_volumes_nor_files_of_the_machine(root: Path) -> None:
     (root / "Dockerfile").write_text("FROM a\nWORKDIR /op\nCOPY src /op\nCOPY data /etc\nCOPY data/b /etc/passwd")
     assert image_mounts(read_dockerfile(root / "Dockerfile", root), [Path("/op/conf")], root) == {

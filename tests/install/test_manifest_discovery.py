@@ -322,3 +322,20 @@ def test_a_kustomization_in_an_old_syntax_is_replaced_by_the_resources_that_it_l
     paths, _ = find_manifests(Path(), problems.append)
     assert [*map(str, paths)] == ["config/crds/cart.yaml", "config/rbac/role.yaml", expected]
     assert "config/default" in problems[0]
+
+
+def test_a_kustomization_in_another_place_is_built_and_gets_the_roles_of_another_folder(root: Path) -> None:
+    shutil.rmtree("config")
+    account, binding, workload = operator_deployment("default")
+    for folder, name, objects in (
+        ("manifests/base/common", "operator.json", [account, workload]),
+        ("manifests/rbac", "binding.json", [binding]),
+    ):
+        Path(folder).mkdir(parents=True)
+        Path(folder, name).write_text("\n---\n".join(map(json.dumps, objects)))
+    Path("manifests/base/common/kustomization.yaml").write_text("resources: [operator.json]")
+    Path("manifests/base/kustomization.yaml").write_text("{namespace: shop, resources: [common]}")
+    problems: list[str] = []
+    paths, documents = find_manifests(root, problems.append)
+    assert (paths, problems) == ([Path("manifests/base"), Path("manifests/rbac/binding.json")], [])
+    assert {each["metadata"]["namespace"] for each in documents if each["kind"] == "Deployment"} == {"shop"}

@@ -17,6 +17,7 @@ import msgspec
 from minik8s.install.repository_files import own_files
 
 _NAME = re.compile(r"(?i)(.+\.)?(docker|container)file([.-].+)?")
+_OF_OPERATOR = re.compile(r"(?i)(operator|controller)\.\w+file|\w+file[.-](operator|controller)")
 _OTHER_PURPOSE = re.compile(
     r"(?i)bundle|catalog|test|e2e|devel|\bdev\b|\bci\b|tools|hack|gather|example|docs|integration|sidecar"
 )
@@ -62,10 +63,15 @@ class ImageContent(msgspec.Struct, kw_only=True):
 def project_images(root: Path) -> Iterator[ImageContent]:
     """Yield the images of a repository that may contain its operator, the likeliest first."""
     files = [file for file in own_files(root) if _NAME.fullmatch(file.name)]
-    for file in sorted(files, key=lambda each: (len(each.parts), each.name != "Dockerfile", len(each.name))):
+    for file in sorted(files, key=_rank_of_dockerfile):
         if not _OTHER_PURPOSE.search(str(file.relative_to(root))):
             with suppress(OSError):
                 yield msgspec.structs.replace(read_dockerfile(file, root), folder=str(file.parent.relative_to(root)))
+
+
+def _rank_of_dockerfile(file: Path) -> tuple[int, bool, bool, int]:
+    """If a folder has both `Dockerfile` and `Dockerfile.operator`, the former builds what the operator runs."""
+    return len(file.parts), not _OF_OPERATOR.fullmatch(file.name), file.name != "Dockerfile", len(file.name)
 
 
 def image_that_runs(root: Path, names: Collection[str]) -> ImageContent | None:

@@ -150,7 +150,7 @@ def _usual_manifests(root: Path, report: Callable[[str], None]) -> Iterator[Foun
     candidates = [
         *filter(is_kustomization, _own_kustomizations(root)),
         *sorted(usual or charts, key=lambda path: (not re.search("operator|controller", path.name), len(path.name))),
-        *_matching_paths(root, _MANIFESTS),
+        *filter(_has_manifests, _matching_paths(root, _MANIFESTS)),
     ]
     bundles = []
     for path in [*dict.fromkeys(candidates)][:_CANDIDATES_MAX]:
@@ -166,6 +166,13 @@ def _usual_manifests(root: Path, report: Callable[[str], None]) -> Iterator[Foun
         elif workloads(documents) and not has_samples:
             bundles.append(FoundManifests([path], documents))
     yield from bundles
+
+
+def _has_manifests(path: Path) -> bool:
+    """A folder that only has further folders is no way to install something, and its error would explain nothing."""
+    return (
+        not path.is_dir() or is_kustomization(path) or any(each.suffix in MANIFEST_ENDINGS for each in path.glob("*"))
+    )
 
 
 def _listed_manifests(root: Path) -> Iterator[FoundManifests]:
@@ -225,11 +232,21 @@ class _ManifestFiles:
         ]
         found = FoundManifests([], [])
         for file in [each for *_, each in sorted(ranked)][:1]:
-            found = self._with_folder_of(file, FoundManifests([file], self._files[file]))
+            plain = FoundManifests([file], self._files[file])
+            found = self._kustomization_with(file) or self._with_folder_of(file, plain)
         return found
 
+    def _kustomization_with(self, file: Path) -> FoundManifests | None:
+        """Return the outermost kustomization above a file that has a workload. It may set namespaces and images."""
+        above = (each for each in reversed(file.parents) if each.is_relative_to(self._root))
+        for folder in filter(is_kustomization, above):
+            objects = _read_objects(folder)
+            if workloads(objects) and all(map(_is_complete, objects)) and not _own_samples(objects):
+                return FoundManifests([folder], objects)
+        return None
+
     def completed(self, found: FoundManifests) -> FoundManifests:
-        """Add the project's CustomResourceDefinitions and its ServiceAccount to manifests that lack them."""
+        """Add the project's CustomResourceDefinitions, ServiceAccount and roles to manifests that lack them."""
         if not kinds_defined_by_crds(found.documents):
             found = self._with_crds(found)
         accounts = {each["metadata"]["name"] for each in found.documents if each["kind"] == "ServiceAccount"}
@@ -238,6 +255,11 @@ class _ManifestFiles:
                 if any((each["kind"], each["metadata"]["name"]) == ("ServiceAccount", name) for each in objects):
                     found = self._with_folder_of(file, found)
                     break
+        for name in sorted({_service_account(each) for each in workloads(found.documents)} - {"", "default"}):
+            if not _binds(found.documents, name):
+                files = (file for file, objects in self._files.items() if _binds(objects, name))
+                if roles := next((each for each in files if _is_for_installation(self._root, each)), None):
+                    found = self._with_folder_of(roles, found)
         return found
 
     def _with_crds(self, found: FoundManifests) -> FoundManifests:
@@ -261,6 +283,12 @@ class _ManifestFiles:
             if taken.isdisjoint((each["kind"], each["metadata"]["name"]) for each in self._files[file]):
                 found = found._replace(paths=[*found.paths, file], documents=[*found.documents, *self._files[file]])
         return found
+
+
+def _binds(documents: Sequence[Document], account: str) -> bool:
+    """Whether one of some objects binds a role to the ServiceAccount with this name."""
+    subjects = (subject for each in documents if "roleRef" in each for subject in each.get("subjects") or ())
+    return any(isinstance(each, dict) and each.get("name") == account for each in subjects)
 
 
 def _own_samples(documents: Sequence[Document]) -> list[Document]:

@@ -5,6 +5,7 @@ import os
 import shutil
 import subprocess
 import sys
+from functools import partial
 from pathlib import Path
 from unittest.mock import MagicMock, Mock
 
@@ -18,7 +19,7 @@ from minik8s.install.sample_candidates import SampleCandidate
 from minik8s.install.samples import Sample
 from minik8s.install.sandbox import why_no_sandbox
 from minik8s.install.stand_ins import operator_deployment, schemaless_definition
-from minik8s.sweep.setup.operator_trial import Reaction, TrialOutcome
+from minik8s.sweep.setup.operator_trial import OperatorTrial, Reaction, TrialOutcome
 from minik8s.sweep.setup.sample_trial import _best_candidate, _with_most_workloads
 from tests.install.test_operator_runner import deployment, write_manifests
 
@@ -113,3 +114,18 @@ def test_the_search_goes_on_after_a_sample_that_only_gets_the_operator_to_an_err
     trial = MagicMock()
     trial.apply_with_inputs = lambda objects: (objects, working if objects == sample("last").objects else failing)
     assert _best_candidate(trial, [*map(sample, ("first", "second", "last"))], []) == (sample("last"), working)
+
+
+def test_a_sample_of_a_watched_kind_is_preferred_even_if_the_operator_writes_nothing_for_it() -> None:
+    def sample(kind: str) -> SampleCandidate:
+        resource = {"apiVersion": "shop.example/v1", "kind": kind, "metadata": {"name": "a"}}
+        return SampleCandidate(Sample(Path(kind), [resource]), [resource])
+
+    trial = MagicMock(definitions={}, started=MagicMock(watched_resources={"carts"}))
+    for kind in ("Cart", "Order"):
+        trial.definitions["shop.example", kind] = schemaless_definition(
+            "shop.example", kind, f"{kind.lower()}s", ["v1"]
+        )
+    trial.watches_any = partial(OperatorTrial.watches_any, trial)
+    trial.apply_with_inputs = lambda objects: (objects, TrialOutcome(Reaction.NONE))
+    assert _best_candidate(trial, [sample("Order"), sample("Cart")], [])[0] == sample("Cart")

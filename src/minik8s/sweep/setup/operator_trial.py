@@ -14,7 +14,7 @@ from typing import NamedTuple
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.install import apply_objects
 from minik8s.install.errors import InstallError
-from minik8s.install.manifest_lookup import CRD, Document
+from minik8s.install.manifest_lookup import CRD, Document, api_group_of
 from minik8s.install.sample_references import (
     invented_inputs,
     labels_named_by,
@@ -187,6 +187,11 @@ class OperatorTrial:
         forbidden = (each for each in self.started.forbidden.values() if each.resource != "events")
         blocking = (each for each in forbidden if each.is_write or reaction < Reaction.CREATES)
         return next((f"{each.verb} {each.resource}" for each in blocking if reaction < Reaction.CREATES_PODS), "")
+
+    def watches_any(self, objects: Sequence[Document]) -> bool:
+        """Whether the operator watches the kind of one of some custom resources."""
+        definitions = filter(None, (self.definitions.get((api_group_of(each), each["kind"])) for each in objects))
+        return any(each["spec"]["names"]["plural"] in self.started.watched_resources for each in definitions)
 
     def count_unready(self, objects: Sequence[Document]) -> int:
         """Return how many of some applied objects report that they are not ready."""

@@ -50,6 +50,7 @@ class StartedOperators:
     """The groups and kinds of other projects that were defined, as the programs need them."""
     watches: set[tuple[str, str]] = field(default_factory=set)
     """The API group and the namespace of each watch that the programs have started; the latter is empty for all."""
+    watched_resources: set[str] = field(default_factory=set)
     forbidden: dict[tuple[str, str], LoggedRequest] = field(default_factory=dict)
     """The last request for each verb and resource that the programs' roles have forbidden."""
     _used_s: float = 0.0
@@ -58,6 +59,7 @@ class StartedOperators:
         """Return the programs' requests since the last call."""
         new = self.objects.with_locks_as_leases(self.requests.new_requests())
         self.watches |= {(each.path.split("/")[2], each.namespace) for each in new if each.verb == "watch"}
+        self.watched_resources |= {each.resource for each in new if each.verb == "watch"}
         refused = (each for each in new if each.code == 403 and f'" cannot {each.verb} resource "' in each.message)
         self.forbidden |= {(each.verb, each.resource): each for each in refused}
         return new

@@ -157,7 +157,8 @@ def _best_candidate(
     finished: list[set[str]] = []  # the kinds of the samples for which the operator has done all that it does
     # If the likeliest ones fail, they often need other operators. One that brings its Secrets usually needs none.
     others = sorted(candidates[_LIKELIEST:], key=lambda each: "Secret" not in _kinds_of(each))
-    candidates = [*candidates[:_LIKELIEST], *others]
+    # A repository also has samples for its other programs, such as an agent that the operator runs on each node.
+    candidates = sorted([*candidates[:_LIKELIEST], *others], key=lambda each: not trial.watches_any(each.objects))
     refusals, deadline_s = [], monotonic() + _TRIAL_S
     for number, candidate in enumerate((*candidates, *substitutes)):
         if number == len(candidates) and any(reaction is Reaction.CREATES for reaction, _ in tried):
