@@ -37,6 +37,7 @@ from minik8s.sweep.disturbances.harm_classification import (
     new_failure_status_or_warning,
 )
 from minik8s.sweep.disturbances.namespaces_and_long_names import (
+    LongResourceNameInjection,
     SameNameInOtherNamespace,
     kinds_with_too_few_objects,
     long_name_verdict,
@@ -564,6 +565,15 @@ def test_an_event_of_the_resource_reports_a_long_name_whatever_its_reason(
     runs.runs[0].warning_reasons = frozenset({"Refused"})
     warning = event(kind, message) | {"type": type_, "involvedObject": {"kind": kind, "name": "webxxx"}}
     assert [each.kind for each in warnings_about_long_name([warning], runs)] == ["reported"] * is_reported
+
+
+def test_a_long_name_does_not_need_the_objects_of_the_manifest_to_change() -> None:
+    namespace = document("Namespace", "shop")
+    run = Mock(undisturbed=undisturbed(manifest=[WEBSITE, namespace]), outcome=RunOutcome(disturbed_at="1"))
+    run.undisturbed.runs[0].phases[0].append(namespace)
+    injection = LongResourceNameInjection(parse_disturbance("long-name"), run)
+    found = injection.relevant_differences(StateAfterStep(0, 1, [document("Website", "webxxx"), workload()]), [])
+    assert [each.object.kind for each in found] == ["Pod"]
 
 
 TOO_LONG = 'Service "webxxx" is invalid: metadata.name: must be no more than 63 characters'

@@ -206,9 +206,13 @@ class LongResourceNameInjection(ExternalChangeInjection):
             self.end_run_as_not_injectable(f"another resource cannot refer to this name: {error}")
 
     def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        return (
-            kinds_with_too_few_objects(self.run.undisturbed.runs[0].phases[0], end.documents) if self.hit_count else []
+        undisturbed = self.run.undisturbed
+        # An object of the manifest that the base state has already, such as a Namespace, does not change in this run.
+        expected, actual = (
+            [each for each in documents if not undisturbed.is_in_manifest(each)]
+            for documents in (undisturbed.runs[0].phases[0], end.documents)
         )
+        return kinds_with_too_few_objects(expected, actual) if self.hit_count else []
 
     def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         errors = [each.message for each in self.run.requests if is_refused(each)]
