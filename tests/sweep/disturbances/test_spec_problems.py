@@ -15,6 +15,7 @@ from minik8s.sweep.disturbances.spec_problems import (
     own_failures,
     refused_objects,
     removed_version_errors,
+    removed_version_requests,
 )
 from minik8s.sweep.observation.comparable_objects import NamePatterns
 
@@ -109,6 +110,28 @@ def test_a_removed_version_is_a_finding_unless_the_spec_asks_for_it(
     errors = [f'ERROR no matches for kind "Scaler" in version "{version}"']
     assert [each.actual for each in removed_version_errors(errors, [], [change])] == errors * is_finding
     assert not removed_version_errors(errors, errors, [change])
+
+
+def create_cron_job(version: str, code: int) -> LoggedRequest:
+    return LoggedRequest("create", "cronjobs", "shop", path=f"/apis/{version}/namespaces/shop/cronjobs", code=code)
+
+
+@pytest.mark.parametrize(
+    ("requests", "change", "is_finding"),
+    [
+        ([create_cron_job("batch/v1beta1", 404)], "spec.backup=true", True),
+        ([create_cron_job("batch/v1beta1", 404), create_cron_job("batch/v1", 201)], "spec.backup=true", False),
+        ([create_cron_job("batch/v1beta1", 404)], 'spec.version="v1beta1"', False),
+        ([create_cron_job("example.com/v1beta1", 404)], "spec.backup=true", False),
+    ],
+    ids=["removed", "with a fallback", "asked for", "of another project"],
+)
+def test_a_creation_in_a_removed_version_is_found_without_a_telling_error(
+    requests: list[LoggedRequest], change: str, is_finding: bool
+) -> None:
+    found = removed_version_requests(requests, [], [change])
+    assert [each.id for each in found] == ["refused:cronjobs::create"] * is_finding
+    assert not removed_version_requests(requests, requests, [change])
 
 
 def test_the_inputs_that_only_another_sample_names_are_created() -> None:

@@ -18,7 +18,12 @@ from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, ObjectId, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
-from minik8s.sweep.observation.end_state_problems import is_ready, removed_version_in, status_text
+from minik8s.sweep.observation.end_state_problems import (
+    built_in_beta_version,
+    is_ready,
+    removed_version_in,
+    status_text,
+)
 from minik8s.sweep.observation.failures import error_lines, is_refused, message_of_json_log_line
 from minik8s.sweep.observation.finding_ids import error_signature
 from minik8s.sweep.observation.outcomes import StateAfterStep
@@ -151,6 +156,23 @@ def removed_version_errors(errors: Sequence[str], usual: Sequence[str], changes:
     versions = {line: removed_version_in(message_of_json_log_line(line)) for line in error_lines(errors, usual)}
     own = (line for line, version in versions.items() if version and not any(version in each for each in changes))
     return [Difference(DifferenceKind.ERRORS, actual=line, error=line) for line in own][:1]
+
+
+def removed_version_requests(
+    requests: Sequence[LoggedRequest], usual: Sequence[LoggedRequest], changes: Sequence[str]
+) -> list[Difference]:
+    """Return a difference if a program only tries to create objects of a kind in a version that has been removed.
+
+    Clients without discovery send such a request, and their error is a mere «not found».
+    """
+    others = (*usual, *(each for each in requests if each.code < 400))
+    excused = {each.resource for each in others if each.verb == "create"}
+    for each in (each for each in requests if (each.verb, each.code) == ("create", 404)):
+        version = built_in_beta_version(each.path)
+        if version and each.resource not in excused and not any(version in change for change in changes):
+            target, text = ObjectId((each.resource, each.namespace, "")), f"404 the cluster does not serve {version}"
+            return [Difference(DifferenceKind.REFUSED, 0, target, "create", actual=text)]
+    return []
 
 
 def own_failures(rejections: Sequence[str], *, has_missed_update: bool) -> list[Difference]:

@@ -55,6 +55,7 @@ from minik8s.sweep.disturbances.spec_problems import (
     refused_objects,
     rejections,
     removed_version_errors,
+    removed_version_requests,
     unready_resources,
 )
 from minik8s.sweep.disturbances.spec_repair import repaired_spec
@@ -440,8 +441,9 @@ class UpdatedSpec(ExternalChangeInjection):
         return forgotten_config_maps(texts, self._changed_sample, undisturbed.manifest) if is_judged else []
 
     def _removed_versions(self) -> list[Difference]:
-        errors = self.run.state_after_step().errors
-        return removed_version_errors(errors, self._usual_errors, self.run.outcome.spec_changes)
+        run, changes = self.run, self.run.outcome.spec_changes
+        logged = removed_version_errors(run.state_after_step().errors, self._usual_errors, changes)
+        return logged or removed_version_requests(run.requests, run.undisturbed.requests, changes)
 
     @property
     def _usual_errors(self) -> list[str]:

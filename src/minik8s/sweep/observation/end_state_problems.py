@@ -97,7 +97,12 @@ def _lacks_kind_of_other_project(message: str) -> bool:
 def removed_version_in(message: str) -> str:
     """Return the removed beta version that an error is about, such as `v1beta1` for policy/v1beta1; or ""."""
     unknown = _UNKNOWN_KIND.search(message)
-    beta = _BETA_GROUP.search(message, unknown.start()) if unknown else None
+    return built_in_beta_version(message[unknown.start() :]) if unknown else ""
+
+
+def built_in_beta_version(text: str) -> str:
+    """Return the first beta version in a text or in the path of a request, if its API group is built in; or ""."""
+    beta = _BETA_GROUP.search(text)
     return beta[2] if beta and beta[1] in (*_BUILT_IN_GROUPS, "extensions") else ""
 
 
