@@ -4,6 +4,8 @@ from typing import Any
 
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.updated_specs import crash_differences
+from minik8s.sweep.observation.difference_kinds import DifferenceKind
+from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
 from minik8s.sweep.observation.stack_traces import StackTrace
 from minik8s.sweep.observation.stuck_workloads import explain_stuck_objects
@@ -39,6 +41,13 @@ def test_the_place_of_a_crash_and_a_stuck_pod_follow_the_first_sentence() -> Non
         "   Cause: Pod web waits",
         "   Seen in 3 of 3 runs.",
     ]
+
+
+def test_a_stuck_pod_is_not_the_cause_of_a_malformed_field() -> None:
+    outcome = run(diagnoses={0: ["Pod web waits"]})
+    found = Finding(None, [Difference(DifferenceKind.MALFORMED, path="spec.host")], [], 1, 1, outcome=outcome)
+    explain_finding(found, [])
+    assert found.causes == []
 
 
 def test_a_crash_from_which_the_program_recovers_is_a_finding_with_its_place() -> None:

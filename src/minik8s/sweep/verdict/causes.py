@@ -11,6 +11,8 @@ from minik8s.sweep.verdict.findings import Finding, shorten_line
 
 _CRASHES = (DifferenceKind.CRASHED, DifferenceKind.CRASHING)
 _WITH_EXCEPTION = (*_CRASHES, DifferenceKind.UNHANDLED, DifferenceKind.ERRORS, DifferenceKind.REFUSED)
+_NOT_DUE_TO_PODS = (DifferenceKind.FORBIDDEN, DifferenceKind.MALFORMED, DifferenceKind.REPEATED)
+"""A pod that is stuck in the same run does not explain these kinds of differences."""
 
 
 def explain_finding(found: Finding, undisturbed: Sequence[RunOutcome]) -> None:
@@ -57,6 +59,7 @@ def _failed_probe(found: Finding, usual: Sequence[RunOutcome]) -> list[str]:
 
 
 def _stuck_objects(found: Finding, usual: Sequence[RunOutcome]) -> list[str]:
+    main = main_difference(found.differences)
     known = {error_signature(text) for each in usual for texts in each.diagnoses.values() for text in texts}
-    texts = found.outcome.diagnoses.get(main_difference(found.differences).phase, ())
+    texts = () if main.kind in _NOT_DUE_TO_PODS else found.outcome.diagnoses.get(main.phase, ())
     return [shorten_line(text) for text in texts if error_signature(text) not in known]
