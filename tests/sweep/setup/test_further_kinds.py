@@ -67,6 +67,17 @@ def test_a_sample_that_the_cluster_only_allows_after_the_first_one_is_left_out()
     trial.scenario.report.assert_called_with("no sample of these kinds can be added to the first one: Order")
 
 
+def test_a_sample_of_a_kind_that_the_operator_does_not_watch_is_left_out() -> None:
+    first, *others = (
+        SampleCandidate(Sample(Path(kind), []), [resource(kind, kind.lower())]) for kind in ("Cart", "Order", "Review")
+    )
+    trial = Mock()
+    trial.count_unready.return_value = 0
+    trial.apply_with_inputs = lambda objects: (objects, TrialOutcome(Reaction.WRITES))
+    trial.watches_any = lambda objects: objects[0]["kind"] != "Review"
+    assert [each["kind"] for each in with_further_samples(trial, first, others).objects] == ["Cart", "Order"]
+
+
 @pytest.mark.parametrize(
     ("evidence", "expected"),
     [

@@ -34,6 +34,8 @@ def with_further_samples(
         if not kinds or tried.count(kinds) >= _SAMPLES_OF_KIND_MAX or monotonic() > deadline_s:
             continue
         tried.append(kinds)
+        if trial.watches_any(chosen.objects) and not trial.watches_any(new):
+            continue  # The periodic writes for the first sample would pass for a reaction.
         trial.accept_logged_errors()
         try:
             unready_before = trial.count_unready(objects)
