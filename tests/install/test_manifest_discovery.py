@@ -6,14 +6,16 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.install.chart_dependencies import left_out_dependencies
 from minik8s.install.errors import InstallError
-from minik8s.install.image_command import module_folders
+from minik8s.install.image_command import interpreted_command, module_folders
 from minik8s.install.manifest_discovery import find_manifests, find_other_manifests, find_program, find_sample
 from minik8s.install.manifest_lookup import granted_rules
 from minik8s.install.manifest_rendering import render
 from minik8s.install.sample_candidates import sample_candidates
 from minik8s.install.stand_ins import operator_deployment
 from tests.install import greeter
+from tests.install.test_manifest_rendering import write_program
 from tests.install.test_manifest_repair import OLD_DEFINITION
 from tests.install.test_project import write_bundle
 
@@ -139,6 +141,7 @@ def test_plain_manifests_are_collected_from_anywhere_without_samples_and_variant
             "kopf run -n $(MINIK8S_POD_NAMESPACE) src/main.py",
         ),
         ({"Dockerfile": "FROM a\nCOPY src /op\nCMD DATA=/op/data kopf run /op/main.py"}, "kopf run src/main.py"),
+        ({"Dockerfile": "FROM a\nCOPY src /op\nCMD tini -g -- kopf run /op/main.py"}, "kopf run src/main.py"),
         ({"Dockerfile": 'FROM a\nCMD ["/usr/libexec/s2i/run"]'}, "kopf run src/main.py --all-namespaces"),
         (
             {"Dockerfile": 'FROM a\nCMD ["greet"]', "pyproject.toml": '[project.scripts]\ngreet = "a:main"'},
@@ -160,6 +163,7 @@ def test_plain_manifests_are_collected_from_anywhere_without_samples_and_variant
         "assignments",
         "unset",
         "variable",
+        "flags of an init process",
         "only handlers",
         "package",
         "own folder",
@@ -339,3 +343,24 @@ def test_a_kustomization_in_another_place_is_built_and_gets_the_roles_of_another
     paths, documents = find_manifests(root, problems.append)
     assert (paths, problems) == ([Path("manifests/base"), Path("manifests/rbac/binding.json")], [])
     assert {each["metadata"]["namespace"] for each in documents if each["kind"] == "Deployment"} == {"shop"}
+
+
+def test_the_namespace_of_the_container_prevails_over_that_of_a_guessed_command(root: Path) -> None:
+    write_files({"src/main.py": "@kopf.on.create('a')\ndef a(): ..."})
+    assert interpreted_command(root, {"name": "a", "args": ["--namespace=shop"]})[1:] == ["run", "src/main.py"]
+
+
+def test_a_chart_is_rendered_with_its_local_dependencies_and_without_downloads(
+    root: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    shutil.rmtree("config")
+    needed = [{"name": "common", "repository": "file://../shared"}, {"name": "charts", "repository": "oci://x.invalid"}]
+    definition = json.dumps({"name": "shop", "version": "1.0.0", "dependencies": needed})
+    write_files({"chart/Chart.yaml": definition, "shared/Chart.yaml": "name: common"})
+    workload = json.dumps(operator_deployment("default")[2])
+    is_complete = "[ -f $3/charts/shared/Chart.yaml ] && ! grep -q oci: $3/Chart.yaml"
+    write_program(root / "bin/helm", f"[ $1 = template ] || exit 0; {is_complete} && echo '{workload}'")
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+    (path,), _ = find_manifests(root)
+    assert (left_out_dependencies(path), Path("chart/Chart.yaml").read_text()) == ("charts", definition)
+    assert find_manifests(root).paths == [path]

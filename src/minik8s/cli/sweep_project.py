@@ -19,6 +19,7 @@ from click.core import ParameterSource
 from minik8s.cli.options.installation import InstallFlags, split_program_command_lines
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.install import manifest_discovery
+from minik8s.install.chart_dependencies import left_out_dependencies
 from minik8s.install.container_replacement import (
     WorkloadContainer,
     all_containers,
@@ -395,6 +396,10 @@ def add_project_programs(scenario: Scenario, project: ProjectUnderTest, instance
         f"with the version {STAND_IN_VERSION} for the chart {path}, which has no valid one"
         for path in project.install.paths
         if lacks_version(path)
+    ]
+    repairs += [
+        f"without these dependencies of the chart, which `helm dependency build` would download: {names}"
+        for names in filter(None, map(left_out_dependencies, project.install.paths))
     ]
     is_refused = False
     if installation := project.install.load_installation(programs, scenario.namespace, may_add_deployment=True):

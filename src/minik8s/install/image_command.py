@@ -24,7 +24,9 @@ _FLAG_WITH_VARIABLE = re.compile(
     r'(?<!\S)(?P<name>--?[\w-]+)(?P<separator>[= ])"?\$\{?(?P<variable>[A-Za-z_]\w*)\}?"?(?!\S)'
 )
 _SHELL = re.compile(r"(ba|da|a)?sh")
-_PREFIX = re.compile(r"exec|env|tini|dumb-init|--|\w+=.*")
+_PREFIX = re.compile(r"exec|env|tini|dumb-init|--|-[gsvwc]+|--single-child|\w+=.*")
+"""The programs that only start another one, with their flags, and the assignments of variables."""
+_KOPF_SCOPE = re.compile(r"(-n|--namespace|-A|--all-namespaces)(=|$)")
 _PROJECT_RUNNERS = ("uv", "poetry", "pipenv", "pdm")
 _RUNNER = re.compile(r"kopf|python[\d.]*|node|(ansible|helm)-operator")
 _ENVIRONMENTS = (".venv", "venv", "env")
@@ -50,7 +52,7 @@ def interpreted_command(root: Path, container: Document) -> list[str]:
             if not any(word.endswith(".py") and not Path(word).is_file() for word in rest):
                 is_containers_own = rest == [*own, *arguments][1:]  # These words follow anyway.
                 return [_installed_program(root, name, image.folder), *([] if is_containers_own else rest)]
-    return _kopf_command(root)
+    return _kopf_command(root, has_scope=any(map(_KOPF_SCOPE.match, arguments)))
 
 
 def _distance(container: Document, image: ImageContent) -> int:
@@ -147,7 +149,8 @@ def _installed_program(root: Path, name: str, project: str = ".") -> str:
     return next(filter(shutil.which, [*own, *names]), name)
 
 
-def _kopf_command(root: Path) -> list[str]:
+def _kopf_command(root: Path, *, has_scope: bool) -> list[str]:
+    """`has_scope`: whether the container's arguments say which namespaces to watch. kopf allows only one way."""
     sources = {
         file: text for file, text in own_texts(root, (".py",)) if not _NO_OPERATOR.search(str(file.relative_to(root)))
     }
@@ -159,7 +162,8 @@ def _kopf_command(root: Path) -> list[str]:
     imports = "\n".join(line for file in handlers for line in re.findall(r"(?m)^(?:from|import) .*", sources[file]))
     first = [file for file in handlers if not re.search(rf"\b{re.escape(file.stem)}\b", imports)] or handlers
     targets = [word for file in first for word in _python_target(file)]
-    return [_installed_program(root, "kopf"), "run", *targets, "--all-namespaces"] if targets else []
+    scope = [] if has_scope else ["--all-namespaces"]
+    return [_installed_program(root, "kopf"), "run", *targets, *scope] if targets else []
 
 
 def _python_target(file: Path) -> Iterator[str]:
