@@ -9,6 +9,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.install import project
 from minik8s.install.errors import InstallError
 from minik8s.install.sandbox import why_no_sandbox
@@ -70,6 +71,19 @@ def test_only_a_program_with_webhooks_may_make_no_request(monkeypatch: pytest.Mo
     operator.container.ports = []
     with pytest.raises(InstallError, match="has made no API request"):
         preparation._wait_until_idle(Mock(operators=[operator]))
+
+
+def test_a_silent_server_of_webhooks_is_not_waited_for_beside_a_working_program(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    slept: list[float] = []
+    monkeypatch.setattr(preparation, "sleep", slept.append)
+    monkeypatch.setattr(preparation, "monotonic", lambda: sum(slept))
+    manager, server = (Mock(container=Mock(user=name, ports=[Mock(is_webhook=True)])) for name in ("manager", "server"))
+    started = Mock(operators=[manager, server], has_used_cpu=bool, objects=Mock(new_changes=list))
+    started.new_requests.return_value = [LoggedRequest("update", "leases", user="manager")]
+    preparation._wait_until_idle(started)
+    assert sum(slept) < preparation.READY_S / 2
 
 
 # The first start of a program is awaited until it has made a request.

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from http.client import HTTPException
+from math import inf
 from pathlib import Path
 from time import monotonic, sleep
 
@@ -32,7 +33,7 @@ from minik8s.testing.cluster_handle import ClusterHandle, KubectlError
 from minik8s.testing.exit_guard import VARIABLE, kill_at_exit
 from minik8s.timeline.secret_collection import build_cluster_secret_redactor
 
-_POLL_EVERY_S, _IDLE_S, _CHANGING_S = 0.1, 1.5, 15.0
+_POLL_EVERY_S, _IDLE_S, _WEBHOOK_START_S, _CHANGING_S = 0.1, 1.5, 5.0, 15.0
 _WORK_S, _DEVICES = 0.1, "64"
 _INVALID = re.compile(r" is invalid|strict decoding error|error validating|cannot be handled as")
 _UNKNOWN = re.compile(r"no matches for kind|failed calling webhook")
@@ -225,13 +226,22 @@ def _apply_given_manifests(cluster: ClusterHandle, scenario: Scenario) -> None:
 
 
 def _wait_until_idle(started: StartedOperators) -> None:
-    """Wait until the programs have made requests, and then neither start watches nor change objects."""
+    """Wait until the programs have made requests, and then neither start watches nor change objects.
+
+    A program that serves webhooks may never make a request. It is not waited for when another program has started.
+    """
     silent = {operator.container.user for operator in started.operators}
+    servers = {each.container.user for each in started.operators if any(one.is_webhook for one in each.container.ports)}
+    silent_until_s = inf
     deadline_s, changed_s = monotonic() + READY_S, monotonic()
     while monotonic() < deadline_s and (silent or monotonic() - changed_s < _IDLE_S):
         sleep(_POLL_EVERY_S)
         new = started.new_requests()
         silent -= {request.user for request in new}
+        if new:
+            silent_until_s = min(silent_until_s, monotonic() + _WEBHOOK_START_S)
+        if monotonic() > silent_until_s:
+            silent -= servers
         is_working = started.has_used_cpu()
         if started.objects.new_changes() or is_working or any(request.verb in ("list", "watch") for request in new):
             changed_s = monotonic()
@@ -241,8 +251,7 @@ def _wait_until_idle(started: StartedOperators) -> None:
             operator.check_crash_loop()
             is_silent = operator.container.user in silent
             operator.report_if_slow("it has made no API request" if is_silent else "it is still setting itself up")
-    has_webhooks = any(port.is_webhook for operator in started.operators for port in operator.container.ports)
-    if len(silent) == len({operator.container.user for operator in started.operators}) and not has_webhooks:
+    if len(silent) == len({operator.container.user for operator in started.operators}) and not servers:
         raise started.operators[0].error_with_log_tail(f"has made no API request within {READY_S:g} s")
 
 
