@@ -6,6 +6,7 @@ from minik8s.install.stand_ins import missing_definitions
 
 WAITS = "if kind is a CRD, it should be installed before calling Start"
 UNKNOWN = r'"error":"no matches for kind \"Policy\" in version \"other.example/v2\""'
+UNLISTED = "failed to list *v1beta1.Route: the server could not find the requested resource (get %s)"
 
 
 @pytest.mark.parametrize(
@@ -18,6 +19,8 @@ UNKNOWN = r'"error":"no matches for kind \"Policy\" in version \"other.example/v
             False,
             ["routes.other.example"],
         ),
+        (UNLISTED % "routes.other.example", True, ["routes.other.example"]),
+        (UNLISTED % "routes.networking.k8s.io", True, []),
         (f"the feature is off: {UNKNOWN}", False, []),
     ],
 )

@@ -24,6 +24,13 @@ def is_built_in(document: Document) -> bool:
     return (document["apiVersion"], document["kind"]) in ALL
 
 
+def is_built_in_group(group: str) -> bool:
+    """Whether an API group belongs to Kubernetes itself, or did so until it was removed."""
+    from minik8s.api.kinds import ALL  # It loads all models.
+
+    return group == "extensions" or any(kind.group == group for kind in ALL.values())
+
+
 def namespace_and_name(document: Document, namespace: str) -> tuple[str, str]:
     """Return the namespace and the name of an object. `namespace` is for an object that names none."""
     return document["metadata"].get("namespace") or namespace, document["metadata"]["name"]

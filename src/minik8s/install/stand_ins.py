@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterable, Sequence
 
-from minik8s.install.manifest_lookup import CRD, Document
+from minik8s.install.manifest_lookup import CRD, Document, is_built_in_group
 
 _NAME = "operator"
 ADMINISTRATOR_BINDING = "system:minik8s:operator"
@@ -11,6 +11,8 @@ ADMINISTRATOR_BINDING = "system:minik8s:operator"
 _UNKNOWN_KIND = re.compile(r'no matches for kind \\*"(\w+)\\*" in version \\*"([a-z0-9.-]+\.[a-z0-9]+)/(\w+)')
 _UNKNOWN_GROUP = re.compile(r"no matches for ([a-z0-9.-]+\.[a-z0-9]+)/(\w+), Resource=")
 _WATCHED_KIND = re.compile(r'kind"?[:=] ?"?(\w+)\.([a-z0-9.-]+)')
+_UNLISTED_KIND = re.compile(r"to list \*(v\d\w*)\.(\w+): the server could not find .* \(get [\w-]+\.([a-z0-9.-]+)\)")
+"""How an informer of client-go reports an unknown kind. The package of its type is named after the version."""
 _IS_NEEDED = "should be installed before calling Start"
 
 
@@ -84,6 +86,8 @@ def missing_definitions(log: Iterable[str], installed: Sequence[Document], *, ha
                 kinds[match[2], match[1]] = match[3]
             elif (group := _UNKNOWN_GROUP.search(line)) and (watched := _WATCHED_KIND.search(line)):
                 kinds[group[1], watched[1]] = group[2]
+            elif (listed := _UNLISTED_KIND.search(line)) and not is_built_in_group(listed[3]):
+                kinds[listed[3], listed[2]] = listed[1]
     return [_definition(group, kind, version, installed) for (group, kind), version in kinds.items()]
 
 

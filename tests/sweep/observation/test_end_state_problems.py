@@ -87,6 +87,12 @@ def test_an_error_about_a_field_for_a_timeout_is_not_taken_for_a_missing_answer(
     assert kinds(run, Exemptions()) == ["errors"]
 
 
+@pytest.mark.parametrize(("resource", "kind"), [("ingresses.extensions", "errors"), ("routes.other.example", "needs")])
+def test_an_informer_for_a_kind_of_another_project_is_no_mistake_of_the_program(resource: str, kind: str) -> None:
+    line = f"E1228 failed to list *v1beta1.Route: the server could not find the requested resource (get {resource})"
+    assert kinds(RunOutcome(phases=[[_WEBSITE], []], steps=["apply"], errors={0: [line]}), Exemptions()) == [kind]
+
+
 @pytest.mark.parametrize(("version", "kind"), [("policy/v1beta1", "errors"), ("policy.example/v1beta1", "needs")])
 def test_a_removed_version_of_a_built_in_kind_is_a_mistake_of_the_program(version: str, kind: str) -> None:
     line = f'ERROR no matches for kind "PodDisruptionBudget" in version "{version}"'

@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from minik8s.api.kinds import ALL
+from minik8s.install.manifest_lookup import is_built_in_group
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, ObjectId, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, Exemptions
@@ -27,6 +28,8 @@ _NO_ANSWER = re.compile(
     re.IGNORECASE,
 )
 _UNKNOWN_KIND = re.compile(r"no matches for (kind|\S+, Resource=)")
+_UNSERVED_RESOURCE = re.compile(r"could not find the requested resource \((?:get|post) [\w-]+\.([a-z0-9.-]+)\)")
+"""The error of a client of client-go that does not use discovery."""
 _BETA_GROUP = re.compile(r"([\w.-]+)/(v\d+beta\d+)")
 
 
@@ -91,6 +94,8 @@ def _kind_of_error(line: str, end: StateAfterStep) -> DifferenceKind:
 
 def _lacks_kind_of_other_project(message: str) -> bool:
     """To use a beta version that Kubernetes has removed is a mistake of the program."""
+    if unserved := _UNSERVED_RESOURCE.search(message):
+        return not is_built_in_group(unserved[1])
     return bool(_UNKNOWN_KIND.search(message)) and not removed_version_in(message)
 
 
@@ -103,7 +108,7 @@ def removed_version_in(message: str) -> str:
 def built_in_beta_version(text: str) -> str:
     """Return the first beta version in a text or in the path of a request, if its API group is built in; or ""."""
     beta = _BETA_GROUP.search(text)
-    return beta[2] if beta and beta[1] in (*_BUILT_IN_GROUPS, "extensions") else ""
+    return beta[2] if beta and is_built_in_group(beta[1]) else ""
 
 
 def _unhandled_exceptions(run: RunOutcome, names: NamePatterns) -> list[Difference]:
