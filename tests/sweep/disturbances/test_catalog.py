@@ -369,6 +369,12 @@ def test_recovered_panic_in_the_operator_log_counts_as_a_crash() -> None:
     assert crash_differences([], [], [2])
 
 
+def test_an_exception_within_a_line_of_json_counts_as_a_crash() -> None:
+    traceback = "Traceback (most recent call last):\n  File \"main.py\", line 3, in create\nKeyError: 'patch'"
+    line = json.dumps({"message": "Handler 'create' failed.", "severity": "error", "exc_info": traceback})
+    assert [each.kind for each in crash_differences([line], [], [])] == ["panicked"]
+
+
 def test_label_left_after_a_spec_update_is_harmful_but_a_leftover_pvc_is_not() -> None:
     label = Difference("changed", 0, ObjectId(("Service", "", "web")), "metadata.labels.minik8s-sweep", "", '"added"')
     claim = Difference("extra", 0, ObjectId(("PersistentVolumeClaim", "", "web")))

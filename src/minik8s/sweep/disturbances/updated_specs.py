@@ -100,7 +100,7 @@ _COMPLETED = re.compile(r"succe\w+|completed?|finished|done", re.IGNORECASE)
 
 def crash_differences(log: Sequence[str], usual: Sequence[str], exit_codes: Sequence[int]) -> list[Difference]:
     """Return a difference if a program has ended or panicked. `usual`: the errors of the undisturbed runs."""
-    panics = [line for line in error_lines(log, usual) if _PANIC.search(line)]
+    panics = [line for line in error_lines(log, usual) if _PANIC.search(f"{line} {message_of_json_log_line(line)}")]
     ends = [f"it ends with the exit code {code}" for code in exit_codes]
     return [Difference(DifferenceKind.PANICKED, actual=text, error=text) for text in (*panics, *ends)][:1]
 
