@@ -98,10 +98,10 @@ ORDER = {
         node_fit_explanations scheduling_attempts scheduler
     """,
     "install": """
-        errors manifest_lookup render_programs helm_charts olm_bundles manifest_rendering certificate_issuing
-        cert_manager repository_files samples source_constants dockerfile container_replacement installation_plan
-        stand_ins project manifest_repair inferred_definitions foreign_kinds makefile image_command manifest_discovery
-        sample_references sample_candidates sample_repair
+        errors manifest_lookup render_programs helm_charts chart_dependencies olm_bundles manifest_rendering
+        certificate_issuing cert_manager repository_files samples source_constants dockerfile container_replacement
+        installation_plan stand_ins project manifest_repair inferred_definitions foreign_kinds makefile image_command
+        manifest_discovery sample_references sample_candidates sample_repair
         apply_objects enter_sandbox sandbox_process sandbox pod_files local_pod operator_runner
     """,
     "kit": "linux time data crypto net process rootless rpc spdy",
