@@ -32,6 +32,7 @@ LONG = (
     "tests/node/runtime/engines/oci/test_runc.py",
     # Whole sweeps and rehearsals, and all situations of `minik8s why`.
     "tests/sweep/",
+    "tests/harness/",
     "tests/rehearsal/",
     "tests/cluster_copy/test_up_copy.py",
     "tests/install/",

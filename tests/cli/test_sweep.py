@@ -10,6 +10,7 @@ from click.testing import CliRunner
 
 from minik8s.cli.sweep import command
 from minik8s.cli.sweep_project import max_parallel_clusters
+from minik8s.harness.skipped_checks import SkippedCheck
 from minik8s.install.errors import InstallError
 from minik8s.install.installation_plan import InstallationPlan, ReplacedContainer, ReplacedServicePort
 from minik8s.sweep.disturbances.catalog import GROUPS
@@ -17,7 +18,7 @@ from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.setup.scenario import Scenario
 from minik8s.sweep.sweep import Sweep
 from minik8s.sweep.verdict.findings import Finding
-from minik8s.sweep.verdict.results import SkippedCheck, SweepResult
+from minik8s.sweep.verdict.results import SweepResult
 from minik8s.testing import sweep
 from minik8s.testing.cluster_handle import KubectlError
 

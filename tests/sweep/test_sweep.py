@@ -10,15 +10,16 @@ from typing import Any
 import pytest
 
 from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.harness.changes import StoreChange
+from minik8s.harness.program import ProgramEvent
+from minik8s.harness.secret_redaction import SharedSecretRedactor
 from minik8s.sweep import baseline_cache
 from minik8s.sweep.baseline_learning import SweepError, describe_usual_writes
 from minik8s.sweep.disturbances.catalog import parse_disturbance
 from minik8s.sweep.disturbances.disturbance import Disturbance
-from minik8s.sweep.observation.changes import StoreChange
 from minik8s.sweep.observation.comparable_objects import ObjectId
 from minik8s.sweep.observation.differences import Difference, Exemptions
-from minik8s.sweep.observation.outcomes import ProgramEvent, RunOutcome
-from minik8s.sweep.observation.secret_redaction import SharedSecretRedactor
+from minik8s.sweep.observation.outcomes import RunOutcome
 from minik8s.sweep.reports.text import format_report
 from minik8s.sweep.runs.settling import GoalMatch, RunTimeouts
 from minik8s.sweep.setup.scenario import Scenario

@@ -13,6 +13,8 @@ from minik8s.cli.options.source_limits import parse_source_limits
 from minik8s.cluster_copy.planning import plan_copy
 from minik8s.cluster_copy.sources.dumps import is_dump, read_dump
 from minik8s.cluster_copy.sources.live_cluster import read_live_cluster
+from minik8s.harness.cluster_setup import ClusterSetup
+from minik8s.harness.secret_redaction import SharedSecretRedactor, secrets_in
 from minik8s.install.helm_charts import HelmRelease, RenderedSource, api_versions_of
 from minik8s.install.manifest_rendering import Document, render
 from minik8s.rehearsal.events.apply_chart import APPLY
@@ -22,8 +24,6 @@ from minik8s.rehearsal.setup.nodes import DEFAULT_CAPACITY, DEFAULT_ZONES, descr
 from minik8s.rehearsal.setup.outside_servers import refuse_outside_servers
 from minik8s.rehearsal.setup.source import RenderedVersions, render_versions
 from minik8s.rehearsal.verdict.findings import EventName
-from minik8s.sweep.observation.secret_redaction import SharedSecretRedactor, secrets_in
-from minik8s.sweep.setup.scenario import Scenario
 
 _RUNS = 3
 
@@ -99,7 +99,7 @@ class RehearsalFlags:
         return Rehearsal(
             versions,
             (),
-            Scenario((), (), extra_config=self.extra_config or {}),
+            ClusterSetup((), extra_config=self.extra_config or {}),
             copy=plan,
             only=only,
             runs=self.runs or 1,
@@ -145,16 +145,15 @@ class RehearsalFlags:
         zones = [*dict.fromkeys(filter(None, map(str.strip, (self.zones or "").split(","))))] or DEFAULT_ZONES
         return uniform_nodes(self.nodes or len(zones), zones, capacity)
 
-    def _operator(self) -> Scenario:
+    def _operator(self) -> ClusterSetup:
         programs: Sequence[Sequence[str]] = split_program_command_lines(self.program)
         for name, *_ in programs:
             if not shutil.which(name):
                 raise ValueError(f"there is no program {name}")
         if installation := InstallFlags(self.install).load_installation(programs, self.namespace):
             programs = [container.command for container in installation.containers]
-        return Scenario(
+        return ClusterSetup(
             programs,
-            (),
             given=self.given,
             namespace=self.namespace,
             extra_config=self.extra_config or {},

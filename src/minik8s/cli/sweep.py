@@ -225,15 +225,15 @@ def command(
     from minik8s.cli import sweep_disturbance_flags, sweep_project
     from minik8s.cli.sweep_output import SweepOutput
     from minik8s.cluster.startup.wait_until_ready import StartupError  # imported late, because it loads gRPC
+    from minik8s.harness.secret_redaction import secrets_in
+    from minik8s.harness.skipped_checks import SkippedCheck
     from minik8s.install.errors import InstallError
     from minik8s.install.stand_ins import describe_definition
     from minik8s.sweep import known_findings
     from minik8s.sweep.observation.differences import Exemptions
-    from minik8s.sweep.observation.secret_redaction import secrets_in
     from minik8s.sweep.reports.pages import record_timeline
     from minik8s.sweep.setup.scenario import Scenario, idle_step, manifest_steps
     from minik8s.sweep.sweep import Sweep, SweepError, parse_selection
-    from minik8s.sweep.verdict.results import SkippedCheck
     from minik8s.sweep.verdict.schedule import Shard
     from minik8s.testing.cluster_handle import KubectlError
 

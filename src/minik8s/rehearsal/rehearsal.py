@@ -19,6 +19,10 @@ from minik8s.cluster.startup.wait_until_ready import StartupError
 from minik8s.cluster_copy.copy_plan import CopyPlan
 from minik8s.cluster_copy.errors import CopyError
 from minik8s.cluster_copy.summary import summary_lines
+from minik8s.harness.cluster_setup import ClusterSetup
+from minik8s.harness.report_text import progress_line
+from minik8s.harness.secret_redaction import SharedSecretRedactor
+from minik8s.harness.skipped_checks import SkippedCheck, describe_error
 from minik8s.install.errors import InstallError
 from minik8s.rehearsal.errors import RehearsalError
 from minik8s.rehearsal.events.apply_chart import APPLY
@@ -41,10 +45,6 @@ from minik8s.rehearsal.verdict.copy_limits import describe_copy_limits
 from minik8s.rehearsal.verdict.findings import CopiedSource, EventName, EventOutcome, RehearsalResult
 from minik8s.rehearsal.verdict.judgement import judge
 from minik8s.rehearsal.verdict.not_modelled import describe_not_modelled
-from minik8s.sweep.observation.secret_redaction import SharedSecretRedactor
-from minik8s.sweep.reports.text import progress_line
-from minik8s.sweep.setup.scenario import Scenario
-from minik8s.sweep.verdict.results import SkippedCheck, describe_error
 from minik8s.testing.cluster_handle import ClusterHandle, KubectlError
 from minik8s.testing.exit_guard import kill_at_exit
 from minik8s.testing.fault_injection import Fork
@@ -66,7 +66,7 @@ class Rehearsal:
 
     source: RenderedVersions
     nodes: Sequence[Document]
-    operator: Scenario = field(default_factory=lambda: Scenario((), ()))
+    operator: ClusterSetup = field(default_factory=lambda: ClusterSetup(()))
     """What is installed before the source, and the programs that run beside it."""
     copy: CopyPlan | None = None
     """The cluster on whose copy the events are performed. `source` then only has what the event `apply` installs."""

@@ -12,9 +12,9 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from minik8s.sweep.observation.changes import StoreChange
+from minik8s.harness.changes import StoreChange
+from minik8s.harness.secret_redaction import SharedSecretRedactor
 from minik8s.sweep.observation.outcomes import RunOutcome
-from minik8s.sweep.observation.secret_redaction import SharedSecretRedactor
 
 _FORMAT = 1
 

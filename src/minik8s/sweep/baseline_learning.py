@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from minik8s.harness.skipped_checks import describe_error
 from minik8s.sweep.observation.comparable_objects import values_in_most_runs
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, Exemptions
@@ -23,7 +24,6 @@ from minik8s.sweep.runs.sweep_cluster import SweepCluster
 from minik8s.sweep.runs.wait_goals import BaselineObjectsGoal, NoProblemsGoal
 from minik8s.sweep.verdict.baseline_verdict import problems_in_most_runs
 from minik8s.sweep.verdict.findings import Finding, describe_effect
-from minik8s.sweep.verdict.results import describe_error
 
 UNDISTURBED_RUNS = 5
 REPORT_EVERY_S = 10.0

@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from minik8s.api.syntax.duration import parse_duration_s
+from minik8s.harness.secret_redaction import secrets_in
 from minik8s.install.errors import InstallError
 from minik8s.sweep import known_findings
 from minik8s.sweep.observation.differences import Exemptions
-from minik8s.sweep.observation.secret_redaction import secrets_in
 from minik8s.sweep.reports.text import format_report
 from minik8s.sweep.setup.scenario import Scenario
 from minik8s.sweep.sweep import Sweep, parse_selection

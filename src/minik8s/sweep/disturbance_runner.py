@@ -10,17 +10,18 @@ from time import monotonic
 
 from msgspec.structs import replace
 
+from minik8s.harness.cpu_times import CpuIdleMeter
+from minik8s.harness.failures import error_lines, is_routine_error
+from minik8s.harness.report_text import format_count, progress_line
+from minik8s.harness.skipped_checks import SkippedCheck, describe_error
 from minik8s.sweep.baseline_learning import REPORT_EVERY_S, UNDISTURBED_RUNS, LearnedBaseline
 from minik8s.sweep.disturbances.catalog import are_similar, describe_cause
 from minik8s.sweep.disturbances.disturbance import KINDS, Disturbance
 from minik8s.sweep.disturbances.faults_during_recovery import RecoveryFaultPlanner
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.disturbances.updated_specs import FIELD_UPDATED, SPEC_KINDS
-from minik8s.sweep.observation.cpu_times import CpuIdleMeter
 from minik8s.sweep.observation.differences import main_difference
-from minik8s.sweep.observation.failures import error_lines, is_routine_error
 from minik8s.sweep.observation.outcomes import RunOutcome
-from minik8s.sweep.reports.text import format_count, progress_line
 from minik8s.sweep.runs.cluster_pool import ClusterPool
 from minik8s.sweep.runs.settling import RunTimeouts
 from minik8s.sweep.runs.sweep_cluster import BaseStateAdditions, SweepCluster
@@ -37,7 +38,7 @@ from minik8s.sweep.verdict.races import (
     main_harmful_deviation,
 )
 from minik8s.sweep.verdict.reproduction import ReproductionTracker, ReproductionTrial, effect_key
-from minik8s.sweep.verdict.results import SkippedCheck, SweepResult, describe_error
+from minik8s.sweep.verdict.results import SweepResult
 from minik8s.sweep.verdict.schedule import PlannedRun, RunSchedule, recovery_wait_s, with_one_of_each_kind_first
 from minik8s.sweep.verdict.spec_shrinking import SpecShrinker
 

@@ -12,6 +12,10 @@ from math import inf
 from pathlib import Path
 from time import monotonic
 
+from minik8s.harness.cpu_times import CpuIdleMeter
+from minik8s.harness.finding_ids import WILDCARD, id_matches
+from minik8s.harness.secret_redaction import SharedSecretRedactor
+from minik8s.harness.skipped_checks import SkippedCheck, describe_error
 from minik8s.sweep import baseline_cache
 from minik8s.sweep.baseline_learning import HURRIED_WAIT_S, BaselineLearner, LearnedBaseline, RecoveryCheck
 from minik8s.sweep.baseline_learning import SweepError as SweepError
@@ -27,11 +31,8 @@ from minik8s.sweep.disturbances.faults_during_recovery import SECOND_FAULT, Reco
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.disturbances.updated_specs import SPEC_KINDS
 from minik8s.sweep.observation.comparable_objects import Document
-from minik8s.sweep.observation.cpu_times import CpuIdleMeter
 from minik8s.sweep.observation.differences import Exemptions
 from minik8s.sweep.observation.end_state_problems import UNFINISHED
-from minik8s.sweep.observation.finding_ids import WILDCARD, id_matches
-from minik8s.sweep.observation.secret_redaction import SharedSecretRedactor
 from minik8s.sweep.obstacles import ObstacleRemover, record_remaining_obstacle
 from minik8s.sweep.runs.cluster_pool import ClusterPool, cluster_pool
 from minik8s.sweep.runs.settling import RunTimeouts
@@ -49,7 +50,7 @@ from minik8s.sweep.verdict.causes import explain_finding
 from minik8s.sweep.verdict.common_causes import group_by_cause
 from minik8s.sweep.verdict.findings import Finding, describe_effect
 from minik8s.sweep.verdict.lasting_mistakes import lasting_mistakes
-from minik8s.sweep.verdict.results import SkippedCheck, SweepResult, describe_error
+from minik8s.sweep.verdict.results import SweepResult
 from minik8s.sweep.verdict.schedule import Shard
 from minik8s.testing.exit_guard import kill_at_exit
 

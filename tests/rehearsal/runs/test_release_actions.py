@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.harness.cluster_setup import ClusterSetup
 from minik8s.install.helm_charts import RenderedSource
 from minik8s.rehearsal.runs.fork_observer import observe_fork
 from minik8s.rehearsal.runs.object_writer import ObjectWriter
@@ -17,11 +18,10 @@ from minik8s.rehearsal.setup.source import RenderedVersions
 from minik8s.rehearsal.setup.versions import Installer, SourceVersion
 from minik8s.rehearsal.verdict.judgement import judge
 from minik8s.rehearsal.verdict.problems import Problem
-from minik8s.sweep.setup.scenario import Scenario
 from minik8s.testing.exit_guard import kill_at_exit
 
 pytestmark = pytest.mark.slow
-NO_OPERATOR = Scenario((), ())
+NO_OPERATOR = ClusterSetup(())
 
 
 def manifest(kind: str, name: str, hook: str = "", policy: str = "", **fields: object) -> dict:

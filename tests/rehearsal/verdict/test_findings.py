@@ -5,6 +5,7 @@ from xml.etree import ElementTree
 import pytest
 
 from minik8s.cli.verdict_command import exit_code
+from minik8s.harness.skipped_checks import SkippedCheck
 from minik8s.rehearsal.observation.cluster_state import ObjectName
 from minik8s.rehearsal.reports.json_document import result_as_json
 from minik8s.rehearsal.reports.junit import render_junit
@@ -12,7 +13,6 @@ from minik8s.rehearsal.reports.text import format_report
 from minik8s.rehearsal.verdict.findings import EventName, EventOutcome, RehearsalResult
 from minik8s.rehearsal.verdict.problems import Explanation, Problem, ProblemKind
 from minik8s.rehearsal.verdict.why_answers import describe_change
-from minik8s.sweep.verdict.results import SkippedCheck
 from minik8s.why.diagnosis import Diagnosis, json_patch_command, kubectl_command
 
 

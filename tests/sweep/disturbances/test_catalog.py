@@ -10,6 +10,7 @@ from unittest.mock import Mock
 import pytest
 
 from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.harness.changes import StoreChange
 from minik8s.sweep.disturbances.admission_mutations import AdmissionMutationInjection
 from minik8s.sweep.disturbances.catalog import (
     GROUPS,
@@ -47,7 +48,6 @@ from minik8s.sweep.disturbances.namespaces_and_long_names import (
 from minik8s.sweep.disturbances.restarts import replaced_pods, rewritten_objects
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.disturbances.updated_specs import UpdatedSpec, classify_update_leftovers, crash_differences
-from minik8s.sweep.observation.changes import StoreChange
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, ObjectId, comparable_state
 from minik8s.sweep.observation.differences import Difference, is_harmful
 from minik8s.sweep.observation.outcomes import RunOutcome, StateAfterStep

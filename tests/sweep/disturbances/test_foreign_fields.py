@@ -4,13 +4,13 @@ import json
 
 import pytest
 
+from minik8s.harness.changes import StoreChange
 from minik8s.sweep.disturbances.foreign_fields import (
     autoscaled_workloads,
     lost_metadata,
     reset_replicas,
     undone_restarts,
 )
-from minik8s.sweep.observation.changes import StoreChange
 from minik8s.sweep.observation.differences import is_harmful
 from tests.sweep.disturbances.test_catalog import NAMES, document
 

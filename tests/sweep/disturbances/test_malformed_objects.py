@@ -7,9 +7,9 @@ import pytest
 
 from minik8s.api.fault_injection.request_filter import add_dropped_fields_annotation
 from minik8s.cluster.clients.request_log import LoggedRequest, parse_audit_event
+from minik8s.harness.changes import StoreChange
 from minik8s.sweep.disturbances.malformed_objects import malformed_fields
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
-from minik8s.sweep.observation.changes import StoreChange
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns
 from minik8s.sweep.observation.outcomes import RunOutcome
 

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.harness.changes import StoreChange
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.disturbances.update_differences import (
     does_lasting_harm,
@@ -16,7 +17,6 @@ from minik8s.sweep.disturbances.update_differences import (
     unobserved_generation,
 )
 from minik8s.sweep.disturbances.updated_specs import classify_update_leftovers
-from minik8s.sweep.observation.changes import StoreChange
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, ObjectId, comparable_state, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference

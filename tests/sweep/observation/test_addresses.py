@@ -2,7 +2,7 @@
 
 import json
 
-from minik8s.sweep.observation.changes import StoreChange
+from minik8s.harness.changes import StoreChange
 from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.differences import is_harmful
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome

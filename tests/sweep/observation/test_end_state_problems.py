@@ -3,9 +3,9 @@
 import pytest
 
 from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.harness.failures import is_passed_to_pod
 from minik8s.sweep.observation.differences import Exemptions
 from minik8s.sweep.observation.end_state_problems import find_problems_in_run
-from minik8s.sweep.observation.failures import is_passed_to_pod
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
 
 _WEBSITE = {

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.sweep.observation.changes import StoreChange
+from minik8s.harness.changes import StoreChange
 from minik8s.sweep.observation.comparable_objects import ObjectId
 from minik8s.sweep.observation.differences import Difference, Exemptions
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome, count_recreations

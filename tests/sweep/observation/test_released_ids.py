@@ -5,11 +5,12 @@ from typing import Any
 import pytest
 
 from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.harness.failures import last_error
+from minik8s.harness.program import ProgramEvent
 from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.differences import Exemptions, main_difference
 from minik8s.sweep.observation.end_state_problems import find_problems_in_run
-from minik8s.sweep.observation.failures import last_error
-from minik8s.sweep.observation.outcomes import Baseline, ProgramEvent, RunOutcome
+from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
 
 
 def document(kind: str, **fields: Any) -> Document:

@@ -3,7 +3,7 @@
 import json
 from functools import partial
 
-from minik8s.sweep.observation.changes import ChangedObjects, ChangeLog, StoreChange
+from minik8s.harness.changes import ChangedObjects, ChangeLog, StoreChange
 from minik8s.sweep.observation.comparable_objects import NamePatterns
 from minik8s.sweep.observation.differences import Exemptions
 from minik8s.sweep.observation.write_loops import find_write_loops, is_ignored_change, state_fingerprint

@@ -2,11 +2,12 @@
 
 from xml.etree.ElementTree import fromstring
 
+from minik8s.harness.skipped_checks import SkippedCheck
 from minik8s.sweep.disturbances.catalog import parse_disturbance
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.reports.junit import render_junit
 from minik8s.sweep.verdict.findings import Finding
-from minik8s.sweep.verdict.results import SkippedCheck, SweepResult
+from minik8s.sweep.verdict.results import SweepResult
 
 LOST, SLOW, ERROR, KILLED = (
     parse_disturbance(f"{kind}:create:pods:default/a:1") for kind in ("lost", "slow", "error", "killed")

@@ -1,7 +1,7 @@
 """The timeline of a disturbed run shows each event once: the disturbance, and the ends and starts of the program."""
 
+from minik8s.harness.program import ProgramEvent
 from minik8s.sweep.disturbances.catalog import parse_disturbance
-from minik8s.sweep.observation.outcomes import ProgramEvent
 from minik8s.sweep.reports.page_timeline import with_program_start_end_markers
 from minik8s.timeline.document import ApiRequest, Timeline, TimelineMarker, TimelineObjectChange
 

@@ -1,15 +1,17 @@
 """How a sweep explains what it has found."""
 
 from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.harness.report_text import progress_line
+from minik8s.harness.skipped_checks import SkippedCheck
 from minik8s.sweep.disturbances.catalog import describe_cause, parse_disturbance
 from minik8s.sweep.disturbances.disturbance import USER
 from minik8s.sweep.observation.comparable_objects import ObjectId
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.outcomes import RunOutcome
 from minik8s.sweep.reports.json_document import finding_as_json as as_json
-from minik8s.sweep.reports.text import format_finding, progress_line, summary_lines
+from minik8s.sweep.reports.text import format_finding, summary_lines
 from minik8s.sweep.verdict.findings import build_finding
-from minik8s.sweep.verdict.results import SkippedCheck, SweepResult
+from minik8s.sweep.verdict.results import SweepResult
 
 LOST = parse_disturbance("lost:create:services:default/web:1")
 GROUP = ObjectId(("WorkerGroup", "default", "web"))

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.sweep.observation.changes import StoreChange
+from minik8s.harness.changes import StoreChange
 from minik8s.sweep.runs.settling import (
     ActivitySample,
     ActivityTracker,

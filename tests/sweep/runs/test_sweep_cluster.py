@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.sweep.observation.secret_redaction import SharedSecretRedactor
+from minik8s.harness.secret_redaction import SharedSecretRedactor
 from minik8s.sweep.runs.settling import RunTimeouts
 from minik8s.sweep.runs.sweep_cluster import SweepCluster
 from minik8s.sweep.setup.clusters import new_cluster

@@ -4,12 +4,12 @@ from typing import Any
 
 import pytest
 
+from minik8s.harness.stack_traces import StackTrace
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.updated_specs import crash_differences
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
-from minik8s.sweep.observation.stack_traces import StackTrace
 from minik8s.sweep.observation.stuck_workloads import explain_stuck_objects
 from minik8s.sweep.reports.text import format_finding, format_report
 from minik8s.sweep.verdict.baseline_verdict import survived_panics

@@ -5,8 +5,8 @@ import json
 import pytest
 
 from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.harness.changes import StoreChange
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
-from minik8s.sweep.observation.changes import StoreChange
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, comparable_fields
 from minik8s.sweep.observation.outcomes import RunOutcome
 from minik8s.sweep.verdict.lasting_mistakes import lasting_mistakes

@@ -2,9 +2,9 @@
 
 from collections.abc import Callable, Iterator
 
+from minik8s.harness.junit import JUnitCase, render_test_suite
 from minik8s.rehearsal.reports.text import RepeatCommand, format_finding
 from minik8s.rehearsal.verdict.findings import RehearsalResult
-from minik8s.sweep.reports.junit import JUnitCase, render_test_suite
 
 
 def render_junit(result: RehearsalResult, command: RepeatCommand, hide: Callable[[str], str]) -> str:

@@ -7,11 +7,11 @@ from pathlib import Path
 import msgspec
 
 from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.harness.pages import numbered_page, write_finding_page
 from minik8s.rehearsal.reports.environment_redaction import hide_environment
 from minik8s.rehearsal.reports.text import RepeatCommand, format_finding
 from minik8s.rehearsal.verdict.findings import RehearsalResult
 from minik8s.rehearsal.verdict.problems import Problem
-from minik8s.sweep.reports.pages import numbered_page, write_finding_page
 from minik8s.testing.cluster_handle import ClusterHandle
 from minik8s.timeline.collect import collect_timeline
 from minik8s.timeline.document import InitialPageFocus, Timeline, encode

@@ -3,13 +3,13 @@
 import shlex
 from collections.abc import Callable, Iterator, Sequence
 
+from minik8s.harness.report_text import format_count, list_with_heading
 from minik8s.rehearsal.observation.cluster_state import ClusterState
 from minik8s.rehearsal.observation.workloads import workloads_of
 from minik8s.rehearsal.setup.nodes import zones_of
 from minik8s.rehearsal.verdict.findings import EventName, RehearsalFinding, RehearsalResult
 from minik8s.rehearsal.verdict.not_modelled import format_names
 from minik8s.rehearsal.verdict.problems import ProblemKind, Remark, RemarkKind
-from minik8s.sweep.reports.text import format_count, list_with_heading
 
 RepeatCommand = Callable[[EventName], Sequence[str]]
 """Returns the command line that tries one event alone."""

@@ -13,15 +13,15 @@ from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.faults import fault_log
 from minik8s.cluster.faults.clock_skip import ClusterClock
 from minik8s.cluster.rewind import END, ROOT
+from minik8s.harness.changes import ChangeLog, watch_store
+from minik8s.harness.cluster_programs import prepare_programs
+from minik8s.harness.cluster_setup import ClusterSetup
+from minik8s.harness.leases import ProgramLeases
+from minik8s.harness.program import ProgramSupervisor
 from minik8s.rehearsal.errors import RehearsalError
 from minik8s.rehearsal.observation.cluster_state import Changes, Document
 from minik8s.rehearsal.runs.idle_wait import wait_until_idle
 from minik8s.rehearsal.runs.object_writer import REQUEST_S
-from minik8s.sweep.observation.changes import ChangeLog, watch_store
-from minik8s.sweep.setup.cluster_programs import prepare_programs
-from minik8s.sweep.setup.leases import ProgramLeases
-from minik8s.sweep.setup.program import ProgramSupervisor
-from minik8s.sweep.setup.scenario import Scenario
 from minik8s.testing.cluster_handle import ClusterHandle
 
 _NOT_RECORDED = (
@@ -99,7 +99,7 @@ class ForkObserver:
 
 @contextmanager
 def observe_fork(
-    fork: ClusterHandle, operator: Scenario, mark: str, cancelled: threading.Event
+    fork: ClusterHandle, operator: ClusterSetup, mark: str, cancelled: threading.Event
 ) -> Iterator[ForkObserver]:
     """Observe a fork during the block, in which the operator's programs run. `mark`: see `kill_at_exit`."""
     with ExitStack() as stack:

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 from time import monotonic, sleep
 
-from minik8s.sweep.observation.cpu_times import cpu_times, is_any_runnable
+from minik8s.harness.cpu_times import cpu_times, is_any_runnable
 
 _POLL_S, _POLL_MAX_S = 0.004, 0.05
 _WORK_SHARE = 0.1

@@ -11,6 +11,8 @@ from minik8s.api.nodes.simulation import DISKS
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.plan import copies
 from minik8s.cluster_copy.copy_plan import CopyNote, CopyPlan
+from minik8s.harness.cluster_setup import ClusterSetup
+from minik8s.harness.preparation import prepare
 from minik8s.install import apply_objects
 from minik8s.install.helm_charts import api_versions_of
 from minik8s.kubectl.connection.discovery import DiscoveredResource
@@ -18,8 +20,6 @@ from minik8s.rehearsal.errors import RehearsalError
 from minik8s.rehearsal.observation.cluster_state import Document
 from minik8s.rehearsal.setup.source import RenderedVersions, SourceVersions
 from minik8s.rehearsal.setup.versions import ServedKinds, TargetOfSource, definitions_of
-from minik8s.sweep.setup.preparation import prepare
-from minik8s.sweep.setup.scenario import Scenario
 from minik8s.testing.cluster import Cluster
 from minik8s.testing.cluster_handle import KubectlError
 from minik8s.testing.fault_injection import Fork
@@ -47,7 +47,7 @@ class BaseCluster(NamedTuple):
 
 @contextmanager
 def base_cluster(
-    rendered: RenderedVersions, nodes: Sequence[Document], operator: Scenario, copy: CopyPlan | None = None
+    rendered: RenderedVersions, nodes: Sequence[Document], operator: ClusterSetup, copy: CopyPlan | None = None
 ) -> Iterator[BaseCluster]:
     """Start the snapshot for the block. Raises RehearsalError, InstallError, CopyError.
 

@@ -6,9 +6,9 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from minik8s.cluster_copy.copy_plan import CopyNote
+from minik8s.harness.finding_ids import id_matches
+from minik8s.harness.skipped_checks import SkippedCheck
 from minik8s.rehearsal.verdict.problems import Problem, ProblemKind, Remark
-from minik8s.sweep.observation.finding_ids import id_matches
-from minik8s.sweep.verdict.results import SkippedCheck
 
 _EVICTING_EVENTS = ("drain", "upgrade-nodes")
 

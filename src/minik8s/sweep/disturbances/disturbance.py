@@ -7,8 +7,8 @@ import msgspec
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.api.fault_injection.request_filter import RequestFilter, RequestSummary
 from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.harness.kopf import PEERING_RESOURCES
 from minik8s.sweep.observation.comparable_objects import NamePatterns, ObjectId, qualified_name, values_in_most_runs
-from minik8s.sweep.observation.kopf import PEERING_RESOURCES
 
 USER = "minik8s:sweep"
 """The users whose certificates the programs under test have begin with this. Then follows the program's number."""

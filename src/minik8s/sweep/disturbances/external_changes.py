@@ -12,6 +12,7 @@ from typing import ClassVar
 
 from msgspec.structs import replace
 
+from minik8s.harness.stack_traces import find_stack_traces
 from minik8s.sweep.disturbances.components import WORKLOADS
 from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget
 from minik8s.sweep.disturbances.field_values import MARK
@@ -34,7 +35,6 @@ from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, is_harmful
 from minik8s.sweep.observation.end_state_problems import custom_resources, status_text
 from minik8s.sweep.observation.outcomes import StateAfterStep
-from minik8s.sweep.observation.stack_traces import find_stack_traces
 from minik8s.why.conditions import overall_readiness
 
 _NOT_REPAIRED = (DifferenceKind.UNREPAIRED, DifferenceKind.ABANDONED)

@@ -9,6 +9,7 @@ from typing import ClassVar
 
 import msgspec
 
+from minik8s.harness.changes import StoreChange
 from minik8s.sweep.disturbances.components import WORKLOADS
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.field_values import MARK
@@ -24,7 +25,6 @@ from minik8s.sweep.disturbances.schema_changes import (
     value_at,
 )
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
-from minik8s.sweep.observation.changes import StoreChange
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference

@@ -3,11 +3,11 @@
 import re
 from collections.abc import Iterable, Iterator, Sequence
 
+from minik8s.harness.failure_words import mentions_error, mentions_refusal
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.comparable_objects import Document, ObjectId, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, is_harmful, is_health_field
-from minik8s.sweep.observation.failure_words import mentions_error, mentions_refusal
 from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.why.conditions import conditions_of, readiness
 

@@ -8,6 +8,7 @@ from typing import ClassVar
 
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.cluster.faults.api_faults import ApiFault
+from minik8s.harness.failures import error_lines
 from minik8s.sweep.disturbances.admission_mutations import (
     enforce_policies,
     label_or_annotation_patch_cel,
@@ -25,7 +26,6 @@ from minik8s.sweep.observation.comparable_objects import Document, ObjectId, obj
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import custom_resources, is_custom_resource, stuck_deletions
-from minik8s.sweep.observation.failures import error_lines
 from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.observation.readiness_claims import (
     dependents,

@@ -11,6 +11,7 @@ from typing import ClassVar, Protocol
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.cluster.faults.api_faults import ApiFault
+from minik8s.harness.changes import StoreChange
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.harm_classification import (
     affects_existence_or_health,
@@ -20,7 +21,6 @@ from minik8s.sweep.disturbances.harm_classification import (
 )
 from minik8s.sweep.disturbances.object_client import ObjectClient
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
-from minik8s.sweep.observation.changes import StoreChange
 from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.differences import Difference, is_harmful
 from minik8s.sweep.observation.outcomes import RunOutcome, StateAfterStep

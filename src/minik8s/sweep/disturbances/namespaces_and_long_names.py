@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from typing import ClassVar
 
+from minik8s.harness.failures import is_refused
 from minik8s.install.sample_references import with_reference_renamed, with_references_moved
 from minik8s.sweep.disturbances.disturbance import Disturbance, is_ignored_resource
 from minik8s.sweep.disturbances.field_values import MARK
@@ -16,7 +17,6 @@ from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.comparable_objects import Document, ObjectId, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
-from minik8s.sweep.observation.failures import is_refused
 from minik8s.sweep.observation.outcomes import StateAfterStep
 
 _NAMESPACE = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": MARK}}

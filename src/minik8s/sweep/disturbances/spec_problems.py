@@ -9,6 +9,8 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.harness.failures import error_lines, is_refused, message_of_json_log_line
+from minik8s.harness.finding_ids import error_signature
 from minik8s.install.sample_references import invented_inputs
 from minik8s.sweep.disturbances.field_values import MARK
 from minik8s.sweep.disturbances.harm_classification import new_failure_status_or_warning, status_failures
@@ -24,8 +26,6 @@ from minik8s.sweep.observation.end_state_problems import (
     removed_version_in,
     status_text,
 )
-from minik8s.sweep.observation.failures import error_lines, is_refused, message_of_json_log_line
-from minik8s.sweep.observation.finding_ids import error_signature
 from minik8s.sweep.observation.outcomes import StateAfterStep
 
 _ALWAYS_A_BUG = re.compile(

@@ -7,9 +7,9 @@ from functools import cached_property
 import msgspec
 
 from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.harness.changes import resource_of
 from minik8s.install.sample_references import has_name_within_value
 from minik8s.sweep.disturbances.disturbance import DisturbanceTarget, writes_as_disturbance_targets
-from minik8s.sweep.observation.changes import resource_of
 from minik8s.sweep.observation.comparable_objects import (
     Document,
     NamePatterns,

@@ -6,13 +6,13 @@ from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
 
+from minik8s.harness.changes import StoreChange
 from minik8s.sweep.disturbances.components import WORKLOADS
 from minik8s.sweep.disturbances.field_values import MARK
 from minik8s.sweep.disturbances.harm_classification import is_derived_object
 from minik8s.sweep.disturbances.invented_values import invented_values_in
 from minik8s.sweep.disturbances.schema_changes import value_at
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
-from minik8s.sweep.observation.changes import StoreChange
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, ObjectId, State, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, is_harmful, is_health_field, is_number_change

@@ -15,6 +15,7 @@ from typing import ClassVar
 
 from msgspec.structs import replace
 
+from minik8s.harness.failures import error_lines, message_of_json_log_line
 from minik8s.install.apply_objects import kubectl_input
 from minik8s.install.sample_references import missing_storage_classes
 from minik8s.install.source_constants import DATA_KEYS
@@ -77,7 +78,6 @@ from minik8s.sweep.observation.comparable_objects import Document, ObjectId, Sta
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, is_harmful
 from minik8s.sweep.observation.end_state_problems import custom_resources
-from minik8s.sweep.observation.failures import error_lines, message_of_json_log_line
 from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.observation.readiness_claims import dependents
 from minik8s.sweep.observation.server_pods import is_task_pod

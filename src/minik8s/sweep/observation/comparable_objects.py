@@ -13,33 +13,14 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from minik8s.sweep.observation.finding_ids import TEMPLATE_HASH
+from minik8s.harness.changes import BASE
+from minik8s.harness.finding_ids import TEMPLATE_HASH
 from minik8s.sweep.observation.ignored_fields import is_ignored_field
-from minik8s.sweep.observation.kopf import PEERINGS
 
 Document = dict[str, Any]
 Fields = Mapping[str, str]
 """The fields of an object by their path, each with its value as JSON."""
 
-BASE = "baseVersion"
-"""The key under which an object that has existed before a run has its version of that time."""
-_IGNORED = (
-    *PEERINGS,
-    "apiregistration.k8s.io/",
-    "compact",
-    "controllerrevisions/",
-    "csinodes/",
-    "endpointslices/",
-    "events/",
-    "ipaddresses/",
-    "leases/",
-    "masterleases/",
-    "minions/",
-    "ranges/",
-    "services/endpoints/",
-    "write_fence",
-)
-"""Objects that describe running components, or are derived from others."""
 _METADATA = ("labels", "annotations", "finalizers", "ownerReferences", "deletionTimestamp")
 _UNORDERED = re.compile(r"(webhooks\[[^\]]*\]\.)?rules")
 """The rules of roles and of webhooks, whose order has no meaning."""
@@ -56,11 +37,6 @@ _CACHED_OBJECTS = 512
 _USUAL = 2 / 3
 """The share of undisturbed runs from which a result is usual. Other results are rare, or different in each run."""
 Value = TypeVar("Value", bound=Hashable)
-
-
-def is_compared_store_key(key: str) -> bool:
-    """Whether changes of the object with this key count."""
-    return not key.startswith(_IGNORED)
 
 
 def _unchanged_key(path: str, key: str) -> str:

@@ -8,9 +8,9 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
+from minik8s.harness.finding_ids import error_signature, id_matches
 from minik8s.sweep.observation.comparable_objects import ObjectId
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
-from minik8s.sweep.observation.finding_ids import error_signature, id_matches
 from minik8s.sweep.observation.ignored_fields import is_incidental_field
 
 REMARKS = (

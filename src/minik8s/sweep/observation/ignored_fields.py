@@ -8,7 +8,7 @@ import re
 from functools import cache, lru_cache
 from typing import Any
 
-from minik8s.sweep.observation import kopf
+from minik8s.harness import kopf
 
 _COUNTERS = ("uid", "resourceVersion", "generation", "observedGeneration", "collisionCount", "restartCount")
 _REVISIONS = ("currentRevision", "updateRevision", "containerID", "imageID")

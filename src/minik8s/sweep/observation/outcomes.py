@@ -14,8 +14,11 @@ import msgspec
 from msgspec.structs import replace
 
 from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.harness.changes import StoreChange
+from minik8s.harness.failures import last_error
+from minik8s.harness.program import ProgramEvent
+from minik8s.harness.stack_traces import StackTrace
 from minik8s.sweep.observation.addresses import lost_addresses, with_exchanged_addresses_as_remarks
-from minik8s.sweep.observation.changes import StoreChange
 from minik8s.sweep.observation.comparable_objects import (
     Document,
     Fields,
@@ -30,23 +33,12 @@ from minik8s.sweep.observation.comparable_objects import (
 )
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, Exemptions, is_harmful, without_status_of_readier_object
-from minik8s.sweep.observation.failures import last_error
-from minik8s.sweep.observation.stack_traces import StackTrace
 from minik8s.sweep.observation.write_loops import find_write_loops
 
 _KEPT_KINDS = frozenset(("Secret", "PersistentVolumeClaim", "PersistentVolume", "Namespace", "Service", "StatefulSet"))
 """Kinds whose objects lose data or addresses if they are deleted and created again."""
 _EXITS = 2
 """A program that ends more often than this in one run does not recover."""
-
-
-class ProgramEvent(NamedTuple):
-    """A program under test was killed, ended by itself, or was started again."""
-
-    at_s: float  # since the epoch
-    type: str  # that of its mark in a timeline. fault: killed by the disturbance; exit: ended by itself; restart
-    text: str
-    error: str = ""  # the last one that the program has printed before an exit
 
 
 class StateAfterStep(NamedTuple):

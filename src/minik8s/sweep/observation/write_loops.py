@@ -8,7 +8,7 @@ from typing import Any
 
 import msgspec
 
-from minik8s.sweep.observation.changes import StoreChange
+from minik8s.harness.changes import StoreChange
 from minik8s.sweep.observation.comparable_objects import (
     Document,
     NamePatterns,

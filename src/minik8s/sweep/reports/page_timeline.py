@@ -5,10 +5,10 @@ from fnmatch import fnmatchcase
 
 from msgspec.structs import replace
 
+from minik8s.harness.program import ProgramEvent
 from minik8s.sweep.disturbances.catalog import describe_cause
 from minik8s.sweep.disturbances.disturbance import KILLS, KINDS, Disturbance
 from minik8s.sweep.observation.comparable_objects import ObjectId
-from minik8s.sweep.observation.outcomes import ProgramEvent
 from minik8s.timeline.document import InitialPageFocus, Timeline, TimelineMarker
 
 PROGRAM = "program"

@@ -10,6 +10,7 @@ import msgspec
 
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.faults import fault_log
+from minik8s.harness.pages import numbered_page, write_finding_page
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.observation.differences import main_difference
 from minik8s.sweep.observation.outcomes import RunOutcome
@@ -19,7 +20,6 @@ from minik8s.sweep.verdict.common_causes import numbered
 from minik8s.sweep.verdict.findings import Finding, requests_around_disturbance, requests_of
 from minik8s.sweep.verdict.results import SweepResult
 from minik8s.testing.fault_injection import FaultInjection
-from minik8s.testing.html_report import write_page
 from minik8s.timeline.collect import collect_timeline
 from minik8s.timeline.document import Timeline, encode
 from minik8s.timeline.faults import cluster_time_ms
@@ -61,16 +61,6 @@ def write_pages(file: Path, result: SweepResult, command: Sequence[str], hide: C
     if written and usual_run.timeline and any(each.disturbance for each in result.findings):
         write(usual_file, _decode_timeline(usual_run), [])
     return written
-
-
-def numbered_page(file: Path, number: int) -> Path:
-    """Return the path for the page of a finding, given that for the first one."""
-    return file if number == 1 else file.with_stem(f"{file.stem}-{number}")
-
-
-def write_finding_page(path: Path, timeline: Timeline, title: str, summary: str) -> None:
-    """Write a page that begins with the text of a finding. Raises OSError."""
-    write_page(path, msgspec.structs.replace(timeline, title=title, summary=summary))
 
 
 def _decode_timeline(outcome: RunOutcome) -> Timeline:

@@ -5,6 +5,8 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import groupby
 
 from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.harness.report_text import format_count, list_with_heading
+from minik8s.harness.skipped_checks import SkippedCheck
 from minik8s.sweep.disturbances.catalog import describe_cause
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.observation.comparable_objects import qualified_name
@@ -12,9 +14,8 @@ from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import REMARKS, Difference, main_difference, root_cause_sort_key
 from minik8s.sweep.verdict.common_causes import group_by_cause, is_missing_permission, numbered
 from minik8s.sweep.verdict.findings import Finding, describe_difference, shorten_line, step_text
-from minik8s.sweep.verdict.results import SkippedCheck, SweepResult
+from minik8s.sweep.verdict.results import SweepResult
 
-_LISTED_MAX = 12
 _ERRORS_MAX = 3
 _AFTER_RETRY_S = 30
 _OF_THE_WHOLE_RUN = (
@@ -141,20 +142,6 @@ def summary_lines(result: SweepResult) -> list[str]:
     return lines + list_with_heading("not tried:", _reason_lines(result.not_tried))
 
 
-def progress_line(tried: int, planned: int, repetitions: int, left_s: float, noun: str = "disturbance") -> str:
-    """Return a line that tells how far a sweep is. `repetitions`: how many runs are left that repeat an effect."""
-    time = f"{max(5, round(left_s / 5) * 5)} s" if left_s < 100 else f"{round(left_s / 60)} min"
-    waiting = (
-        f"; waiting for the program to recover in {format_count(repetitions, 'repetition')}" if repetitions else ""
-    )
-    return f"{tried} of {format_count(planned, noun)} tried{waiting}; about {time} left"
-
-
-def format_count(count: int, noun: str) -> str:
-    """Return a number with a noun in its singular or plural."""
-    return f"{count} {noun}{'' if count == 1 else 's'}"
-
-
 def reproduction_command_line(
     command: Sequence[str], disturbance: Disturbance | None, hide: Callable[[str], str] = str
 ) -> list[str]:
@@ -246,9 +233,3 @@ def _finding_headline(found: Finding) -> str:
 
 def _reason_lines(parts: Sequence[SkippedCheck]) -> list[str]:
     return [f"{each.name}: {each.reason}" for each in parts]
-
-
-def list_with_heading(heading: str, lines: Sequence[str], count: int = _LISTED_MAX) -> list[str]:
-    """Return a heading with the first lines of a list; nothing if that is empty."""
-    more = [f"and {len(lines) - count} more"] if len(lines) > count else []
-    return [heading, *(f"  {line}" for line in (*lines[:count], *more))] if lines else []

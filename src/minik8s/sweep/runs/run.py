@@ -15,19 +15,20 @@ from msgspec.structs import replace
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.cluster.faults.api_faults import ApiFault, inject_api_fault
+from minik8s.harness.changes import ChangedObjects, RequestLogReader, StoreChange, resource_of
+from minik8s.harness.failures import RepeatedFailures, error_lines, is_error_of_own_code, is_passed_to_pod
+from minik8s.harness.program import ProgramSupervisor
+from minik8s.harness.secret_redaction import SharedSecretRedactor
+from minik8s.harness.stack_traces import find_stack_traces
 from minik8s.sweep.disturbances.catalog import INJECTIONS
 from minik8s.sweep.disturbances.disturbance import USER, Disturbance, watches_and_leases_of
 from minik8s.sweep.disturbances.injection import DisturbanceInjection
 from minik8s.sweep.disturbances.object_client import ObjectClient
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
-from minik8s.sweep.observation.changes import ChangedObjects, RequestLogReader, StoreChange, resource_of
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns
 from minik8s.sweep.observation.differences import Difference, is_harmful
-from minik8s.sweep.observation.failures import RepeatedFailures, error_lines, is_error_of_own_code, is_passed_to_pod
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome, StateAfterStep, write_loop_differences
 from minik8s.sweep.observation.pending_retries import PendingRetries
-from minik8s.sweep.observation.secret_redaction import SharedSecretRedactor
-from minik8s.sweep.observation.stack_traces import find_stack_traces
 from minik8s.sweep.runs.settling import (
     ActivitySample,
     ActivityTracker,
@@ -37,7 +38,6 @@ from minik8s.sweep.runs.settling import (
     WaitDecision,
 )
 from minik8s.sweep.runs.wait_goals import BaselineObjectsGoal, WaitGoal
-from minik8s.sweep.setup.program import ProgramSupervisor
 from minik8s.sweep.setup.scenario import Scenario, Step, deletion_step, idle_step
 from minik8s.testing.cluster_handle import KubectlError
 from minik8s.testing.fault_injection import FaultInjection

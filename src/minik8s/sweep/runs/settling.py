@@ -11,7 +11,7 @@ from math import inf
 
 import msgspec
 
-from minik8s.sweep.observation.changes import StoreChange
+from minik8s.harness.changes import StoreChange
 from minik8s.sweep.observation.write_loops import changes_only_times, state_fingerprint
 
 _START_S = 30.0

@@ -16,25 +16,25 @@ from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.cluster.directory.certificates import ADMINISTRATOR, ClusterCertificates
 from minik8s.cluster.processes.supervisor_state import read_state
+from minik8s.harness.changes import ChangedObjects, RequestLogReader, watch_store
+from minik8s.harness.cluster_programs import prepare_programs
+from minik8s.harness.cpu_times import UncontendedTimeMeter
+from minik8s.harness.leases import ProgramLeases
+from minik8s.harness.secret_redaction import SharedSecretRedactor
 from minik8s.install import apply_objects
 from minik8s.sweep.disturbances.disturbance import Disturbance, is_ignored_resource
 from minik8s.sweep.disturbances.invented_values import public_strings
 from minik8s.sweep.disturbances.object_client import ObjectClient
 from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
-from minik8s.sweep.observation.changes import ChangedObjects, RequestLogReader, watch_store
 from minik8s.sweep.observation.comparable_objects import Document
-from minik8s.sweep.observation.cpu_times import UncontendedTimeMeter
 from minik8s.sweep.observation.differences import Exemptions, is_harmful
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
-from minik8s.sweep.observation.secret_redaction import SharedSecretRedactor
 from minik8s.sweep.observation.stuck_workloads import explain_stuck_objects, stuck_objects
 from minik8s.sweep.observation.write_loops import is_ignored_change
 from minik8s.sweep.runs.run import RunEnvironment, ScenarioRun
 from minik8s.sweep.runs.settling import RunTimeouts
 from minik8s.sweep.runs.wait_goals import WaitGoal
-from minik8s.sweep.setup.cluster_programs import prepare_programs
 from minik8s.sweep.setup.clusters import NewCluster
-from minik8s.sweep.setup.leases import ProgramLeases
 from minik8s.sweep.setup.scenario import Scenario
 
 _REQUEST_S = 30.0

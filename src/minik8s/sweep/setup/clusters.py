@@ -7,8 +7,8 @@ from http.client import HTTPException
 
 from minik8s.cluster.clients.store_members import StoreCallError
 from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.harness.preparation import prepare
 from minik8s.install.errors import InstallError
-from minik8s.sweep.setup.preparation import prepare
 from minik8s.sweep.setup.scenario import Scenario
 from minik8s.testing.cluster import Cluster
 from minik8s.testing.fault_injection import FaultInjection, Fork

@@ -13,6 +13,16 @@ from time import monotonic, sleep
 from typing import NamedTuple
 
 from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.harness.cluster_setup import namespace_flags
+from minik8s.harness.failures import error_lines, is_routine_error
+from minik8s.harness.preparation import (
+    StartedOperators,
+    add_node_labels,
+    advertise_devices,
+    install_manifests,
+    label_nodes,
+    started_operators,
+)
 from minik8s.install import apply_objects
 from minik8s.install.errors import InstallError
 from minik8s.install.manifest_lookup import CRD, Document, api_group_of
@@ -25,17 +35,8 @@ from minik8s.install.sample_references import (
 )
 from minik8s.install.samples import GroupKind
 from minik8s.sweep.observation.end_state_problems import is_ready
-from minik8s.sweep.observation.failures import error_lines, is_routine_error
 from minik8s.sweep.setup.clusters import new_cluster
-from minik8s.sweep.setup.preparation import (
-    StartedOperators,
-    add_node_labels,
-    advertise_devices,
-    install_manifests,
-    label_nodes,
-    started_operators,
-)
-from minik8s.sweep.setup.scenario import Scenario, has_created_object, namespace_flags
+from minik8s.sweep.setup.scenario import Scenario, has_created_object
 from minik8s.testing.cluster_handle import ClusterHandle, KubectlError
 
 _POLL_EVERY_S, _SILENT_S, _REACTION_S = 0.1, 2.0, 8.0

@@ -11,6 +11,7 @@ from pathlib import Path
 from time import monotonic
 from typing import NamedTuple
 
+from minik8s.harness.preparation import kubectl_message
 from minik8s.install import apply_objects
 from minik8s.install.errors import InstallError
 from minik8s.install.manifest_lookup import (
@@ -26,7 +27,6 @@ from minik8s.install.sample_repair import filled_samples, least_samples, repaire
 from minik8s.install.samples import Sample
 from minik8s.sweep.setup.further_kinds import harmless_definitions, optional_definitions, with_further_samples
 from minik8s.sweep.setup.operator_trial import OperatorTrial, Reaction, TrialOutcome, operator_trial
-from minik8s.sweep.setup.preparation import kubectl_message
 from minik8s.sweep.setup.scenario import Scenario, has_own_network
 from minik8s.testing.cluster_handle import KubectlError
 

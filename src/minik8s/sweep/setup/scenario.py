@@ -3,13 +3,12 @@
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import count
-from os.path import commonprefix
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.harness.cluster_setup import ClusterSetup, namespace_flags
 from minik8s.install.apply_objects import kubectl_input
-from minik8s.install.installation_plan import InstallationPlan
 from minik8s.install.local_pod import host_network_fallback_reason
 from minik8s.install.manifest_rendering import is_chart, is_kustomization, render
 
@@ -20,45 +19,26 @@ Step = Callable[["FaultInjection"], None]
 
 
 @dataclass(frozen=True)
-class Scenario:
+class _Steps:
+    """The first positional arguments of a scenario."""
+
+    programs: Sequence[Sequence[str]]
+    steps: Sequence[tuple[str, Step]]
+    deletion: Sequence[Step] = ()
+
+
+@dataclass(frozen=True)
+class Scenario(ClusterSetup, _Steps):
     """A scenario: in a cluster with the given CRDs and programs, the steps are made one after the other.
 
     At the end, `deletion` deletes what the steps have created. If it is empty, the requests of the steps tell what.
     """
 
-    programs: Sequence[Sequence[str]]
-    steps: Sequence[tuple[str, Step]]
-    deletion: Sequence[Step] = ()
-    crds: Sequence[Path] = ()
-    given: Sequence[Path] = ()
-    """Manifests that are applied before the programs start."""
-    namespace: str = "default"
-    """The namespace for the objects of these manifests that do not name one."""
-    environment: dict[str, str] = field(default_factory=dict)
-    engine: str = "fake"
-    extra_config: Mapping[str, str] = field(default_factory=dict)
-    """Flags of the clusters' components, as for `minik8s up --extra-config`."""
     on_unexpected: "Callable[[FaultInjection, Any, Any, float], None] | None" = None
     """Is called after each run that may show a finding, before its objects are restored: with the disturbance,
     the `RunOutcome` and the duration of the run."""
-    installation: InstallationPlan | None = None
-    """The operator's own manifests. `programs` are then the commands of its replaced containers, once or repeated."""
-    manifests: Sequence[Path] = ()
-    """The manifests that the steps apply, to check them before the first run."""
-    first_objects: Sequence[dict[str, Any]] = ()
-    """The objects that the first step applies. Without them, only requests and watches are disturbed."""
-    samples: Sequence[dict[str, Any]] = ()
-    """The custom resources of these objects' kinds in the repository, each spec once. The cluster may refuse some."""
     source_constants: Mapping[str, Sequence[str]] = field(default_factory=dict)
     """The values that the repository's source suggests for the fields of these resources."""
-    provided: Sequence[dict[str, Any]] = ()
-    """CustomResourceDefinitions of other projects, which the programs may use if a cluster has them."""
-    previous_release: tuple[Sequence[str], Sequence[str]] | None = None
-    """The words of a program's command, and those that replace them to start its previous release."""
-    report: Callable[[str], None] = lambda line: None
-    """Is called with a line for each part of the manifests that has no effect."""
-    has_all_permissions: bool = False
-    """Whether the installed programs may make any request, whatever their roles allow."""
     repairs: Sequence[str] = ()
     """How the installation differs from the operator's own manifests, for `SweepResult.workarounds`."""
     has_refused_manifests: bool = False
@@ -70,12 +50,6 @@ class Scenario:
         documents = self.installation.documents if self.installation and self.engine == "fake" else ()
         named = {each["metadata"]["name"] for each in documents if each["kind"] == "Node"}
         return next(number for number in count(1) if f"node-{number}" not in named)
-
-    @property
-    def program_username_prefix(self) -> str:
-        """The beginning of the programs' user names. Faults and the log select their requests by it."""
-        users = [each.user for each in self.installation.containers] if self.installation else []
-        return commonprefix(users) or "minik8s:sweep"  # noqa: RUF071 - these are not paths
 
 
 def idle_step(cluster: "FaultInjection") -> None:
@@ -100,14 +74,6 @@ def manifest_steps(steps: Sequence[Path], namespace: str = "default") -> tuple[l
 
     deletion = [step(path, "delete", "--ignore-not-found", "--wait=false") for path in reversed(steps)]
     return [(f"apply {path}", step(path, "apply")) for path in steps], deletion
-
-
-def namespace_flags(namespace: str) -> tuple[str, ...]:
-    """Return the flags of kubectl for a namespace.
-
-    With `default` there are none, as kubectl refuses objects that name another namespace than its flag.
-    """
-    return () if namespace == "default" else ("-n", namespace)
 
 
 def has_created_object(request: LoggedRequest) -> bool:

@@ -6,6 +6,7 @@ Comparisons with them mean nothing if the programs do not work there.
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
+from minik8s.harness.failures import is_refused
 from minik8s.sweep.observation.comparable_objects import Document, qualified_name, values_in_most_runs
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
@@ -16,7 +17,6 @@ from minik8s.sweep.observation.end_state_problems import (
     is_ready,
     status_text,
 )
-from minik8s.sweep.observation.failures import is_refused
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome, write_loop_differences
 from minik8s.sweep.verdict.findings import Finding, describe_difference, last_requests, shorten_line, step_text
 

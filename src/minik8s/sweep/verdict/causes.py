@@ -2,10 +2,10 @@
 
 from collections.abc import Sequence
 
+from minik8s.harness.failures import is_routine_error, message_of_json_log_line
+from minik8s.harness.finding_ids import error_signature
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import main_difference
-from minik8s.sweep.observation.failures import is_routine_error, message_of_json_log_line
-from minik8s.sweep.observation.finding_ids import error_signature
 from minik8s.sweep.observation.outcomes import RunOutcome
 from minik8s.sweep.verdict.findings import Finding, shorten_line
 

@@ -6,11 +6,11 @@ from collections.abc import Callable, Sequence
 import msgspec
 
 from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.harness.failures import is_refused, message_of_json_log_line
 from minik8s.sweep.disturbances.catalog import describe_cause
 from minik8s.sweep.disturbances.disturbance import IDLE_RECREATED, UNANSWERED, Disturbance
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, main_difference
-from minik8s.sweep.observation.failures import is_refused, message_of_json_log_line
 from minik8s.sweep.observation.outcomes import RunOutcome
 
 _BEFORE, _AFTER = 3, 6

@@ -1,18 +1,11 @@
 """The result of a sweep: its findings, and what has become of each planned disturbance. Pure."""
 
 from dataclasses import dataclass, field
-from typing import NamedTuple
 
+from minik8s.harness.skipped_checks import SkippedCheck
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.observation.outcomes import RunOutcome
 from minik8s.sweep.verdict.findings import Finding
-
-
-class SkippedCheck(NamedTuple):
-    """A part of a sweep that has no result, with the reason."""
-
-    name: str  # the ID of the disturbance, or what else could not be tried
-    reason: str
 
 
 @dataclass
@@ -70,8 +63,3 @@ class SweepResult:
     def is_complete(self) -> bool:
         """Whether the sweep has tried everything that it had planned, as far as its budget allowed."""
         return not (self.has_ended_early or self.not_tried)
-
-
-def describe_error(error: BaseException) -> str:
-    """Return an error as the reason why something was not tried."""
-    return f"{type(error).__name__}: {error}" if str(error) else type(error).__name__

@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from minik8s.harness.finding_ids import error_signature
 from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget
 from minik8s.sweep.disturbances.field_updates import fields_to_update, specs_for_fields
 from minik8s.sweep.disturbances.schema_changes import (
@@ -30,7 +31,6 @@ from minik8s.sweep.disturbances.update_differences import is_stuck_rollout
 from minik8s.sweep.disturbances.updated_specs import CREATED, FIELD_UPDATED, SPEC_KINDS, UPDATED
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, is_harmful, root_cause_sort_key
-from minik8s.sweep.observation.finding_ids import error_signature
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
 from minik8s.sweep.verdict.reproduction import effect_key
 

@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.sweep.observation.failures import RepeatedFailures, error_lines, message_of_json_log_line
+from minik8s.harness.failures import RepeatedFailures, error_lines, message_of_json_log_line
 
 
 def after(*attempts: tuple[float, int]) -> list[int]:

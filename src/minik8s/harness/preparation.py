@@ -1,4 +1,4 @@
-"""Brings a new cluster into the base state of a scenario, and checks the scenario's manifests in it.
+"""Brings a new cluster into the base state of a setup, and checks the setup's manifests in it.
 
 An installed operator is started once. What it sets up for itself, such as its certificate, is then part of the base
 state, and a program that cannot start ends the sweep before the first run.
@@ -15,6 +15,11 @@ from pathlib import Path
 from time import monotonic, sleep
 
 from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.harness.changes import ChangedObjects, RequestLogReader, watch_store
+from minik8s.harness.cluster_setup import ClusterSetup, namespace_flags
+from minik8s.harness.cpu_times import cpu_times, pids_with_descendants
+from minik8s.harness.leases import ProgramLeases
+from minik8s.harness.program import READY_S
 from minik8s.install import apply_objects
 from minik8s.install.errors import InstallError
 from minik8s.install.foreign_kinds import foreign_definitions, foreign_resources
@@ -24,11 +29,6 @@ from minik8s.install.manifest_rendering import render
 from minik8s.install.operator_runner import RunningOperator, log_path_of, run_operators
 from minik8s.install.sample_references import selected_node_labels
 from minik8s.install.stand_ins import all_permissions_binding, has_schema, missing_definitions
-from minik8s.sweep.observation.changes import ChangedObjects, RequestLogReader, watch_store
-from minik8s.sweep.observation.cpu_times import cpu_times, pids_with_descendants
-from minik8s.sweep.setup.leases import ProgramLeases
-from minik8s.sweep.setup.program import READY_S
-from minik8s.sweep.setup.scenario import Scenario, namespace_flags
 from minik8s.testing.cluster_handle import ClusterHandle, KubectlError
 from minik8s.testing.exit_guard import VARIABLE, kill_at_exit
 from minik8s.timeline.secret_collection import build_cluster_secret_redactor
@@ -74,38 +74,38 @@ class StartedOperators:
         return has_used
 
 
-def prepare(cluster: ClusterHandle, scenario: Scenario) -> None:
-    """Apply what a scenario needs before its programs start. Raises InstallError, KubectlError."""
-    install_manifests(cluster, scenario)
-    installed = scenario.installation.documents if scenario.installation else ()
-    given = [each for path in scenario.given for each in render(path, namespace=scenario.namespace)]
-    advertise_devices(cluster, scenario, [*installed, *given, *scenario.first_objects, *scenario.samples])
-    label_nodes(cluster, scenario, scenario.first_objects)
-    if scenario.installation and scenario.installation.containers:
-        with started_operators(cluster, scenario, scenario.installation):
-            _check_manifests(cluster, scenario, is_running=True)
+def prepare(cluster: ClusterHandle, setup: ClusterSetup) -> None:
+    """Apply what a setup needs before its programs start. Raises InstallError, KubectlError."""
+    install_manifests(cluster, setup)
+    installed = setup.installation.documents if setup.installation else ()
+    given = [each for path in setup.given for each in render(path, namespace=setup.namespace)]
+    advertise_devices(cluster, setup, [*installed, *given, *setup.first_objects, *setup.samples])
+    label_nodes(cluster, setup, setup.first_objects)
+    if setup.installation and setup.installation.containers:
+        with started_operators(cluster, setup, setup.installation):
+            _check_manifests(cluster, setup, is_running=True)
     else:
-        _check_manifests(cluster, scenario, is_running=False)
+        _check_manifests(cluster, setup, is_running=False)
 
 
-def install_manifests(cluster: ClusterHandle, scenario: Scenario) -> None:
+def install_manifests(cluster: ClusterHandle, setup: ClusterSetup) -> None:
     """Apply the definitions, the installation and the given manifests. Raises InstallError, KubectlError."""
-    if scenario.provided:
-        apply_objects.apply(cluster, scenario.provided, scenario.namespace)
-    for path in scenario.crds:
+    if setup.provided:
+        apply_objects.apply(cluster, setup.provided, setup.namespace)
+    for path in setup.crds:
         cluster.install_crds(path)
-    if installation := scenario.installation:
-        if scenario.has_all_permissions:
+    if installation := setup.installation:
+        if setup.has_all_permissions:
             users = sorted({each.user for each in installation.containers})
-            apply_objects.apply(cluster, [*map(all_permissions_binding, users)], scenario.namespace)
-        apply_objects.install(cluster, installation, scenario.report, lambda: _apply_given_manifests(cluster, scenario))
+            apply_objects.apply(cluster, [*map(all_permissions_binding, users)], setup.namespace)
+        apply_objects.install(cluster, installation, setup.report, lambda: _apply_given_manifests(cluster, setup))
     else:
-        _apply_given_manifests(cluster, scenario)
+        _apply_given_manifests(cluster, setup)
 
 
 @contextmanager
 def started_operators(
-    cluster: ClusterHandle, scenario: Scenario, installation: InstallationPlan
+    cluster: ClusterHandle, setup: ClusterSetup, installation: InstallationPlan
 ) -> Iterator[StartedOperators]:
     """Run the installed programs for the block, which begins when they are idle. Raises InstallError.
 
@@ -113,14 +113,14 @@ def started_operators(
     """
 
     def report(text: str) -> None:  # It quotes the program's log.
-        scenario.report(build_cluster_secret_redactor(cluster.record, cluster.directory).redact_text(text))
+        setup.report(build_cluster_secret_redactor(cluster.record, cluster.directory).redact_text(text))
 
     stand_ins: dict[str, Document] = {}
     with watch_store(cluster.record, cluster.directory) as watch, kill_at_exit() as mark, ExitStack() as running:
         leases = ProgramLeases(watch, apply_objects.admin_client(cluster))
-        requests = RequestLogReader(cluster.record, cluster.directory, scenario.program_username_prefix)
+        requests = RequestLogReader(cluster.record, cluster.directory, setup.program_username_prefix)
         while True:
-            failure, variables = None, scenario.environment | {VARIABLE: mark}
+            failure, variables = None, setup.environment | {VARIABLE: mark}
             try:
                 operators = running.enter_context(
                     run_operators(cluster, installation, variables, report, needs_probes=False)
@@ -140,7 +140,7 @@ def started_operators(
             running.close()
             leases.delete()
             requests.new_requests()
-            apply_objects.apply(cluster, [*new.values()], scenario.namespace)
+            apply_objects.apply(cluster, [*new.values()], setup.namespace)
             stand_ins |= new
             what = "a CRD" if any(map(has_schema, new.values())) else "a CRD without a schema"
             report(f"the program needs kinds that its manifests lack, so they get {what}: {', '.join(new)}")
@@ -159,24 +159,24 @@ def requested_devices(documents: Sequence[Document]) -> set[str]:
     return named | ({"nvidia.com/gpu"} if re.search(r'(?i)gpu[^"]*":', text) else set())
 
 
-def advertise_devices(cluster: ClusterHandle, scenario: Scenario, documents: Sequence[Document]) -> None:
+def advertise_devices(cluster: ClusterHandle, setup: ClusterSetup, documents: Sequence[Document]) -> None:
     """Let simulated nodes offer the devices that some objects may make pods request."""
-    if scenario.engine == "fake" and (names := requested_devices(documents)):
+    if setup.engine == "fake" and (names := requested_devices(documents)):
         api, amounts = apply_objects.admin_client(cluster), dict.fromkeys(names, _DEVICES)
         for node in api.get("/api/v1/nodes", apply_objects.REQUEST_S)["items"]:
             changes = {"status": {"capacity": amounts, "allocatable": amounts}}
             api.patch(f"/api/v1/nodes/{node['metadata']['name']}/status", changes, apply_objects.REQUEST_S)
 
 
-def label_nodes(cluster: ClusterHandle, scenario: Scenario, objects: Sequence[Document]) -> None:
+def label_nodes(cluster: ClusterHandle, setup: ClusterSetup, objects: Sequence[Document]) -> None:
     """Give simulated nodes the labels that the `nodeSelector` fields of some resources ask for, unless they differ."""
-    add_node_labels(cluster, scenario, selected_node_labels(objects))
+    add_node_labels(cluster, setup, selected_node_labels(objects))
 
 
-def add_node_labels(cluster: ClusterHandle, scenario: Scenario, labels: Mapping[str, str]) -> dict[str, str]:
+def add_node_labels(cluster: ClusterHandle, setup: ClusterSetup, labels: Mapping[str, str]) -> dict[str, str]:
     """Give simulated nodes those of some labels whose keys they lack, and return these."""
     added: dict[str, str] = {}
-    if scenario.engine == "fake" and labels:
+    if setup.engine == "fake" and labels:
         api = apply_objects.admin_client(cluster)
         for node in api.get("/api/v1/nodes", apply_objects.REQUEST_S)["items"]:
             if new := {key: value for key, value in labels.items() if key not in node["metadata"]["labels"]}:
@@ -203,23 +203,19 @@ def _log_lines(cluster: ClusterHandle, installation: InstallationPlan) -> Iterat
             yield from log
 
 
-def _apply_given_manifests(cluster: ClusterHandle, scenario: Scenario) -> None:
-    for path in scenario.given:
-        documents = render(path, namespace=scenario.namespace)
-        apply_objects.apply(cluster, [each for each in documents if each["kind"] == CRD], scenario.namespace)
+def _apply_given_manifests(cluster: ClusterHandle, setup: ClusterSetup) -> None:
+    for path in setup.given:
+        documents = render(path, namespace=setup.namespace)
+        apply_objects.apply(cluster, [each for each in documents if each["kind"] == CRD], setup.namespace)
         if others := [each for each in documents if each["kind"] != CRD]:
             try:
                 cluster.kubectl(
-                    "apply", *namespace_flags(scenario.namespace), "-f", "-", stdin=apply_objects.kubectl_input(others)
+                    "apply", *namespace_flags(setup.namespace), "-f", "-", stdin=apply_objects.kubectl_input(others)
                 )
             except KubectlError as error:
                 raise InstallError(f"cannot apply {path}: {kubectl_message(error, path)}") from error
-        if (
-            scenario.engine == "fake"
-            and not scenario.installation
-            and (skipped := plan_installation(documents, []).unserved)
-        ):
-            scenario.report(
+        if setup.engine == "fake" and not setup.installation and (skipped := plan_installation(documents, []).unserved):
+            setup.report(
                 f"simulated pods serve no webhooks, so those of the Service {', '.join(skipped)} are skipped. "
                 f"To let the program serve them, use --install {path} instead of --given"
             )
@@ -255,14 +251,14 @@ def _wait_until_idle(started: StartedOperators) -> None:
         raise started.operators[0].error_with_log_tail(f"has made no API request within {READY_S:g} s")
 
 
-def _check_manifests(cluster: ClusterHandle, scenario: Scenario, *, is_running: bool) -> None:
+def _check_manifests(cluster: ClusterHandle, setup: ClusterSetup, *, is_running: bool) -> None:
     """Raise InstallError if the cluster refuses a manifest of the steps in a dry run."""
     has_definitions = False
-    for path in scenario.manifests:
-        documents = render(path, namespace=scenario.namespace)
+    for path in setup.manifests:
+        documents = render(path, namespace=setup.namespace)
         has_definitions = has_definitions or any(each["kind"] == CRD for each in documents)
         try:
-            line = ("apply", "--dry-run=server", *namespace_flags(scenario.namespace), "-f", "-")
+            line = ("apply", "--dry-run=server", *namespace_flags(setup.namespace), "-f", "-")
             cluster.kubectl(*line, stdin=apply_objects.kubectl_input(documents))
         except KubectlError as error:
             if _INVALID.search(str(error)) or (is_running and not has_definitions and _UNKNOWN.search(str(error))):

@@ -10,18 +10,18 @@ from unittest.mock import Mock
 import pytest
 
 from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.harness import preparation
+from minik8s.harness.cluster_programs import prepare_programs
+from minik8s.harness.preparation import prepare
+from minik8s.harness.secret_redaction import SharedSecretRedactor
 from minik8s.install import project
 from minik8s.install.errors import InstallError
 from minik8s.install.sandbox import why_no_sandbox
 from minik8s.sweep import known_findings
 from minik8s.sweep.disturbances.catalog import parse_disturbance
-from minik8s.sweep.observation.secret_redaction import SharedSecretRedactor
 from minik8s.sweep.runs.settling import RunTimeouts
 from minik8s.sweep.runs.sweep_cluster import SweepCluster
-from minik8s.sweep.setup import preparation
-from minik8s.sweep.setup.cluster_programs import prepare_programs
 from minik8s.sweep.setup.clusters import cluster_factory
-from minik8s.sweep.setup.preparation import prepare
 from minik8s.sweep.setup.scenario import Scenario, manifest_steps
 from minik8s.testing.exit_guard import kill_at_exit
 from tests.install import greeter

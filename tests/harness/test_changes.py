@@ -1,6 +1,6 @@
 """Changes of objects, as the store records them."""
 
-from minik8s.sweep.observation.changes import ChangedObjects, ChangeLog, StoreChange, resource_of
+from minik8s.harness.changes import ChangedObjects, ChangeLog, StoreChange, resource_of
 
 
 def test_resource_is_derived_from_the_store_key_of_an_object() -> None:

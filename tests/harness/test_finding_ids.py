@@ -2,8 +2,8 @@
 
 import pytest
 
-from minik8s.sweep.observation.failures import last_error
-from minik8s.sweep.observation.finding_ids import error_signature
+from minik8s.harness.failures import last_error
+from minik8s.harness.finding_ids import error_signature
 
 
 @pytest.mark.parametrize(

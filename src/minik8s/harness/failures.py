@@ -8,8 +8,8 @@ from itertools import chain
 from typing import Generic, TypeVar
 
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.sweep.observation.failure_words import mentions_error
-from minik8s.sweep.observation.kopf import announced_retry_s
+from minik8s.harness.failure_words import mentions_error
+from minik8s.harness.kopf import announced_retry_s
 
 T = TypeVar("T")
 _ERROR_LEVEL = re.compile(

@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.sweep.observation.failure_words import mentions_error, mentions_refusal
+from minik8s.harness.failure_words import mentions_error, mentions_refusal
 
 
 @pytest.mark.parametrize(

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.harness.secret_redaction import SharedSecretRedactor
 from minik8s.sweep.disturbances.invented_values import invented_name, public_strings
-from minik8s.sweep.observation.secret_redaction import SharedSecretRedactor
 
 CHAT = {"apiVersion": "install.chatter.example/v1", "kind": "Chatroom", "metadata": {"name": "team-chat"}}
 ARGUMENTS = [

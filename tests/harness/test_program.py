@@ -7,9 +7,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from minik8s.sweep.observation.changes import ChangeLog, StoreChange
-from minik8s.sweep.setup.leases import ProgramLeases
-from minik8s.sweep.setup.program import ProgramSupervisor, ProgramUnderTest, cpu_utilization
+from minik8s.harness.changes import ChangeLog, StoreChange
+from minik8s.harness.leases import ProgramLeases
+from minik8s.harness.program import ProgramSupervisor, ProgramUnderTest, cpu_utilization
 from tests.waiting import wait_until
 
 

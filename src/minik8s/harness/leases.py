@@ -10,8 +10,8 @@ from contextlib import suppress
 from http.client import HTTPException
 
 from minik8s.cluster.clients.api import ApiClient
-from minik8s.sweep.observation.changes import LEADER_ANNOTATION, ChangeLog, StoreChange, resource_of
-from minik8s.sweep.observation.kopf import PEERINGS
+from minik8s.harness.changes import LEADER_ANNOTATION, ChangeLog, StoreChange, resource_of
+from minik8s.harness.kopf import PEERINGS
 
 _REQUEST_S = 30.0
 

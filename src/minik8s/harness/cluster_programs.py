@@ -1,49 +1,49 @@
-"""Prepares the programs of a scenario for one cluster: their credentials, variables, ports and pods."""
+"""Prepares the programs of a setup for one cluster: their credentials, variables, ports and pods."""
 
 import os
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 
 from minik8s.cluster.directory.certificates import ClusterCertificates
+from minik8s.harness.cluster_setup import ClusterSetup
+from minik8s.harness.leases import ProgramLeases
+from minik8s.harness.program import ProgramSupervisor, ProgramUnderTest
 from minik8s.install.local_pod import LocalPodEnvironment
 from minik8s.install.operator_runner import fill_placeholders
 from minik8s.kubectl.connection import kubeconfig
-from minik8s.sweep.setup.leases import ProgramLeases
-from minik8s.sweep.setup.program import ProgramSupervisor, ProgramUnderTest
-from minik8s.sweep.setup.scenario import Scenario
 from minik8s.testing.cluster_handle import ClusterHandle
 from minik8s.testing.exit_guard import VARIABLE
 
 
 @contextmanager
 def prepare_programs(
-    cluster: ClusterHandle, scenario: Scenario, leases: ProgramLeases, mark: str
+    cluster: ClusterHandle, setup: ClusterSetup, leases: ProgramLeases, mark: str
 ) -> Iterator[ProgramSupervisor]:
     """Yield the programs, which are not started yet, and stop them at the end. `mark`: see `kill_at_exit`."""
     directory = cluster.directory / "sweep"  # The files in `logs` are searched for crashes of components.
     (directory / "tmp").mkdir(parents=True)  # Killed programs leave their files here, which end with the cluster.
     certificates = ClusterCertificates(cluster.record, cluster.directory / "pki")
-    containers = scenario.installation.containers if scenario.installation else ()
+    containers = setup.installation.containers if setup.installation else ()
     with ExitStack() as stack:
         programs = []
-        for number, command in enumerate(scenario.programs):
+        for number, command in enumerate(setup.programs):
             pod = None
-            if scenario.installation and containers:
+            if setup.installation and containers:
                 container = containers[number % len(containers)]
-                pod = stack.enter_context(LocalPodEnvironment(cluster, scenario.installation, container, number))
-                line, user, environment = pod.command, container.user, pod.environment | scenario.environment
+                pod = stack.enter_context(LocalPodEnvironment(cluster, setup.installation, container, number))
+                line, user, environment = pod.command, container.user, pod.environment | setup.environment
             else:
                 line, user, path = (
                     [*command],
-                    f"{scenario.program_username_prefix}:{number}",
+                    f"{setup.program_username_prefix}:{number}",
                     directory / f"kubeconfig-{number}",
                 )
                 kubeconfig.add_entries(
                     path, kubeconfig.admin_kubeconfig("sweep", cluster.url, certificates.named_admin_identity(user))
                 )
                 own = {"KUBECONFIG": str(path), "TMPDIR": str(directory / "tmp")}
-                environment = os.environ | scenario.environment | own
-            previous = replace_command_arguments(line, *scenario.previous_release) if scenario.previous_release else []
+                environment = os.environ | setup.environment | own
+            previous = replace_command_arguments(line, *setup.previous_release) if setup.previous_release else []
             line, previous = (
                 [fill_placeholders(word, environment["KUBECONFIG"]) for word in each] for each in (line, previous)
             )

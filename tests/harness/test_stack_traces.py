@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from minik8s.sweep.observation.stack_traces import find_stack_traces
+from minik8s.harness.stack_traces import find_stack_traces
 
 NIL = "runtime error: invalid memory address or nil pointer dereference"
 GO_STACK = """goroutine 7 [running]:

@@ -10,12 +10,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from math import inf
 from pathlib import Path
 from time import monotonic, time
+from typing import NamedTuple
 
+from minik8s.harness.cpu_times import CpuTimes, cpu_times, is_any_waiting_for_disk, pids_with_descendants
+from minik8s.harness.failures import last_error
+from minik8s.harness.leases import ProgramLeases
 from minik8s.install.local_pod import LocalPodEnvironment
-from minik8s.sweep.observation.cpu_times import CpuTimes, cpu_times, is_any_waiting_for_disk, pids_with_descendants
-from minik8s.sweep.observation.failures import last_error
-from minik8s.sweep.observation.outcomes import ProgramEvent
-from minik8s.sweep.setup.leases import ProgramLeases
 
 READY_S = 60.0
 """How long an installed operator is waited for after its start."""
@@ -28,6 +28,15 @@ _BUSY = 0.4
 """Programs that use more of a CPU during `_CPU_SAMPLES` calls of `ProgramSupervisor.is_busy` are busy."""
 _LOST_LEASE = re.compile(r"leader ?election lost|lost (the )?lease|leadership lost|lost leadership", re.IGNORECASE)
 _LOST_LEASES_MAX = 2
+
+
+class ProgramEvent(NamedTuple):
+    """A program under test was killed, ended by itself, or was started again."""
+
+    at_s: float  # since the epoch
+    type: str  # that of its mark in a timeline. fault: killed by the disturbance; exit: ended by itself; restart
+    text: str
+    error: str = ""  # the last one that the program has printed before an exit
 
 
 class ProgramUnderTest:

@@ -21,8 +21,28 @@ from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.processes.component_locks import audit_log_path
 from minik8s.cluster.rewind import END, ROOT
-from minik8s.sweep.observation.comparable_objects import BASE, Document, is_compared_store_key
+from minik8s.harness.kopf import PEERINGS
+from minik8s.install.manifest_lookup import Document
 
+BASE = "baseVersion"
+"""The key under which an object that has existed before a run has its version of that time."""
+_IGNORED = (
+    *PEERINGS,
+    "apiregistration.k8s.io/",
+    "compact",
+    "controllerrevisions/",
+    "csinodes/",
+    "endpointslices/",
+    "events/",
+    "ipaddresses/",
+    "leases/",
+    "masterleases/",
+    "minions/",
+    "ranges/",
+    "services/endpoints/",
+    "write_fence",
+)
+"""Objects that describe running components, or are derived from others."""
 LEADER_ANNOTATION = "control-plane.alpha.kubernetes.io/leader"
 _LOCK_KEYS = ("configmaps/", "services/endpoints/")
 _DELETED = 1
@@ -45,6 +65,11 @@ class StoreChange(msgspec.Struct, frozen=True):
 
 _STORED_AS = {"minions": "nodes", "services/endpoints": "endpoints"}
 """The keys of resources that the store keeps under another name."""
+
+
+def is_compared_store_key(key: str) -> bool:
+    """Whether changes of the object with this key count."""
+    return not key.startswith(_IGNORED)
 
 
 def resource_of(key: str) -> str:
