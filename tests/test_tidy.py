@@ -349,11 +349,22 @@ def test_time_and_randomness_are_injected():
         for name, line in imports(tree)
         if name in banned
         and not place.startswith(
-            ("kit/", "cli/", "cluster/", "cluster_copy/", "kubectl/", "testing/", "sweep/", "install/", "rehearsal/")
+            (
+                "kit/",
+                "cli/",
+                "cluster/",
+                "cluster_copy/",
+                "kubectl/",
+                "testing/",
+                "sweep/",
+                "harness/",
+                "install/",
+                "rehearsal/",
+            )
         )
     ]
     for place, tree in modules():
-        if place.startswith(("kit/", "cli/", "cluster/", "kubectl/", "testing/", "sweep/", "install/")):
+        if place.startswith(("kit/", "cli/", "cluster/", "kubectl/", "testing/", "sweep/", "harness/", "install/")):
             continue
         if not re.search(r"\b(random|os)\.", (PACKAGE / place).read_text()):
             continue

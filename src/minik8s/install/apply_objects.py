@@ -10,7 +10,7 @@ from typing import Protocol
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
-from minik8s.install.cert_manager import with_certificates
+from minik8s.install.cert_manager import with_issued_certificates
 from minik8s.install.certificate_issuing import issue_certificate
 from minik8s.install.errors import InstallError
 from minik8s.install.installation_plan import InstallationPlan
@@ -148,7 +148,7 @@ def _prepare_documents(cluster: TargetCluster, installation: InstallationPlan) -
     """Return the objects with certificates, and with as many pods of the replaced containers as this cluster needs."""
     issue = partial(issue_certificate, cluster.directory / FOLDER / "pki")
     try:
-        documents = with_certificates(installation.documents, installation.namespace, issue)
+        documents = with_issued_certificates(installation.documents, installation.namespace, issue)
     except (KeyError, TypeError, ValueError) as error:
         raise InstallError(f"a field of a Certificate is missing or wrong: {error}") from error
     # A simulated pod stands for the program, which may look for its own pod. A real one would run the image beside it.

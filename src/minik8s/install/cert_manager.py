@@ -29,7 +29,7 @@ _OPENSHIFT_INJECTION = "service.beta.openshift.io/inject-cabundle"
 _ALLOWS_INJECTION = f"{_GROUP}/allow-direct-injection"
 
 
-def with_certificates(documents: Sequence[Document], namespace: str, issue: Issue) -> list[Document]:
+def with_issued_certificates(documents: Sequence[Document], namespace: str, issue: Issue) -> list[Document]:
     """Return the objects with a Secret in place of each Certificate, without issuers, and with the CA injected.
 
     `namespace` is for objects that name none. Raises InstallError if a webhook names a Certificate that is missing.
