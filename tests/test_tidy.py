@@ -142,7 +142,7 @@ ORDER = {
     """,
     "store/raft": """
         errors cluster_configuration config leader_silence election frames snapshots journal messages pysyncobj_loader
-        peers replication_pacing unanswered_heartbeats core * node
+        pysyncobj_seam life peers replication_pacing unanswered_heartbeats core * node
     """,
     "sweep": """
         observation setup disturbances runs verdict reports
@@ -339,6 +339,11 @@ def test_only_the_adapters_import_grpc():
 def test_only_raft_imports_pysyncobj():
     seen = {place for place, tree in modules() for name, _ in imports(tree) if name.split(".")[0] == "pysyncobj"}
     assert all(place.startswith("store/raft/") for place in seen), seen
+
+
+def test_one_module_uses_the_private_names_of_pysyncobj():
+    users = [path.name for path in (PACKAGE / "store").rglob("*.py") if "_SyncObj__" in path.read_text()]
+    assert users == ["pysyncobj_seam.py"], "give the operation a name in pysyncobj_seam.py"
 
 
 def test_time_and_randomness_are_injected():

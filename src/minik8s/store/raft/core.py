@@ -2,8 +2,7 @@
 
 The node calls `tick` when a deadline is due or something changed, `step` for a message of a peer, and `append` to
 propose an entry as leader. The core calls `send` to send a message, and `apply` for a committed entry. It does no I/O
-and never waits. Only this module and `peers` use private names of PySyncObj. Each override says what goes wrong without
-it; S1 to S11 are the bugs listed in DESIGN.md.
+and never waits. It reaches the library through `pysyncobj_seam`. S1 to S11 are the bugs listed in DESIGN.md.
 """
 
 from collections.abc import Callable
@@ -29,13 +28,12 @@ from minik8s.store.raft.messages import (
     VoteGranted,
 )
 from minik8s.store.raft.peers import FollowerProgress, PeerTrackingMixin
-from minik8s.store.raft.pysyncobj_loader import PySyncObjNode, load_syncobj_class
+from minik8s.store.raft.pysyncobj_loader import load_syncobj_class
 from minik8s.store.raft.replication_pacing import ReplicationPacing
 from minik8s.store.raft.unanswered_heartbeats import UnansweredHeartbeats
 
 log = get_logger(__name__)
 
-_FOLLOWER = 0
 _BATCHES_AT_ONCE = 8
 _ENTRIES_BETWEEN_LOOKS = 16
 
@@ -69,13 +67,13 @@ class RaftCore(PeerTrackingMixin):
         self._unanswered = UnansweredHeartbeats(config)
         super().__init__(config, journal, clock)
         if self._is_only_voter():
-            self._SyncObj__raftElectionDeadline = float("-inf")
+            self._set_election_due_s(float("-inf"))
 
     def next_wake_s(self) -> float:
         """The time when `tick` is due if nothing else happens."""
         if not self.is_leader():
-            return self._SyncObj__raftElectionDeadline
-        heartbeat_s = self._SyncObj__newAppendEntriesTime
+            return self._election_due_s()
+        heartbeat_s = self._heartbeat_due_s()
         return min(heartbeat_s, self._pacing.next_round_s) if self._has_deferred else heartbeat_s
 
     # Events.
@@ -91,18 +89,18 @@ class RaftCore(PeerTrackingMixin):
         if self._is_disk_behind() and self.is_leader():
             self._step_down_for_disk()
         if self.is_leader():
-            is_due = now_s >= self._SyncObj__newAppendEntriesTime or self._may_commit()
-        elif is_due := now_s >= self._SyncObj__raftElectionDeadline:
-            if self.elections.should_wait_after_own_pause(now_s - self._SyncObj__raftElectionDeadline):
-                self._SyncObj__raftElectionDeadline = now_s + self.config.heartbeat_s / 2
+            is_due = now_s >= self._heartbeat_due_s() or self._may_commit()
+        elif is_due := now_s >= self._election_due_s():
+            if self.elections.should_wait_after_own_pause(now_s - self._election_due_s()):
+                self._set_election_due_s(now_s + self.config.heartbeat_s / 2)
             else:
                 self._start_pre_vote()
         # PySyncObj's tick is expensive, and most turns have nothing for it to decide.
         if is_due:
             self._tick_pysyncobj()
-        elif self._SyncObj__raftLastApplied < self._SyncObj__raftCommitIndex:
-            self._commit_floor = self._SyncObj__raftCommitIndex
-            self._SyncObj__applyLogEntries()
+        elif self.applied_index() < self.commit_index():
+            self._commit_floor = self.commit_index()
+            self._commit_and_apply()
         if self._leaving and not self.is_leader():
             self._forget_removed_members()
 
@@ -128,7 +126,9 @@ class RaftCore(PeerTrackingMixin):
 
     def on_snapshot_installed(self, index: int) -> None:
         """Continue after a snapshot that ends with the entry at `index` has replaced log and state."""
-        self._SyncObj__raftCommitIndex = self._SyncObj__raftLastApplied = self._commit_floor = index
+        self._commit_floor = index
+        self._set_commit_index(index)
+        self._set_applied_index(index)
         self._apply_configuration()
 
     def acknowledge(self, peer: str, index: int) -> None:
@@ -141,22 +141,22 @@ class RaftCore(PeerTrackingMixin):
 
     def on_connected(self, peer: str) -> None:
         could_win = self._can_win_election()
-        self._SyncObj__onNodeConnected(self._pysyncobj_node(peer))
+        self._connect_node(self._pysyncobj_node(peer))
         self._update_followers()
         if self.is_leader():
-            self._SyncObj__newAppendEntriesTime = float("-inf")
+            self._set_heartbeat_due_s(float("-inf"))
             self._reset_progress(peer)
         elif not self.elections.is_leader_fresh and self._can_win_election() and not could_win:
             self._reset_election_deadline()
 
     def on_disconnected(self, peer: str) -> None:
-        self._SyncObj__onNodeDisconnected(self._pysyncobj_node(peer))
+        self._disconnect_node(self._pysyncobj_node(peer))
         self._update_followers()
         if self.leader() == peer:
             # If a leader is killed, its kernel resets its connections: start an election without waiting for the
             # timeout. If only the connection is broken, PreVote prevents an election.
             self.elections.on_leader_lost()
-            self._SyncObj__raftLeader = None
+            self._forget_leader()
             self._reset_election_deadline()
 
     def step(self, peer: str, message: Message) -> None:
@@ -194,20 +194,20 @@ class RaftCore(PeerTrackingMixin):
                     self._start_pre_vote()
             case LeadershipConfirmed(term, number) if term == self.term() and self.is_leader():
                 self._unanswered.on_response(peer, -number)
-                if (node := self._pysyncobj_node(peer)) in self._SyncObj__lastResponseTime:
-                    self._SyncObj__lastResponseTime[node] = self._clock.monotonic_s()
+                if (node := self._pysyncobj_node(peer)) in self._response_times_s:
+                    self._response_times_s[node] = self._clock.monotonic_s()
 
     # Elections.
 
     def _reset_election_deadline(self) -> None:
-        self._SyncObj__raftElectionDeadline = self._clock.monotonic_s() + self.elections.timeout_s()
+        self._set_election_due_s(self._clock.monotonic_s() + self.elections.timeout_s())
 
     def _start_pre_vote(self) -> None:
         """Start a round of PreVote. An election starts only if a majority would vote for this member."""
         self._reset_election_deadline()
         if not self._can_win_election() or self._is_disk_behind():
             return
-        self._SyncObj__raftLeader = None
+        self._forget_leader()
         round_number = self.elections.begin_pre_vote(self.term())
         if self._is_only_voter():
             self._start_election()
@@ -221,7 +221,7 @@ class RaftCore(PeerTrackingMixin):
             self._send(peer, PreVote(self.term(), round_number, last, self.journal.term_at(last)))
 
     def _start_election(self) -> None:
-        self._SyncObj__raftElectionDeadline = float("-inf")
+        self._set_election_due_s(float("-inf"))
         self._tick_pysyncobj()
 
     def _on_pre_vote(self, peer: str, message: PreVote) -> None:
@@ -232,7 +232,7 @@ class RaftCore(PeerTrackingMixin):
             return
         elif self.elections.is_leader_fresh:
             # If the leader stays silent, do not keep the peer waiting for its next attempt, or for our random timeout.
-            self._SyncObj__raftElectionDeadline = min(self._SyncObj__raftElectionDeadline, self.elections.fresh_until_s)
+            self._set_election_due_s(min(self._election_due_s(), self.elections.fresh_until_s))
         elif not self._is_up_to_date(message.last_index, message.last_term):
             # The peer cannot win. It may have ignored our own request, as it still trusted the leader then.
             if round_number := self.elections.open_pre_vote_round(self.term()):
@@ -268,9 +268,8 @@ class RaftCore(PeerTrackingMixin):
         """Follow a later term, as follower."""
         if term > self.term():
             log.info("following a later term", member=self.config.name, term=term, was=self.term())
-            self._SyncObj__setCurrentTerm(term, None)
-            self._SyncObj__setState(_FOLLOWER)
-            self._SyncObj__raftLeader = None
+            self._enter_term(term)
+            self._become_follower()
             self._reset_election_deadline()
 
     def _is_disk_behind(self) -> bool:
@@ -283,17 +282,16 @@ class RaftCore(PeerTrackingMixin):
         self.replicate(is_heartbeat=True)
         if voters := [peer for peer in self.connected_peers() if peer in self._configuration.voters]:
             self.send_timeout_now(max(voters, key=self.match_index))
-        self._SyncObj__setState(_FOLLOWER)
-        self._SyncObj__raftLeader = None
+        self._become_follower()
         self._reset_election_deadline()
 
-    def _SyncObj__generateRaftTimeout(self) -> float:
+    def _election_timeout_s(self) -> float:
         return self.elections.timeout_s()
 
-    def _SyncObj__onBecomeLeader(self) -> None:
+    def _on_election_won(self) -> None:
         for name in self._progress:
             self._reset_progress(name)
-        super()._SyncObj__onBecomeLeader()
+        self._become_leader()
 
     # Replication, as follower.
 
@@ -334,19 +332,14 @@ class RaftCore(PeerTrackingMixin):
         )
         self._apply_configuration()
 
-    def _SyncObj__sendNextNodeIdx(
-        self,
-        node: PySyncObjNode,
-        reset: bool = False,
-        nextNodeIdx: int | None = None,
-        success: bool = False,
-    ) -> None:
+    def _reply_to_append(self, peer: str, next_index: int | None, success: bool) -> None:
         """Acknowledgements contain the term (S5). After a conflict, the leader continues a whole term earlier, not one
         entry (S8)."""
-        next_index = nextNodeIdx if nextNodeIdx is not None else self.journal.last_index + 1
-        if not success and nextNodeIdx is not None:
-            next_index = self.journal.first_index_of_term_at(nextNodeIdx)
-        self._send(node.id, AppendEntriesReply(self.term(), self._handled_epoch, next_index, success))
+        if next_index is None:
+            next_index = self.journal.last_index + 1
+        elif not success:
+            next_index = self.journal.first_index_of_term_at(next_index)
+        self._send(peer, AppendEntriesReply(self.term(), self._handled_epoch, next_index, success))
 
     # Replication, as leader.
 
@@ -356,21 +349,21 @@ class RaftCore(PeerTrackingMixin):
         self._on_ack(peer, message)
         if not is_routine or not self.is_leader() or self._may_commit():
             return True
-        has_all = self._SyncObj__raftNextIndex.get(self._nodes[peer], 0) > self.journal.last_index
+        has_all = self._next_indexes.get(self._nodes[peer], 0) > self.journal.last_index
         return not has_all and not self._has_deferred
 
     def _on_ack(self, peer: str, message: AppendEntriesReply) -> None:
         if message.term != self.term() or not self.is_leader():
             return
         node = self._pysyncobj_node(peer)
-        if node not in self._SyncObj__raftMatchIndex:
+        if node not in self._match_indexes:
             return
         progress = self._progress[peer]
         if not message.success and message.epoch != progress.epoch:
             return
         if not 2 <= message.next_index <= self.journal.last_index + 1:
             return
-        next_indexes = self._SyncObj__raftNextIndex
+        next_indexes = self._next_indexes
         before = next_indexes[node]
         self._deliver_to_pysyncobj(
             peer,
@@ -386,7 +379,7 @@ class RaftCore(PeerTrackingMixin):
         else:
             # A member that returns without its data has less than it acknowledged. Its acknowledgements would be
             # ignored forever.
-            matches = self._SyncObj__raftMatchIndex
+            matches = self._match_indexes
             matches[node] = min(matches[node], message.next_index - 1)
             self._reset_progress(peer)
 
@@ -397,10 +390,10 @@ class RaftCore(PeerTrackingMixin):
         if not self.is_leader() or not self._followers:
             return
         is_round = self._begin_replication_round_if_due() or is_heartbeat
-        last_index, commit_index = self.journal.last_index, self._SyncObj__raftCommitIndex
+        last_index, commit_index = self.journal.last_index, self.commit_index()
         for peer, node in self._followers:
             progress = self._progress[peer]
-            next_index = self._SyncObj__raftNextIndex[node]
+            next_index = self._next_indexes[node]
             lacks_entries = next_index <= last_index
             lacks_commit = progress.sent_commit_index < min(commit_index, next_index - 1) and not progress.is_probing
             if is_heartbeat:
@@ -420,7 +413,7 @@ class RaftCore(PeerTrackingMixin):
             return True
         if now_s < pacing.next_round_s:
             return False
-        voters, matches = self._SyncObj__otherNodes, self._SyncObj__raftMatchIndex
+        voters, matches = self._voter_nodes, self._match_indexes
         match_indexes = {peer: matches[node] for peer, node in self._followers if node in voters}
         pacing.begin_round(now_s, match_indexes, (len(voters) + 1) // 2 + 1)
         return True
@@ -430,7 +423,7 @@ class RaftCore(PeerTrackingMixin):
         sent."""
         node = self._nodes[peer]
         for sent in range(_BATCHES_AT_ONCE):
-            first = self._SyncObj__raftNextIndex[node]
+            first = self._next_indexes[node]
             is_waiting = progress.is_probing and progress.has_asked
             if first > self.journal.last_index or is_waiting or not self._is_writable(peer):
                 return sent > 0
@@ -439,13 +432,13 @@ class RaftCore(PeerTrackingMixin):
                 return sent > 0
             entries = self.journal.entries_from(first, self.config.max_batch_bytes)
             self._send_append(peer, entries)
-            self._SyncObj__raftNextIndex[node] = first + len(entries)
+            self._next_indexes[node] = first + len(entries)
             progress.has_asked = True
         return True
 
     def _send_append(self, peer: str, entries: list[Entry]) -> None:
         # A heartbeat to a follower that needs a snapshot refers to the first entry that is left in the log.
-        previous = max(self._SyncObj__raftNextIndex[self._nodes[peer]] - 1, self.journal.first_index)
+        previous = max(self._next_indexes[self._nodes[peer]] - 1, self.journal.first_index)
         progress = self._progress[peer]
         progress.sent_commit_index = min(self.commit_index(), previous + len(entries))
         self._send(
@@ -460,10 +453,10 @@ class RaftCore(PeerTrackingMixin):
             ),
         )
 
-    def _SyncObj__sendAppendEntries(self) -> None:
+    def _send_heartbeats(self) -> None:
         """Replaces PySyncObj's method, which sends the whole rest of the log at once, unpickles large entries (S11),
         and snapshots."""
-        now_s, due_s = self._clock.monotonic_s(), self._SyncObj__newAppendEntriesTime
+        now_s, due_s = self._clock.monotonic_s(), self._heartbeat_due_s()
         if self._is_established() and due_s > float("-inf"):  # otherwise this is no periodic heartbeat
             self.elections.on_own_heartbeat(now_s - due_s)
             self._ask_followers_if_unanswered()
@@ -471,7 +464,7 @@ class RaftCore(PeerTrackingMixin):
             self._unanswered.end_series()
         self._heartbeat_sent_s = now_s
         interval_s = self.config.heartbeat_s / (2 if self._unanswered.count else 1)
-        self._SyncObj__newAppendEntriesTime = now_s + interval_s
+        self._set_heartbeat_due_s(now_s + interval_s)
         self._forget_removed_members()
         self.replicate(is_heartbeat=True)
 
@@ -481,8 +474,8 @@ class RaftCore(PeerTrackingMixin):
 
     def _ask_followers_if_unanswered(self) -> None:
         """If no majority has responded in time, ask the followers for a response that does not wait for their disks."""
-        times_s = self._SyncObj__lastResponseTime
-        heard = {node.id for node in self._SyncObj__otherNodes if times_s[node] >= self._heartbeat_sent_s}
+        times_s = self._response_times_s
+        heard = {node.id for node in self._voter_nodes if times_s[node] >= self._heartbeat_sent_s}
         if self._configuration.is_majority({self.config.name, *self._unanswered.punctual_followers(heard)}):
             self._unanswered.end_series()
             return
@@ -494,14 +487,14 @@ class RaftCore(PeerTrackingMixin):
 
     def _may_commit(self) -> bool:
         """As leader: whether an entry can be committed."""
-        return self._committable_index() > self._SyncObj__raftCommitIndex
+        return self._committable_index() > self.commit_index()
 
     def _committable_index(self) -> int:
         """As leader: the last entry that a majority has on disk, or 0 if that is of an earlier term (Raft §5.4.2).
 
         The leader need not be part of that majority (thesis §10.2.1), so its slow disk delays nothing.
         """
-        voters, matches = self._SyncObj__otherNodes, self._SyncObj__raftMatchIndex
+        voters, matches = self._voter_nodes, self._match_indexes
         if not voters:
             return self.journal.durable_index
         indexes = sorted([self.journal.durable_index, *(matches[node] for node in voters)])
@@ -512,15 +505,14 @@ class RaftCore(PeerTrackingMixin):
         self._commit_floor = self.commit_index()
         self.doTick(0.0)
 
-    def _SyncObj__applyLogEntries(self) -> bool:
+    def _commit_and_apply(self) -> None:
         """Commit and apply entries. PySyncObj calls this when it has counted the members that have an entry. It counts
-        this member's whole log, but only the part that is on disk may count (S2). Returns False, as `replicate`
-        tells the followers.
+        this member's whole log, but only the part that is on disk may count (S2).
         """
         commit = self.commit_index()
         if commit > self._commit_floor:
             commit = max(self._commit_floor, min(commit, self._committable_index()))
-        self._SyncObj__raftCommitIndex = commit
+        self._set_commit_index(commit)
         self.journal.setRaftCommitIndex(commit)
         deadline_s = self._clock.monotonic_s() + self.config.apply_slice_s
         for index in range(self.applied_index() + 1, commit + 1):
@@ -528,13 +520,12 @@ class RaftCore(PeerTrackingMixin):
                 break
             command, _, term = self.journal.entry_at(index)
             self._apply(index, term, command)
-            self._SyncObj__raftLastApplied = index
-        return False
+            self._set_applied_index(index)
 
     # Conversion between PySyncObj's dictionaries and our messages.
 
     def _deliver_to_pysyncobj(self, peer: str, **message: Any) -> None:
-        self._SyncObj__onMessageReceived(self._pysyncobj_node(peer), message)
+        self._deliver(self._pysyncobj_node(peer), message)
 
     def on_outgoing(self, peer: str, message: dict[str, Any]) -> None:
         """Send what PySyncObj itself sends: requests for votes, and votes."""

@@ -4,22 +4,13 @@ The base class of RaftCore, over PySyncObj's state. This module does not vote, c
 """
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
-
-from pysyncobj.config import SyncObjConf
 
 from minik8s.kit.time.clock import Clock
 from minik8s.store.raft.cluster_configuration import ClusterConfiguration
 from minik8s.store.raft.config import RaftConfig
-from minik8s.store.raft.journal import Entry, Journal
-from minik8s.store.raft.pysyncobj_loader import OutgoingMessageAdapter, PySyncObjNode
-
-if TYPE_CHECKING:
-    from pysyncobj import SyncObj as _SyncObj  # any copy of the class: see pysync
-else:
-    _SyncObj = object
-
-_LEADER = 2
+from minik8s.store.raft.journal import Journal
+from minik8s.store.raft.pysyncobj_loader import PySyncObjNode
+from minik8s.store.raft.pysyncobj_seam import PySyncObjSeam
 
 
 @dataclass(slots=True)
@@ -47,12 +38,11 @@ class RemovedPeer:
     heartbeats: int = 0
 
 
-class PeerTrackingMixin(_SyncObj):
+class PeerTrackingMixin(PySyncObjSeam):
     """The peers of a member. RaftCore inherits from this class and from a copy of PySyncObj's SyncObj."""
 
     def __init__(self, config: RaftConfig, journal: Journal, clock: Clock) -> None:
         self.config = config
-        self.journal = journal
         self._clock = clock
         self._nodes: dict[str, PySyncObjNode] = {}
         self._progress: dict[str, FollowerProgress] = {}
@@ -61,52 +51,12 @@ class PeerTrackingMixin(_SyncObj):
         self._leaving: dict[str, RemovedPeer] = {}
         self._configuration = ClusterConfiguration({})
         self._linked: dict[str, tuple[str, int]] = {}
-        super().__init__(
-            PySyncObjNode(config.name),
-            [],
-            SyncObjConf(
-                autoTick=False,
-                journalFile=journal,
-                raftMinTimeout=config.election_timeout_s,
-                raftMaxTimeout=2 * config.election_timeout_s,
-                appendEntriesPeriod=config.heartbeat_s,
-                connectionTimeout=4 * config.election_timeout_s,
-                # A leader without a majority steps down before its followers start an election (stock: 30 s, S5).
-                leaderFallbackTimeout=1.5 * config.election_timeout_s,
-                useFork=False,
-            ),
-            nodeClass=PySyncObjNode,
-            transportClass=OutgoingMessageAdapter,
-        )
-        # The snapshot, or PySyncObj's first entry, counts as applied.
-        self._SyncObj__raftLastApplied = max(journal.first_index, journal.restored_index)
+        super().__init__(config, journal)
         self._apply_configuration()
-
-    # State. These are methods, as the constructor of SyncObj evaluates every property.
-
-    def term(self) -> int:
-        return self._SyncObj__raftCurrentTerm
-
-    def is_leader(self) -> bool:
-        return self._SyncObj__raftState == _LEADER
-
-    def leader(self) -> str | None:
-        node = self._SyncObj__raftLeader
-        return node.id if node is not None else None
-
-    def commit_index(self) -> int:
-        return self._SyncObj__raftCommitIndex
-
-    def applied_index(self) -> int:
-        return self._SyncObj__raftLastApplied
-
-    def own_term_index(self) -> int:
-        """The index of the no-op entry that started this leader's term."""
-        return self._SyncObj__noopIDx
 
     def connected_peers(self) -> list[str]:
         """The connected members. May include peers that are not known to be members yet."""
-        return [name for name, node in self._nodes.items() if node in self._SyncObj__connectedNodes]
+        return [name for name, node in self._nodes.items() if node in self._connected_nodes]
 
     def peer_addresses(self) -> dict[str, tuple[str, int]]:
         """The peers to keep connections to, with their addresses. A new dictionary at each change."""
@@ -123,16 +73,16 @@ class PeerTrackingMixin(_SyncObj):
 
     def needs_snapshot(self, peer: str) -> bool:
         """As leader: whether a member needs entries that only the snapshot contains."""
-        next_index = self._SyncObj__raftNextIndex.get(self._pysyncobj_node(peer))
+        next_index = self._next_indexes.get(self._pysyncobj_node(peer))
         return next_index is not None and next_index <= self.journal.first_index and peer in self.connected_peers()
 
     def match_index(self, peer: str) -> int:
         """As leader: the index up to which a member's log is known to match."""
-        return self._SyncObj__raftMatchIndex.get(self._pysyncobj_node(peer), 0)
+        return self._match_indexes.get(self._pysyncobj_node(peer), 0)
 
     def is_responsive(self, peer: str) -> bool:
         """As leader: whether a member has responded within the shortest election timeout."""
-        heard_s = self._SyncObj__lastResponseTime.get(self._pysyncobj_node(peer), float("-inf"))
+        heard_s = self._response_times_s.get(self._pysyncobj_node(peer), float("-inf"))
         return self._clock.monotonic_s() - heard_s < self.config.election_timeout_s
 
     # Configuration of the members.
@@ -163,27 +113,21 @@ class PeerTrackingMixin(_SyncObj):
         for other in sorted(configuration.members):
             self._pysyncobj_node(other)
         voters = {self._pysyncobj_node(other) for other in configuration.voters if other != name}
-        # PySyncObj replicates to its "read-only" nodes, and does not count them for a majority.
         learners = {
             self._pysyncobj_node(other)
             for other in configuration.members.keys() - configuration.voters
             if other != name
         } | {self._pysyncobj_node(other) for other in self._leaving}
         reachable = self._replication_targets() - {self._pysyncobj_node(other) for other in anew}
-        self._SyncObj__otherNodes: set[PySyncObjNode] = voters
-        self._SyncObj__readonlyNodes: set[PySyncObjNode] = learners
+        self._set_peer_nodes(voters, learners)
         self._linked = self._compute_peer_addresses()
         for node in (voters | learners) - reachable:
-            self._SyncObj__raftNextIndex[node] = self.journal.last_index + 1
-            self._SyncObj__raftMatchIndex[node] = 0
-            self._SyncObj__lastResponseTime[node] = self._clock.monotonic_s()
+            self._next_indexes[node] = self.journal.last_index + 1
+            self._match_indexes[node] = 0
+            self._response_times_s[node] = self._clock.monotonic_s()
             self._reset_progress(node.id)
         for node in reachable - (voters | learners):
-            for facts in (
-                self._SyncObj__raftNextIndex,
-                self._SyncObj__raftMatchIndex,
-                self._SyncObj__lastResponseTime,
-            ):
+            for facts in (self._next_indexes, self._match_indexes, self._response_times_s):
                 facts.pop(node, None)
         self._update_followers()
 
@@ -194,7 +138,7 @@ class PeerTrackingMixin(_SyncObj):
             leaving.heartbeats += knows_of_removal
             if leaving.heartbeats > 3 or self._clock.monotonic_s() > leaving.until_s or not self.is_leader():
                 del self._leaving[name]
-                self._SyncObj__readonlyNodes.discard(self._pysyncobj_node(name))
+                self._learner_nodes.discard(self._pysyncobj_node(name))
                 self._linked = self._compute_peer_addresses()
                 self._update_followers()
 
@@ -210,7 +154,7 @@ class PeerTrackingMixin(_SyncObj):
 
     def _replication_targets(self) -> set[PySyncObjNode]:
         """The members to which a leader replicates its log."""
-        return self._SyncObj__otherNodes | self._SyncObj__readonlyNodes
+        return self._voter_nodes | self._learner_nodes
 
     def _is_voter(self) -> bool:
         return self.config.name in self._configuration.voters
@@ -225,30 +169,3 @@ class PeerTrackingMixin(_SyncObj):
     def _reset_progress(self, peer: str) -> None:
         """Search again for the last matching entry of a follower's log."""
         self._progress[peer] = FollowerProgress(epoch=self._progress[peer].epoch + 1)
-
-    # Methods of PySyncObj for log and disk, replaced.
-
-    def _SyncObj__getEntries(
-        self,
-        fromIDx: int | None,
-        count: int | None = None,
-        maxSizeBytes: int | None = None,
-    ) -> list[Entry]:
-        """Return entries of the log. Without a count, PySyncObj requests the previous entry and all later ones, to
-        truncate them, although it may have acknowledged them (S1). It gets only the previous one; Journal.add truncates
-        at a conflict.
-        """
-        assert maxSizeBytes is None
-        if fromIDx is None or fromIDx < 1:
-            return []
-        return self.journal.read_entries(fromIDx, 1 if count is None else count)
-
-    def _checkCommandsToApply(self) -> None:
-        """Does nothing: commands come through `append`, many in one entry (S9, S10)."""
-
-    def _SyncObj__tryLogCompaction(self) -> None:
-        """Does nothing: stock forks, pickles and rewrites the journal in place (S3, S6). RaftNode takes the
-        snapshots."""
-
-    def _SyncObj__loadDumpFile(self, clearJournal: bool) -> None:
-        raise AssertionError("no dump is ever written or received")

@@ -1,0 +1,171 @@
+"""The seam to PySyncObj: the only module that uses the library's private names.
+
+It names what RaftCore reads from the library, tells it, and does in its place. It makes no decision. DESIGN.md says who
+enforces which rule of Raft, and lists the library's bugs S1 to S11.
+"""
+
+from typing import TYPE_CHECKING, Any
+
+from pysyncobj.config import SyncObjConf
+
+from minik8s.store.raft.config import RaftConfig
+from minik8s.store.raft.journal import Entry, Journal
+from minik8s.store.raft.pysyncobj_loader import OutgoingMessageAdapter, PySyncObjNode
+
+if TYPE_CHECKING:
+    from pysyncobj import SyncObj as _SyncObj  # `make_core` adds a private copy of this class
+else:
+    _SyncObj = object
+
+_FOLLOWER, _CANDIDATE, _LEADER = range(3)
+
+
+class PySyncObjSeam(_SyncObj):
+    """PySyncObj's state and steps under names of our own. RaftCore implements the methods that the library calls."""
+
+    def __init__(self, config: RaftConfig, journal: Journal) -> None:
+        self.journal = journal
+        super().__init__(
+            PySyncObjNode(config.name),
+            [],
+            SyncObjConf(
+                autoTick=False,
+                journalFile=journal,
+                raftMinTimeout=config.election_timeout_s,
+                raftMaxTimeout=2 * config.election_timeout_s,
+                appendEntriesPeriod=config.heartbeat_s,
+                connectionTimeout=4 * config.election_timeout_s,
+                # A leader without a majority steps down before its followers start an election (stock: 30 s, S5).
+                leaderFallbackTimeout=1.5 * config.election_timeout_s,
+                useFork=False,
+            ),
+            nodeClass=PySyncObjNode,
+            transportClass=OutgoingMessageAdapter,
+        )
+        # The snapshot, or PySyncObj's first entry, counts as applied.
+        self._SyncObj__raftLastApplied = max(journal.first_index, journal.restored_index)
+        # The library changes these collections in place.
+        self._next_indexes: dict[PySyncObjNode, int] = self._SyncObj__raftNextIndex
+        self._match_indexes: dict[PySyncObjNode, int] = self._SyncObj__raftMatchIndex
+        self._response_times_s: dict[PySyncObjNode, float] = self._SyncObj__lastResponseTime
+        self._connected_nodes: set[PySyncObjNode] = self._SyncObj__connectedNodes
+        self._set_peer_nodes(set(), set())
+
+    # What we read. These are methods, as the constructor of SyncObj evaluates every property.
+
+    def term(self) -> int:
+        return self._SyncObj__raftCurrentTerm
+
+    def is_leader(self) -> bool:
+        return self._SyncObj__raftState == _LEADER
+
+    def leader(self) -> str | None:
+        node = self._SyncObj__raftLeader
+        return node.id if node is not None else None
+
+    def commit_index(self) -> int:
+        return self._SyncObj__raftCommitIndex
+
+    def applied_index(self) -> int:
+        return self._SyncObj__raftLastApplied
+
+    def own_term_index(self) -> int:
+        """The index of the no-op entry that started this leader's term."""
+        return self._SyncObj__noopIDx
+
+    def _is_candidate(self) -> bool:
+        return self._SyncObj__raftState == _CANDIDATE
+
+    def _election_due_s(self) -> float:
+        return self._SyncObj__raftElectionDeadline
+
+    def _heartbeat_due_s(self) -> float:
+        return self._SyncObj__newAppendEntriesTime
+
+    # What we tell the library.
+
+    def _set_election_due_s(self, due_s: float) -> None:
+        self._SyncObj__raftElectionDeadline = due_s
+
+    def _set_heartbeat_due_s(self, due_s: float) -> None:
+        self._SyncObj__newAppendEntriesTime = due_s
+
+    def _set_commit_index(self, index: int) -> None:
+        self._SyncObj__raftCommitIndex = index
+
+    def _set_applied_index(self, index: int) -> None:
+        self._SyncObj__raftLastApplied = index
+
+    def _set_peer_nodes(self, voters: set[PySyncObjNode], learners: set[PySyncObjNode]) -> None:
+        """PySyncObj replicates to its "read-only" nodes, and does not count them for a majority."""
+        self._voter_nodes = self._SyncObj__otherNodes = voters
+        self._learner_nodes = self._SyncObj__readonlyNodes = learners
+
+    def _connect_node(self, node: PySyncObjNode) -> None:
+        self._SyncObj__onNodeConnected(node)
+
+    def _disconnect_node(self, node: PySyncObjNode) -> None:
+        self._SyncObj__onNodeDisconnected(node)
+
+    def _deliver(self, node: PySyncObjNode, message: dict[str, Any]) -> None:
+        self._SyncObj__onMessageReceived(node, message)
+
+    def _enter_term(self, term: int) -> None:
+        self._SyncObj__setCurrentTerm(term, None)
+
+    def _forget_leader(self) -> None:
+        self._SyncObj__raftLeader = None
+
+    def _become_follower(self) -> None:
+        self._SyncObj__setState(_FOLLOWER)
+        self._forget_leader()
+
+    def _become_leader(self) -> None:
+        super()._SyncObj__onBecomeLeader()
+
+    # What RaftCore does when the library calls.
+
+    def _SyncObj__generateRaftTimeout(self) -> float:
+        return self._election_timeout_s()
+
+    def _SyncObj__onBecomeLeader(self) -> None:
+        self._on_election_won()
+
+    def _SyncObj__sendNextNodeIdx(
+        self, node: PySyncObjNode, reset: bool = False, nextNodeIdx: int | None = None, success: bool = False
+    ) -> None:
+        self._reply_to_append(node.id, nextNodeIdx, success)
+
+    def _SyncObj__sendAppendEntries(self) -> None:
+        self._send_heartbeats()
+
+    def _SyncObj__applyLogEntries(self) -> bool:
+        self._commit_and_apply()
+        return False  # `replicate` tells the followers.
+
+    # Methods of PySyncObj for log and disk, replaced.
+
+    def _SyncObj__getEntries(
+        self,
+        fromIDx: int | None,
+        count: int | None = None,
+        maxSizeBytes: int | None = None,
+    ) -> list[Entry]:
+        """Return entries of the log. Without a count, PySyncObj requests the previous entry and all later ones, to
+        truncate them, although it may have acknowledged them (S1). It gets only the previous one; Journal.add truncates
+        at a conflict.
+        """
+        assert maxSizeBytes is None
+        if fromIDx is None or fromIDx < 1:
+            return []
+        return self.journal.read_entries(fromIDx, 1 if count is None else count)
+
+    def _checkCommandsToApply(self) -> None:
+        """Does nothing: commands come through `append`, many in one entry (S9, S10)."""
+
+    def _SyncObj__tryLogCompaction(self) -> None:
+        """Does nothing: stock forks, pickles and rewrites the journal in place (S3, S6). RaftNode takes the
+        snapshots."""
+
+    def _SyncObj__loadDumpFile(self, clearJournal: bool) -> None:
+        raise AssertionError("no dump is ever written or received")
