@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Protocol
 
 from minik8s.store.raft.errors import MemberNotLearner, QuorumAtRisk
+from minik8s.store.raft.life import LifeFacts, MemberLife
 
 
 class StateMachine(Protocol):
@@ -24,6 +25,10 @@ class Consensus(Protocol):
     @property
     def name(self) -> str:
         """This member's name."""
+
+    @property
+    def life(self) -> MemberLife:
+        """The state of this member, which decides what it may answer."""
 
     @property
     def term(self) -> int:
@@ -84,6 +89,7 @@ class SingleMemberConsensus:
 
     def __init__(self, machine: StateMachine, name: str = "local") -> None:
         self.name = name
+        self.life = MemberLife(name, facts=LifeFacts(has_state=True, is_current=True))
         self.term = 1
         self.leader: str | None = name
         self.is_leader = True

@@ -79,6 +79,7 @@ class Member:
             has_run=machine.was_in_cluster,
             state_bytes=lambda: machine.space.mvcc.size_bytes,
             oldest_protocol=lambda: _PROTOCOL_OF_FORMAT_2 if snapshot.needs_format_2(machine) else 0,
+            may_need_auth=lambda: machine.auth.is_enabled,
         )
         self.service = KvWatchLeaseService(_service_config(config), machine, self._raft, clock=clock, rng=rng)
         self._upkeep = PeriodicTasks(_periodic_tasks_config(config), self.service, clock=clock)
@@ -93,6 +94,7 @@ class Member:
         return {
             "leader": lambda: None if self._raft.leader else "this member knows no leader",
             "log": lambda: None if self._raft.replayed.is_set() else "this member has not applied its log yet",
+            "state": self._raft.life.why_not_ready,
         }
 
     async def run(self) -> None:

@@ -14,6 +14,7 @@ from minik8s.store.raft.cluster_configuration import ClusterConfiguration
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.election import ElectionState
 from minik8s.store.raft.journal import Entry, Journal
+from minik8s.store.raft.life import MemberLife
 from minik8s.store.raft.messages import (
     AppendEntries,
     AppendEntriesReply,
@@ -52,7 +53,9 @@ class RaftCore(PeerTrackingMixin):
         apply: Callable[[int, int, bytes], None],
         is_writable: Callable[[str], bool],
         needs_snapshot: Callable[[str], None],
+        life: MemberLife | None = None,
     ) -> None:
+        self._life = life or MemberLife(config.name)
         self.elections = elections
         self._send = send
         self._apply = apply
@@ -86,8 +89,8 @@ class RaftCore(PeerTrackingMixin):
     def tick_without_replicating(self) -> None:
         """Do what `tick` does, except for `replicate`, which the caller does after it has appended entries."""
         now_s = self._clock.monotonic_s()
-        if self._is_disk_behind() and self.is_leader():
-            self._step_down_for_disk()
+        if self.is_leader() and not self._may_lead():
+            self._step_down()
         if self.is_leader():
             is_due = now_s >= self._heartbeat_due_s() or self._may_commit()
         elif is_due := now_s >= self._election_due_s():
@@ -205,9 +208,9 @@ class RaftCore(PeerTrackingMixin):
     def _start_pre_vote(self) -> None:
         """Start a round of PreVote. An election starts only if a majority would vote for this member."""
         self._reset_election_deadline()
-        if not self._can_win_election() or self._is_disk_behind():
-            return
         self._forget_leader()
+        if not self._can_win_election() or not self._may_lead():
+            return
         round_number = self.elections.begin_pre_vote(self.term())
         if self._is_only_voter():
             self._start_election()
@@ -221,6 +224,8 @@ class RaftCore(PeerTrackingMixin):
             self._send(peer, PreVote(self.term(), round_number, last, self.journal.term_at(last)))
 
     def _start_election(self) -> None:
+        if not self._may_lead():
+            return
         self._set_election_due_s(float("-inf"))
         self._tick_pysyncobj()
 
@@ -228,7 +233,7 @@ class RaftCore(PeerTrackingMixin):
         if message.term < self.term():
             # Without this response, a member with an old term could never win, even if its log is the most complete.
             self._send(peer, StaleTerm(self.term()))
-        elif self.is_leader():
+        elif self.is_leader() or not self._may_vote_for(message):
             return
         elif self.elections.is_leader_fresh:
             # If the leader stays silent, do not keep the peer waiting for its next attempt, or for our random timeout.
@@ -246,7 +251,7 @@ class RaftCore(PeerTrackingMixin):
     def _on_request_vote(self, peer: str, message: RequestVote) -> None:
         if message.term < self.term():
             self._send(peer, StaleTerm(self.term()))
-        elif message.is_transfer or not self._has_live_leader():
+        elif self._may_vote_for(message) and (message.is_transfer or not self._has_live_leader()):
             self._deliver_to_pysyncobj(
                 peer,
                 type="request_vote",
@@ -254,6 +259,12 @@ class RaftCore(PeerTrackingMixin):
                 last_log_index=message.last_index,
                 last_log_term=message.last_term,
             )
+
+    def _may_vote_for(self, candidate: PreVote | RequestVote) -> bool:
+        return self._life.abilities.votes
+
+    def _may_lead(self) -> bool:
+        return self._life.abilities.leads and not self._is_disk_behind()
 
     def _has_live_leader(self) -> bool:
         """Whether this member leads or hears from a leader, so that it votes for no other (stock: any higher term
@@ -276,9 +287,10 @@ class RaftCore(PeerTrackingMixin):
         """Whether so much waits for the disk that the log must not grow."""
         return self.journal.unwritten_bytes > self.config.max_unwritten_bytes
 
-    def _step_down_for_disk(self) -> None:
+    def _step_down(self) -> None:
         """Stop to lead, and ask the voter with the most complete log to start an election at once."""
-        log.warning("the disk does not keep up: giving up leadership", member=self.config.name, term=self.term())
+        why = "the disk does not keep up" if self._is_disk_behind() else self._life.why_not_ready()
+        log.warning("giving up leadership", member=self.config.name, term=self.term(), why=why)
         self.replicate(is_heartbeat=True)
         if voters := [peer for peer in self.connected_peers() if peer in self._configuration.voters]:
             self.send_timeout_now(max(voters, key=self.match_index))

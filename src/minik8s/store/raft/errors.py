@@ -29,6 +29,10 @@ class NoLeader(CommandNotProposed):
     """The command was not proposed, because no leader appeared within the timeout."""
 
 
+class MemberUnavailable(NoLeader):
+    """The member does not answer this call in the present state of its life."""
+
+
 class TooManyProposals(CommandNotProposed):
     """The command was not proposed, because too many are waiting on this member. The caller should slow down."""
 

@@ -18,6 +18,7 @@ import msgspec
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import Clock
+from minik8s.store.raft.catch_up import CatchUpTracker
 from minik8s.store.raft.cluster_configuration import decode_entry
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.core import RaftCore, make_core
@@ -28,6 +29,7 @@ from minik8s.store.raft.errors import MemberDataLost, MemberRemoved, NotStarted
 from minik8s.store.raft.event_loop_driver import EventLoopDriver
 from minik8s.store.raft.journal import Journal, RecoveredLogState
 from minik8s.store.raft.leadership import LeadershipNotifier
+from minik8s.store.raft.life import MemberLife
 from minik8s.store.raft.membership import RaftMembership
 from minik8s.store.raft.messages import (
     AppendEntries,
@@ -75,12 +77,15 @@ class RaftNode:
         has_run: Callable[[str], bool] = lambda name: False,
         state_bytes: Callable[[], int] = lambda: 0,
         oldest_protocol: Callable[[], int] = lambda: 0,
+        may_need_auth: Callable[[], bool] = lambda: False,
     ) -> None:
         """`has_run` returns whether a member was part of the cluster before, according to the state machine.
         `state_bytes` returns the size of its state, and `oldest_protocol` the version that a peer needs to read it."""
         assert config.name in config.peers, f"{config.name} is not among the peers {config.member_names}"
         self.config = config
         self.name = config.name
+        self.life = MemberLife(config.name, wait_s=config.read_timeout_s, may_need_auth=may_need_auth)
+        self._catch_up = CatchUpTracker(config, self.life, clock)
         self.opened = asyncio.Event()
         """Set once the log is read. From then on, proposals and reads are accepted, and wait for a leader."""
         self.replayed = asyncio.Event()
@@ -105,6 +110,7 @@ class RaftNode:
         self._core_or_none: RaftCore | None = None
         self._journal = Journal()
         self._turns = EventLoopDriver(self._process_pending_work)
+        self.life.listeners.append(self._turns.schedule_soon)
         self._expired_s = 0.0
         self._linked: dict[str, tuple[str, int]] = {}
         self._group: asyncio.TaskGroup | None = None
@@ -149,6 +155,7 @@ class RaftNode:
                 group.create_task(self._network.run(self))
                 group.create_task(self._receiver.run())
                 group.create_task(self._keeper.run(lambda: self.applied_index))
+                group.create_task(self._catch_up.run(self.read_index, lambda: self.leader is not None))
                 self._turns.schedule_soon()
                 await error
         finally:
@@ -187,7 +194,9 @@ class RaftNode:
             apply=self._apply_entry,
             is_writable=self._network.is_writable,
             needs_snapshot=self._send_snapshot,
+            life=self.life,
         )
+        self.life.update(is_joining=self._core.is_joining())
 
     def _restore_snapshot(self) -> None:
         try:
@@ -292,6 +301,7 @@ class RaftNode:
     def on_message(self, peer: str, message: Message) -> None:
         if isinstance(message, AppendEntries):
             self._turns.call_and_schedule_if_true(self._core.on_append, peer, message)
+            self._catch_up.on_leader_commit(message.commit_index, self.applied_index)
         elif isinstance(message, AppendEntriesReply):
             self._turns.call_and_schedule_if_true(self._core.on_ack, peer, message)
         else:
@@ -345,8 +355,7 @@ class RaftNode:
     def _process_pending_work(self) -> None:
         core = self._core
         core.tick_without_replicating()
-        if not self.replayed.is_set() and core.applied_index() >= min(self._replay_index, core.commit_index()):
-            self.replayed.set()
+        self._update_life(core)
         self._leadership.notify_if_changed(core)
         self._update_network_peers()
         leader = core.leader()
@@ -364,6 +373,17 @@ class RaftNode:
         if core.applied_index() < core.commit_index():
             self._turns.schedule_soon()
         self._set_timer(core.next_wake_s(), linger_until_s, gather_until_s)
+
+    def _update_life(self, core: RaftCore) -> None:
+        if core.leader() is None:
+            self._catch_up.fall_behind()
+        if self.life.facts.has_state:
+            return
+        if core.applied_index() >= min(self._replay_index, core.commit_index()):
+            self.replayed.set()
+        # Entry 1 is the same in every log, and is no state.
+        if self.replayed.is_set() and core.applied_index() > 1 and not core.is_joining():
+            self.life.update(is_joining=False, has_state=True)
 
     def _set_timer(self, due_s: float, *others_s: float | None) -> None:
         now_s = self._clock.monotonic_s()
@@ -406,6 +426,7 @@ class RaftNode:
             # Removal is reported after it is on disk, so that a restarted member knows of it.
             self._journal.record_commit()
             self._removal = MemberRemoved(self.name, self.config.data_dir)
+            self.life.update(is_removed=True)
 
     def _update_network_peers(self) -> None:
         """Set the members that the network keeps connections to."""
@@ -430,6 +451,7 @@ class RaftNode:
                 # The log has received these entries in the meantime.
                 self._core.acknowledge(peer, min(chunk.index, self._journal.last_index))
             else:
+                self._catch_up.fall_behind()
                 self._receiver.on_chunk(peer, chunk)
 
     def _install_snapshot(self, peer: str, header: SnapshotHeader) -> None:

@@ -54,6 +54,10 @@ class PeerTrackingMixin(PySyncObjSeam):
         super().__init__(config, journal)
         self._apply_configuration()
 
+    def is_joining(self) -> bool:
+        """Whether this member was added to a running cluster, and lacks what was committed before that."""
+        return self.config.joins and self.commit_index() <= 1
+
     def connected_peers(self) -> list[str]:
         """The connected members. May include peers that are not known to be members yet."""
         return [name for name, node in self._nodes.items() if node in self._connected_nodes]

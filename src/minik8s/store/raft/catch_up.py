@@ -1,0 +1,55 @@
+"""Finds out whether a member is current, which decides between the states CATCHING_UP and SERVING.
+
+A member is current once it has completed a linearizable read. That ends when it loses its leader, needs a snapshot, or
+applies nothing for as long as a read may take although the leader has committed more.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+
+from minik8s.kit.time.clock import Clock
+from minik8s.store.raft.config import RaftConfig
+from minik8s.store.raft.errors import ReadTimeout, TooManyProposals
+from minik8s.store.raft.life import MemberLife
+
+
+class CatchUpTracker:
+    """Keeps the fact `is_current` of a member's life."""
+
+    def __init__(self, config: RaftConfig, life: MemberLife, clock: Clock) -> None:
+        self._config = config
+        self._life = life
+        self._clock = clock
+        self._is_behind = asyncio.Event()
+        self._stalled: tuple[int, float] | None = None
+        """The applied index at which the member lacks committed entries, and since when."""
+
+    async def run(self, read_index: Callable[[], Awaitable[None]], has_leader: Callable[[], bool]) -> None:
+        """Read whenever the member is not known to be current, until cancelled."""
+        while True:
+            try:
+                await read_index()
+            except ReadTimeout:
+                continue
+            except TooManyProposals:
+                await asyncio.sleep(self._config.read_retry_s)
+                continue
+            if has_leader():
+                self._is_behind.clear()
+                self._life.update(is_current=True)
+                await self._is_behind.wait()
+
+    def fall_behind(self) -> None:
+        """Record that the member may lack committed entries."""
+        if self._life.facts.is_current:
+            self._life.update(is_current=False)
+            self._is_behind.set()
+
+    def on_leader_commit(self, commit_index: int, applied_index: int) -> None:
+        """Compare the leader's commit index with what the member has applied."""
+        if applied_index >= commit_index:
+            self._stalled = None
+        elif self._stalled is None or self._stalled[0] != applied_index:
+            self._stalled = (applied_index, self._clock.monotonic_s())
+        elif self._clock.monotonic_s() - self._stalled[1] > self._config.read_timeout_s:
+            self.fall_behind()
