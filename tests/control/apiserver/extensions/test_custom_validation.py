@@ -6,6 +6,7 @@ import pytest
 
 from minik8s.api.request import MERGE_PATCH
 from minik8s.control.apiserver.extensions.custom_validation import CustomObjectValidator, finalizer_warnings
+from minik8s.control.apiserver.schemas.structural import build_schema_tree
 from tests.control.apiserver.extensions.samples import (
     GADGETS,
     SCHEMA,
@@ -139,3 +140,19 @@ async def test_cel_rules_are_evaluated_and_reported():
         assert error.message == 'Gadget.example.com "g" is invalid: spec: Invalid value: not below 3'
         error = await refused(handler, "create", GADGETS, namespace="default", document=gadget("h", count="x"))
         assert [cause.field for cause in error.causes] == ["spec.count", "<nil>"]
+
+
+@scenario
+async def test_the_schema_limits_names_of_new_objects():
+    limits = {"name": TEXT | {"maxLength": 8, "pattern": "^[a-z]"}, "generateName": TEXT | {"minLength": 2}}
+    schema = {"type": "object", "properties": {"metadata": {"type": "object", "properties": limits}}}
+    checks = CustomObjectValidator(build_schema_tree(schema))
+    for metadata, fields in (
+        ({"name": "books"}, []),
+        ({"name": "9.books"}, ["metadata.name"]),
+        ({"name": "many-books"}, ["metadata.name"]),
+        ({"name": "b7x2kq", "generateName": "b"}, ["metadata.generateName"]),
+    ):
+        old = {"metadata": metadata}
+        assert [cause.field for cause in await checks.validation_errors(old, None)] == fields
+        assert await checks.validation_errors({"metadata": metadata | {"labels": {"a": "b"}}}, old) == []

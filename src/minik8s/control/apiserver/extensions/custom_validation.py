@@ -47,7 +47,6 @@ class CustomObjectValidator:
     def __init__(self, node: SchemaNode, scale: Document | None = None) -> None:
         """`scale` has the paths of the scale subresource, if there is one."""
         self._node = node
-        self._body_node = _schema_without_metadata(node)
         self._scale = scale
         self._has_rules = any(each.rules for each in node.walk_nodes())
         self._place: cel_rule_evaluation.CompiledRules | None = None
@@ -65,8 +64,7 @@ class CustomObjectValidator:
 
     def _schema_errors(self, document: Document, old: Document | None) -> list[Cause]:
         """Returns the errors in a document, apart from those of CEL rules."""
-        before = ABSENT if old is None else _with_empty_metadata(old)
-        causes = validation.validate(_with_empty_metadata(document), self._body_node, old=before)
+        causes = validation.validate(document, self._node, old=ABSENT if old is None else old)
         if self._scale is not None:
             causes += replicas_errors(document, old, self._scale)
         causes += _embedded_object_errors(document, self._node, "", old)
@@ -105,19 +103,6 @@ def _finalizer_errors(name: str) -> list[str]:
             f"prefer a domain-qualified {what} to avoid accidental conflicts with other finalizer writers",
         ]
     return errors
-
-
-def _with_empty_metadata(document: Document) -> Document:
-    return document | {"metadata": {}}
-
-
-def _schema_without_metadata(node: SchemaNode) -> SchemaNode:
-    """Returns the schema without metadata, which is validated as for every object."""
-    properties = node.schema.get("properties") or {}
-    if "metadata" not in properties:
-        return node
-    kept = {name: each for name, each in properties.items() if name != "metadata"}
-    return SchemaNode(node.schema | {"properties": kept})
 
 
 def _type_meta_errors(value: Document, path: str) -> list[Cause]:

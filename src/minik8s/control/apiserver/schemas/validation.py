@@ -1,6 +1,6 @@
 """Validates custom objects against their schema: types, bounds, patterns, enums, unique list items. Pure.
 
-As k8s.io/kube-openapi/pkg/validation in apiextensions-apiserver, with the same order and messages. Metadata is
+As k8s.io/kube-openapi/pkg/validation in apiextensions-apiserver, with the same order and messages. Metadata is also
 validated as for every object (`writes/metadata`), CEL rules by `cel_rule_evaluation`.
 """
 
