@@ -5,9 +5,11 @@ import asyncio
 import pytest
 
 from minik8s.store.errors import EtcdError
-from minik8s.store.services.concurrency import LockService
-from minik8s.wire.etcd import lock_pb2
+from minik8s.store.services.concurrency import ElectionService, LockService
+from minik8s.store.state import commands
+from minik8s.wire.etcd import election_pb2, lock_pb2
 from minik8s.wire.etcd import rpc_pb2 as rpc
+from tests.factories import scenario
 from tests.store.sessions import leased, service
 
 
@@ -78,3 +80,40 @@ def test_session_that_expires_while_waiting_gets_an_error():
                 await waiting
 
     asyncio.run(main())
+
+
+def delete_and_compact(store, key: bytes) -> None:
+    """Apply the commands in one step, as a follower does that catches up."""
+    store.machine.apply(commands.DELETE_RANGE + rpc.DeleteRangeRequest(key=key).SerializeToString())
+    store.machine.apply(commands.PUT + rpc.PutRequest(key=b"other").SerializeToString())
+    store.machine.apply(commands.COMPACT + rpc.CompactionRequest(revision=store.mvcc.revision).SerializeToString())
+
+
+@scenario
+async def test_waiter_gets_the_lock_although_its_release_was_compacted():
+    store = service()
+    lock = LockService(store)
+    async with leased(store, 1, 2):
+        await lock.lock(lock_pb2.LockRequest(name=b"l", lease=1))
+        waiting = asyncio.ensure_future(lock.lock(lock_pb2.LockRequest(name=b"l", lease=2)))
+        await settle()
+        delete_and_compact(store, b"l/1")
+        await settle()
+        assert waiting.result().key == b"l/2"
+
+
+@scenario
+async def test_observer_of_an_election_continues_after_a_compaction():
+    store = service()
+    election = ElectionService(store)
+    async with leased(store, 1, 2):
+        await election.campaign(election_pb2.CampaignRequest(name=b"e", lease=1))
+        leaders = election.observe(election_pb2.LeaderRequest(name=b"e"))
+        await anext(leaders)
+        delete_and_compact(store, b"e/1")
+        following = asyncio.ensure_future(anext(leaders))
+        await settle()
+        await election.campaign(election_pb2.CampaignRequest(name=b"e", lease=2))
+        await settle()
+        assert following.result().kv.key == b"e/2"
+        await leaders.aclose()

@@ -121,13 +121,14 @@ class LockQueues:
             await self._wait_for_deletion(last.key, place.key)
 
     async def _wait_for_deletion(self, *keys: bytes) -> None:
-        """Wait until one of the keys is deleted."""
+        """Wait until one of the keys is deleted, or a compaction hides whether it was."""
         stream = self._service.open_watch_stream()
         try:
             for key in keys:
                 stream.create_watcher(rpc_pb2.WatchCreateRequest(key=key, filters=[rpc_pb2.WatchCreateRequest.NOPUT]))
             async for encoded in stream:
-                if rpc_pb2.WatchResponse.FromString(encoded).events:
+                response = rpc_pb2.WatchResponse.FromString(encoded)
+                if response.events or response.canceled:
                     return
         finally:
             self._service.close_watch_stream(stream)
@@ -210,13 +211,15 @@ class ElectionService:
         await self._service.read_index()
         await self._lines.check_queue_readable(request.name, caller)
         stream = self._service.open_watch_stream()
-        prefix = request.name + b"/"
+        queue = rpc_pb2.WatchCreateRequest(key=request.name + b"/", range_end=request.name + b"0")
         try:
-            stream.create_watcher(rpc_pb2.WatchCreateRequest(key=prefix, range_end=prefix[:-1] + b"0"))
+            stream.create_watcher(queue)
             reported: KeyVersion | None = None
-            async for _ in stream:
+            async for encoded in stream:
+                if rpc_pb2.WatchResponse.FromString(encoded).canceled:  # by a compaction
+                    stream.create_watcher(queue)
                 first = self._lines.first_in_queue(request.name)
-                if first and first is not reported:
+                if first and first != reported:
                     reported = first
                     yield self._leader_response(first)
         finally:
