@@ -1,5 +1,7 @@
 """Which leases have run out, in portions."""
 
+import tracemalloc
+
 from minik8s.store.services.lease_timers import LeaseTimers
 from minik8s.store.state.lease import Lease
 from tests.clocks import HandClock
@@ -28,3 +30,18 @@ def test_timer_that_restarts_with_less_time_expires_earlier_and_once():
     for _ in range(2):
         clock.at_s += 60
         assert expiry.expired_leases(100) == [7]
+
+
+def test_ended_leases_take_no_memory_on_a_member_that_never_leads():
+    clock = HandClock()
+    expiry = LeaseTimers(clock)
+    expiry.lease_renewed(Lease(1, ttl_s=5))
+    tracemalloc.start()
+    for lease_id in range(2, 10_000):
+        expiry.lease_renewed(Lease(lease_id, ttl_s=60))
+        expiry.lease_ended(lease_id)
+    held = tracemalloc.take_snapshot().filter_traces([tracemalloc.Filter(True, "*/lease_timers.py")])
+    tracemalloc.stop()
+    assert len(held.traces) < 100
+    clock.at_s += 60
+    assert expiry.expired_leases(100) == [1]

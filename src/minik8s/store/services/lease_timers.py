@@ -54,9 +54,16 @@ class LeaseTimers:
         if deadline_s < self._deadlines.get(lease.id, math.inf):
             heapq.heappush(self._queue, (deadline_s, lease.id))
         self._deadlines[lease.id] = deadline_s
+        self._bound_queue()
 
     def lease_ended(self, lease_id: int) -> None:
         del self._deadlines[lease_id]
+        self._bound_queue()
 
     def state_restored(self, revision_before: int) -> None:
         """Does nothing: `lease_renewed` was called for each lease."""
+
+    def _bound_queue(self) -> None:
+        """Drop outdated entries when they are the majority. Only a leader takes entries from the queue."""
+        if len(self._queue) > 2 * len(self._deadlines):
+            self._queue = sorted((deadline_s, lease_id) for lease_id, deadline_s in self._deadlines.items())
