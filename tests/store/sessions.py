@@ -4,17 +4,17 @@ import asyncio
 import random
 from contextlib import asynccontextmanager
 
-from minik8s.kit.time.clock import SystemClock
+from minik8s.kit.time.clock import Clock, SystemClock
 from minik8s.store.consensus import SingleMemberConsensus
 from minik8s.store.services.service import KvWatchLeaseService, ServiceConfig
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
 
 
-def service() -> KvWatchLeaseService:
+def service(clock: Clock | None = None) -> KvWatchLeaseService:
     machine = StoreStateMachine()
     return KvWatchLeaseService(
-        ServiceConfig(1, 1), machine, SingleMemberConsensus(machine), clock=SystemClock(), rng=random.Random(1)
+        ServiceConfig(1, 1), machine, SingleMemberConsensus(machine), clock=clock or SystemClock(), rng=random.Random(1)
     )
 
 

@@ -67,7 +67,7 @@ def test_follower_does_not_expire_leases():
             world.consensus.is_leader = False
             await world.pass_s(60)
             assert world.service.machine.space.leases.find(7)
-            assert await world.remaining_s(7) == -1, "but it does not promise what it cannot know"
+            assert await world.remaining_s(7) == 0, "it exists, but has no time left"
 
     asyncio.run(main())
 

@@ -24,6 +24,9 @@ from minik8s.store.services.maintenance import MaintenanceService
 from minik8s.store.services.service import KvWatchLeaseService, ServiceConfig
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
+from tests.clocks import HandClock
+from tests.factories import scenario
+from tests.store import sessions
 
 
 def local_store() -> LocalStore:
@@ -203,3 +206,13 @@ def test_auth_status_of_earlier_releases_tells_the_state_and_needs_root_under_au
             await service.auth_status(b"")
 
     asyncio.run(scenario())
+
+
+@scenario
+async def test_lease_whose_timer_ran_out_is_not_reported_as_gone_before_it_is_revoked():
+    clock = HandClock()
+    store = sessions.service(clock)
+    await store.lease_grant(rpc.LeaseGrantRequest(ID=1, TTL=5))
+    clock.at_s += 6.5
+    answer = await store.lease_time_to_live(rpc.LeaseTimeToLiveRequest(ID=1))
+    assert (answer.TTL, answer.grantedTTL) == (0, 5)

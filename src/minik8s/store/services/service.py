@@ -226,11 +226,11 @@ class KvWatchLeaseService:
         response = rpc_pb2.LeaseTimeToLiveResponse(
             header=self.response_header(self.mvcc.revision), ID=request.ID, TTL=-1
         )
-        lease = leases.find(request.ID)
-        if lease and (remaining_s := self.expiry.remaining_s(lease.id)) > 0:
+        if lease := leases.find(request.ID):
             # After a restart, this member's timer may have started long after the lease.
-            remaining_s = min(remaining_s, max(lease.ttl_s - leases.checkpointed_age_s(lease), 0))
-            response.TTL, response.grantedTTL = int(remaining_s), lease.ttl_s
+            remaining_s = min(self.expiry.remaining_s(lease.id), lease.ttl_s - leases.checkpointed_age_s(lease))
+            # -1 means gone. A lease whose timer has run out lives on if it is renewed, or the leader changes.
+            response.TTL, response.grantedTTL = max(int(remaining_s), 0), lease.ttl_s
             if request.keys:
                 response.keys.extend(sorted(lease.keys))
         return response
