@@ -90,3 +90,24 @@ async def test_json_gateway_takes_a_token_in_the_authorization_header():
         assert (await session.post("/v3/kv/put", json=key)).status == 400
         async with session.post("/v3/watch", json={"create_request": key}, headers={"Authorization": token}) as watch:
             assert (await watch.content.readline()).endswith(b'"created":true}}\n')
+
+
+@pytest.mark.parametrize(
+    "facts", [{"has_state": False}, {"is_joining": True}, {"damage": "it differs"}, {"is_removed": True}], ids=str
+)
+@scenario
+async def test_member_without_a_usable_state_only_tells_its_status(facts):
+    async with serving() as (service, address), open_channel(address, None) as channel:
+        service.consensus.life.update(**facts)
+        texts = await outcomes(channel)
+    assert {name for name, text in texts.items() if "this member is" not in text} == {"Status"}
+
+
+@scenario
+async def test_member_that_is_catching_up_answers_local_reads_without_authentication():
+    async with serving() as (service, address), open_channel(address, None) as channel:
+        service.consensus.life.update(is_current=False)
+        await service.range(rpc.RangeRequest(key=b"k", serializable=True).SerializeToString())
+        texts = await outcomes(channel)
+    local = {"Status", "Txn", "Watch", "MemberList", "Hash", "HashKV", "Defragment", "Snapshot"}
+    assert {name for name, text in texts.items() if not text} == local

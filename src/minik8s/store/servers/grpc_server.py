@@ -33,6 +33,7 @@ from minik8s.store.errors import (
     EtcdErrorKind,
     unimplemented,
 )
+from minik8s.store.raft.life import CallKind, LifeState
 from minik8s.store.services.auth import AuthService
 from minik8s.store.services.callers import Caller
 from minik8s.store.services.concurrency import ElectionService, LockService
@@ -123,16 +124,25 @@ class _MethodTable:
             "etcdserverpb.Lease/LeaseRevoke": (rpc_pb2.LeaseRevokeRequest, service.lease_revoke),
             "etcdserverpb.Lease/LeaseTimeToLive": (rpc_pb2.LeaseTimeToLiveRequest, service.lease_time_to_live),
             "etcdserverpb.Lease/LeaseLeases": (rpc_pb2.LeaseLeasesRequest, service.lease_leases),
-            "etcdserverpb.Cluster/MemberList": (rpc_pb2.MemberListRequest, guard.any_user(membership.member_list)),
+            "etcdserverpb.Cluster/MemberList": (rpc_pb2.MemberListRequest, guard.member_list(membership.member_list)),
             "etcdserverpb.Cluster/MemberAdd": (rpc_pb2.MemberAddRequest, guard.root(membership.add)),
             "etcdserverpb.Cluster/MemberRemove": (rpc_pb2.MemberRemoveRequest, guard.root(membership.remove)),
             "etcdserverpb.Cluster/MemberUpdate": (rpc_pb2.MemberUpdateRequest, guard.root(membership.update)),
             "etcdserverpb.Cluster/MemberPromote": (rpc_pb2.MemberPromoteRequest, guard.root(membership.promote)),
-            "etcdserverpb.Maintenance/Status": (rpc_pb2.StatusRequest, guard.any_user(maintenance.status)),
+            "etcdserverpb.Maintenance/Status": (
+                rpc_pb2.StatusRequest,
+                guard.any_user(maintenance.status, CallKind.STATUS),
+            ),
             "etcdserverpb.Maintenance/Alarm": (rpc_pb2.AlarmRequest, guard.alarm(maintenance.alarm)),
-            "etcdserverpb.Maintenance/Hash": (rpc_pb2.HashRequest, guard.root(maintenance.hash)),
-            "etcdserverpb.Maintenance/HashKV": (rpc_pb2.HashKVRequest, guard.root(maintenance.hash_kv)),
-            "etcdserverpb.Maintenance/Defragment": (rpc_pb2.DefragmentRequest, guard.root(maintenance.defragment)),
+            "etcdserverpb.Maintenance/Hash": (rpc_pb2.HashRequest, guard.root(maintenance.hash, CallKind.LOCAL_READ)),
+            "etcdserverpb.Maintenance/HashKV": (
+                rpc_pb2.HashKVRequest,
+                guard.root(maintenance.hash_kv, CallKind.LOCAL_READ),
+            ),
+            "etcdserverpb.Maintenance/Defragment": (
+                rpc_pb2.DefragmentRequest,
+                guard.root(maintenance.defragment, CallKind.LOCAL_READ),
+            ),
             "etcdserverpb.Maintenance/MoveLeader": (rpc_pb2.MoveLeaderRequest, guard.root(maintenance.move_leader)),
             "v3lockpb.Lock/Lock": (lock_pb2.LockRequest, lock.lock),
             "v3lockpb.Lock/Unlock": (lock_pb2.UnlockRequest, lock.unlock),
@@ -154,7 +164,7 @@ class _MethodTable:
             "/etcdserverpb.Watch/Watch": _streaming_method(streams.watch),
             "/etcdserverpb.Lease/LeaseKeepAlive": _streaming_method(streams.keep_alive),
             "/etcdserverpb.Maintenance/Snapshot": _server_streaming_method(
-                rpc_pb2.SnapshotRequest, guard.root_stream(maintenance.snapshot)
+                rpc_pb2.SnapshotRequest, guard.backup(maintenance.snapshot)
             ),
             "/v3electionpb.Election/Observe": _server_streaming_method(election_pb2.LeaderRequest, election.observe),
             "/grpc.health.v1.Health/Check": _unary_method(_serve_health_check),
@@ -181,22 +191,25 @@ class _MethodTable:
 
 
 class _AccessGuard:
-    """Restricts the calls that name no keys to users or to the role root, while authentication is enabled."""
+    """Restricts the calls that name no keys to users or to the role root, while authentication is enabled.
+
+    The state machine does not check these calls again. So all but local reads are checked after a linearizable read.
+    """
 
     def __init__(self, service: KvWatchLeaseService) -> None:
         self._auth = service.auth
-        self._user_of = service.callers.user_of
+        self._service = service
 
-    def any_user(self, handler: Callable[[Any], Awaitable[Message]]) -> _Handler:
+    def any_user(self, handler: Callable[[Any], Awaitable[Message]], kind: CallKind = CallKind.CURRENT) -> _Handler:
         async def guarded(request: Any, caller: Caller) -> Message:
-            self._auth.check_authenticated(await self._user_of(caller))
+            self._auth.check_authenticated(await self._user_of(caller, kind))
             return await handler(request)
 
         return guarded
 
-    def root(self, handler: Callable[[Any], Awaitable[Message]]) -> _Handler:
+    def root(self, handler: Callable[[Any], Awaitable[Message]], kind: CallKind = CallKind.CURRENT) -> _Handler:
         async def guarded(request: Any, caller: Caller) -> Message:
-            self._auth.check_root(await self._user_of(caller))
+            self._auth.check_root(await self._user_of(caller, kind))
             return await handler(request)
 
         return guarded
@@ -206,14 +219,27 @@ class _AccessGuard:
         listing, changing = self.any_user(handler), self.root(handler)
         return lambda request, caller: (listing if request.action == request.GET else changing)(request, caller)
 
-    def root_stream(self, handler: Callable[[Any], AsyncGenerator[Message, None]]) -> _StreamHandler:
+    def member_list(self, handler: Callable[[Any], Awaitable[Message]]) -> _Handler:
+        current, local = self.any_user(handler), self.any_user(handler, CallKind.LOCAL_READ)
+        return lambda request, caller: (current if request.linearizable else local)(request, caller)
+
+    def backup(self, handler: Callable[[Any], AsyncGenerator[Message, None]]) -> _StreamHandler:
+        """A store without a majority is rescued by a backup. So a member that cannot catch up still gives its state
+        to those who are root in that state."""
+
         async def guarded(request: Any, caller: Caller) -> AsyncGenerator[Message, None]:
-            self._auth.check_root(await self._user_of(caller))
+            is_rescue = self._auth.is_enabled and self._service.life.state is LifeState.CATCHING_UP
+            kind = CallKind.STATUS if is_rescue else CallKind.LOCAL_READ
+            self._auth.check_root(await self._user_of(caller, kind))
             async with aclosing(handler(request)) as responses:
                 async for response in responses:
                     yield response
 
         return guarded
+
+    async def _user_of(self, caller: Caller, kind: CallKind) -> str:
+        await (self._service.read_index() if kind is CallKind.CURRENT else self._service.admit(kind))
+        return await self._service.callers.user_of(caller)
 
 
 class _BidiStreamHandlers:
@@ -262,7 +288,7 @@ class _BidiStreamHandlers:
             if request.start_revision >= 0:  # The stream refuses the other requests, and that error comes first.
                 await self._service.check_read(caller, request.key or FROM_KEY, request.range_end)
         except EtcdError as error:
-            if error.code == "UNAVAILABLE":  # The token could not be looked up. Clients then try another member.
+            if error.code == "UNAVAILABLE":  # This member cannot decide. Clients then try another member.
                 raise
             stream.deny_watcher(error)
         else:

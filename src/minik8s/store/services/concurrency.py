@@ -48,6 +48,7 @@ class LockQueues:
 
         Raises EtcdError if the lease does not exist, or the session expired while waiting.
         """
+        await self._service.read_index()  # The state machine does not check who may read the queue, or get a lease.
         # The user is determined once, as a token may expire while its client waits.
         user = await self._service.callers.user_of(caller)
         await self.check_queue_readable(name, user)

@@ -6,6 +6,7 @@ are proposed to consensus, and the response contains the result of the state mac
 
 The `caller` of a request matters only while authentication is enabled. Reads check its permissions here, and writes in
 the state machine. Calls that take no `caller` need no permission for keys: the server decides who may make them.
+Before a permission is checked, `admit` waits until the member's state (`raft.life`) allows the call.
 """
 
 import random
@@ -41,6 +42,7 @@ from minik8s.store.errors import (
     EtcdErrorKind,
 )
 from minik8s.store.raft import errors as raft
+from minik8s.store.raft.life import Admission, CallKind
 from minik8s.store.services import passwords, request_validation
 from minik8s.store.services.callers import ANONYMOUS, Caller, CallerIdentifier, adapt_overrides_without_caller
 from minik8s.store.services.lease_timers import LeaseTimers
@@ -108,6 +110,7 @@ class KvWatchLeaseService:
         self.config = config
         self.machine = machine
         self.consensus = consensus
+        self.life = consensus.life
         self.mvcc = machine.space.mvcc
         self.expiry = LeaseTimers(clock, lambda lease: machine.space.leases.checkpointed_age_s(lease))
         self.hub = WatchHub(self.mvcc)
@@ -130,6 +133,7 @@ class KvWatchLeaseService:
         self._ids = self._term = self._last_header = b""
         machine.observers += [self.hub, self.expiry]
         machine.token_observers.append(self.callers.token_issued)
+        self.life.listeners.append(self._end_refused_streams)
 
     def __init_subclass__(cls, **options: Any) -> None:
         super().__init_subclass__(**options)
@@ -140,8 +144,7 @@ class KvWatchLeaseService:
     async def range(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
         parsed = protobuf_encoding.decode(rpc_pb2.RangeRequest, request)
         request_validation.check_range(parsed)
-        if not parsed.serializable:
-            await self.read_index()
+        await (self.admit(CallKind.LOCAL_READ) if parsed.serializable else self.read_index())
         if self.auth.is_enabled:
             await self.check_read(caller, parsed.key, parsed.range_end)
         self.machine.alarms.check_read()
@@ -160,8 +163,7 @@ class KvWatchLeaseService:
         request_validation.check_txn(parsed, self.config.operations_max)
         if not txn.is_read_only(parsed):
             return self._encode_response(await self.propose(commands.TXN + request, caller))
-        if not txn.is_serializable(parsed):
-            await self.read_index()
+        await (self.admit(CallKind.LOCAL_READ) if txn.is_serializable(parsed) else self.read_index())
         if self.auth.is_enabled:
             user = await self.callers.user_of(caller)
             key_permissions.check_txn(self.auth, self.machine.space.leases, user, parsed)
@@ -184,11 +186,17 @@ class KvWatchLeaseService:
         """Open a stream, which must be closed with `close_watch_stream`."""
         stream = WatchStream(self.hub, self._encode_header, fragment_bytes=self.config.request_bytes_max)
         self.streams.add(stream)
+        self._end_refused_streams()
         return stream
 
     def close_watch_stream(self, stream: WatchStream) -> None:
         stream.close()
         self.streams.discard(stream)
+
+    def _end_refused_streams(self) -> None:
+        if self.life.abilities.local_read is Admission.NO:
+            for stream in self.streams:
+                stream.fail(self._refusal())
 
     # Lease
 
@@ -289,8 +297,23 @@ class KvWatchLeaseService:
         members = map(self.member_by_name, names)
         return sorted(member.name for member in members if member.clientURLs and member.stateFormat < snapshot.FORMAT)
 
+    async def admit(self, kind: CallKind) -> None:
+        """Wait until this member may answer a call of this kind. Raises EtcdError."""
+        if not self.life.answers(kind):
+            try:
+                await self.life.admit(kind)
+            except raft.MemberUnavailable as error:
+                raise self._refusal() from error
+
+    def _refusal(self) -> EtcdError:
+        """Return the error for a call that this member may not answer. Its code makes clients try another member."""
+        if self.consensus.leader or self.life.facts.damage:
+            return EtcdError(EtcdErrorKind("UNAVAILABLE", f"minik8s store: {self.life.why_not_ready()}"))
+        return EtcdError(NO_LEADER)
+
     async def check_read(self, caller: Caller, key: bytes, range_end: bytes) -> None:
         """Raise EtcdError unless the caller may read a range of keys."""
+        await self.admit(CallKind.LOCAL_READ)
         self.auth.check_access(await self.callers.user_of(caller), READ, key, range_end)
 
     def require_leader(self) -> None:
@@ -300,6 +323,7 @@ class KvWatchLeaseService:
 
     async def read_index(self) -> None:
         """Wait until this member has applied all earlier writes. Raises EtcdError."""
+        await self.admit(CallKind.CURRENT)
         try:
             await self.consensus.read_index()
         except raft.RaftError as error:
@@ -308,6 +332,7 @@ class KvWatchLeaseService:
     async def propose(self, command: bytes, caller: Caller | None = None) -> ApplyResult:
         """Apply `command` on every member, for a caller or for this member itself. Raises EtcdError, from the state
         machine or from consensus."""
+        await self.admit(CallKind.CURRENT)
         user = ANONYMOUS
         if self.auth.is_enabled and caller is not None:
             user = await self.callers.user_of(caller)
