@@ -1,16 +1,19 @@
 """While authentication is enabled, every call of the server needs a user, over gRPC and over HTTP."""
 
+import asyncio
+
 import aiohttp
 import grpc
 import pytest
 
 from minik8s.kit.crypto import tls
+from minik8s.store.state import commands
 from minik8s.wire.etcd import election_pb2, lock_pb2
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.conformance.etcd.processes import open_channel
 from tests.factories import scenario
 from tests.store.serving import serving
-from tests.store.users import enable_auth
+from tests.store.users import add_users, enable_auth
 
 pytestmark = pytest.mark.slow
 
@@ -111,3 +114,29 @@ async def test_member_that_is_catching_up_answers_local_reads_without_authentica
         texts = await outcomes(channel)
     local = {"Status", "Txn", "Watch", "MemberList", "Hash", "HashKV", "Defragment", "Snapshot"}
     assert {name for name, text in texts.items() if not text} == local
+
+
+ENABLE = commands.auth_command("AuthEnable", b"")
+
+
+@scenario
+async def test_watch_at_a_member_that_has_yet_to_learn_of_authentication_gets_no_later_events():
+    async with serving() as (service, address), open_channel(address, None) as channel:
+        await add_users(service)
+        service.consensus.read_index = asyncio.Event().wait  # It is behind.
+        request = rpc.WatchRequest(create_request=rpc.WatchCreateRequest(key=b"secret"))
+        watch = channel.stream_stream("/etcdserverpb.Watch/Watch")(iter([request.SerializeToString()]))
+        assert not rpc.WatchResponse.FromString(await watch.read()).canceled
+        service.machine.apply(ENABLE)
+        await service.put(rpc.PutRequest(key=b"secret").SerializeToString(), "root")
+        with pytest.raises(grpc.aio.AioRpcError, match="permissions for a watch have changed"):
+            await watch.read()
+
+
+@scenario
+async def test_member_catches_up_before_it_permits_a_compaction():
+    async with serving() as (service, address), open_channel(address, None) as channel:
+        await add_users(service)
+        service.consensus.read_index = lambda: service.consensus.propose(ENABLE)
+        with pytest.raises(grpc.aio.AioRpcError, match="user name is empty"):
+            await channel.unary_unary("/etcdserverpb.KV/Compact")(b"")

@@ -40,6 +40,7 @@ from minik8s.store.services.concurrency import ElectionService, LockService
 from minik8s.store.services.maintenance import MaintenanceService
 from minik8s.store.services.membership import ClusterMembershipService
 from minik8s.store.services.service import KvWatchLeaseService
+from minik8s.store.services.watch_permissions import WatchPermissions
 from minik8s.store.services.watch_stream import WatchStream
 from minik8s.store.state.mvcc import FROM_KEY
 from minik8s.wire.etcd import election_pb2, lock_pb2, rpc_pb2
@@ -251,42 +252,52 @@ class _BidiStreamHandlers:
     async def watch(self, call: ServerCall) -> None:
         stream = self._service.open_watch_stream()
         stream.requires_leader = _HAS_LEADER in call.metadata
+        permissions = WatchPermissions(self._service, call)
         failure: EtcdError | None = None
+
+        async def end_stream_on_error(work: Callable[[], Awaitable[None]]) -> None:
+            try:
+                await work()
+            except EtcdError as error:
+                stream.fail(error)
+
         try:
             async with TaskGroup() as group:
-                reader = group.create_task(self._read_watch_requests(stream, call))
+                read_requests = partial(self._read_watch_requests, stream, permissions, call)
+                reader = group.create_task(end_stream_on_error(read_requests))
+                confirmer = group.create_task(end_stream_on_error(permissions.confirm_watchers))
                 try:
                     async for response in stream:
+                        await permissions.check_unconfirmed()
                         await call.write(response)
                 except EtcdError as error:
                     failure = error
                 reader.cancel()
+                confirmer.cancel()
         finally:
             self._service.close_watch_stream(stream)
         if failure:
             raise failure
 
-    async def _read_watch_requests(self, stream: WatchStream, call: ServerCall) -> None:
+    async def _read_watch_requests(self, stream: WatchStream, permissions: WatchPermissions, call: ServerCall) -> None:
         """Process the requests of a watch client. After the last one, the client still receives events, as in etcd."""
-        try:
-            async for data in call.requests:
-                request = protobuf_encoding.decode(rpc_pb2.WatchRequest, data)
-                match request.WhichOneof("request_union"):
-                    case "create_request":
-                        await self._create_watcher(stream, request.create_request, call)
-                    case "cancel_request":
-                        stream.cancel_watcher(request.cancel_request.watch_id)
-                    case "progress_request":
-                        stream.request_progress()
-                await stream.wait_until_drained()
-        except EtcdError as error:
-            stream.fail(error)
+        async for data in call.requests:
+            request = protobuf_encoding.decode(rpc_pb2.WatchRequest, data)
+            match request.WhichOneof("request_union"):
+                case "create_request":
+                    await self._create_watcher(stream, permissions, request.create_request)
+                case "cancel_request":
+                    stream.cancel_watcher(request.cancel_request.watch_id)
+                case "progress_request":
+                    stream.request_progress()
+            await stream.wait_until_drained()
 
-    async def _create_watcher(self, stream: WatchStream, request: rpc_pb2.WatchCreateRequest, caller: Caller) -> None:
-        """As in etcd, the permission is only checked here: a watcher outlasts it."""
+    async def _create_watcher(
+        self, stream: WatchStream, permissions: WatchPermissions, request: rpc_pb2.WatchCreateRequest
+    ) -> None:
         try:
             if request.start_revision >= 0:  # The stream refuses the other requests, and that error comes first.
-                await self._service.check_read(caller, request.key or FROM_KEY, request.range_end)
+                await permissions.check_new_watcher(request.key or FROM_KEY, request.range_end)
         except EtcdError as error:
             if error.code == "UNAVAILABLE":  # This member cannot decide. Clients then try another member.
                 raise

@@ -50,6 +50,8 @@ class AuthStore:
     """Applies changes of users and roles, and checks permissions. All methods that check or change raise EtcdError."""
 
     def __init__(self) -> None:
+        self.generation = 0
+        """Grows whenever permissions may have changed. Unlike the revision, it is local, and counts AuthEnable."""
         self.restore(AuthRecords())
 
     def restore(self, records: AuthRecords) -> None:
@@ -223,6 +225,7 @@ class AuthStore:
         return self.records.revision
 
     def _forget_derived_state(self) -> None:
+        self.generation += 1
         self.is_enabled = self.records.is_enabled  # Every request reads this, so it is a plain attribute.
         self._keys_by_user_and_access: dict[tuple[str, int], _KeySet] = {}
 
