@@ -261,6 +261,14 @@ Example, a cluster of one without certificates:
     help="Time, in seconds, after which the member forgets a user's token that was not used. Clients then authenticate "
     "again. Ignored until you run `etcdctl auth enable`.",
 )
+@click.option(
+    "--corrupt-check-time",
+    type=DURATION,
+    default="5m",
+    show_default=True,
+    help="Interval at which the members compare their states while this one leads. A member that differs raises the "
+    "alarm CORRUPT, and serves nothing. 0: they compare them only when a member starts.",
+)
 @_switch(
     "--unsafe-no-fsync",
     show_default=True,
@@ -297,6 +305,7 @@ def command(
     auto_compaction_mode: str,
     auto_compaction_retention: str,
     auth_token_ttl: int,
+    corrupt_check_time: float,
     unsafe_no_fsync: bool,
 ) -> Component:
     """Run a store member. The store has etcd's v3 API and replicates its data by Raft.
@@ -351,6 +360,7 @@ def command(
         retention=_parse_retention(auto_compaction_mode, auto_compaction_retention),
         unsafe_no_fsync=unsafe_no_fsync,
         token_ttl_s=auth_token_ttl,
+        corrupt_check_interval_s=corrupt_check_time,
     )
     faults = current_faults()
     member = Member(

@@ -22,15 +22,17 @@ from minik8s.store.servers import http_endpoints, json_gateway
 from minik8s.store.servers.grpc_server import Server, ServerConfig
 from minik8s.store.servers.metrics import StoreMetricsCollector
 from minik8s.store.services.autocompaction import Retention
+from minik8s.store.services.corruption_check import CorruptionCheck
 from minik8s.store.services.periodic_tasks import PeriodicTasks, PeriodicTasksConfig
 from minik8s.store.services.service import KvWatchLeaseService, ServiceConfig
-from minik8s.store.state import snapshot
+from minik8s.store.state import commands, snapshot
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2
 
 log = get_logger(__name__)
 
 _PROTOCOL_OF_FORMAT_2 = 4
+_STRAY_LEASE_TTL_S = 1_000_000_000
 _HAND_OVER_S = 0.5  # for a leader that is asked to stop
 _LOG_ENTRY_SLACK_BYTES = 64 * 1024  # for the data around the largest request
 
@@ -59,6 +61,7 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     progress_interval_s: float = 600.0
     unsafe_no_fsync: bool = False  # acknowledged writes are lost if the machine fails
     token_ttl_s: float = 300.0  # from the last use of a user's token
+    corrupt_check_interval_s: float = 300.0  # 0: members compare their states only when one starts
 
 
 class Member:
@@ -83,6 +86,7 @@ class Member:
         )
         self.service = KvWatchLeaseService(_service_config(config), machine, self._raft, clock=clock, rng=rng)
         self._upkeep = PeriodicTasks(_periodic_tasks_config(config), self.service, clock=clock)
+        self._corruption_check = CorruptionCheck(self.service, interval_s=config.corrupt_check_interval_s)
         addresses = [parse_url(url)[:2] for url in config.listen_client_urls]
         self._server = Server(
             ServerConfig(addresses, config.client_identity, config.client_certificate_required), self.service
@@ -95,7 +99,18 @@ class Member:
             "leader": lambda: None if self._raft.leader else "this member knows no leader",
             "log": lambda: None if self._raft.replayed.is_set() else "this member has not applied its log yet",
             "state": self._raft.life.why_not_ready,
+            "data_corruption": self._check_corruption,
         }
+
+    def _check_corruption(self) -> str | None:
+        is_stopped = self.service.machine.alarms.list_alarms(rpc_pb2.CORRUPT)
+        return "alarm activated: CORRUPT" if is_stopped else None
+
+    def damage_state(self) -> None:
+        """Add a lease without the log, as a bug would, and start a comparison. For `minik8s fault damage`."""
+        grant = rpc_pb2.LeaseGrantRequest(ID=self.service.rng.getrandbits(62) + 1, TTL=_STRAY_LEASE_TTL_S)
+        self.service.machine.apply(commands.LEASE_GRANT + grant.SerializeToString())
+        self._corruption_check.request()
 
     async def run(self) -> None:
         config = self._config
@@ -115,6 +130,7 @@ class Member:
             # Until its log is applied, a member can only delay requests. Without a connection, clients use another one.
             await self._raft.replayed.wait()
             group.create_task(self._upkeep.run())
+            group.create_task(self._corruption_check.run())
             await self._server.run(over_http)
 
 

@@ -1,10 +1,14 @@
-"""The Prometheus metrics of a store member, with the same names as in etcd. They are computed for each request."""
+"""The Prometheus metrics of a store member, with the same names as in etcd where it has them.
+
+They are computed for each request.
+"""
 
 from collections.abc import Iterator
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
+from minik8s.store.raft.life import LifeState
 from minik8s.store.services.service import VERSION, KvWatchLeaseService
 
 
@@ -38,15 +42,22 @@ class StoreMetricsCollector(Collector):
             "etcd_debugging_mvcc_watcher_total": ("Watchers.", service.hub.watcher_count),
             "etcd_debugging_lease_leases": ("Leases that exist.", len(service.machine.space.leases)),
             "etcd_debugging_mvcc_watch_stream_total": ("Watch streams.", len(service.streams)),
+            "minik8s_store_problems": ("Things that keep failing. Status names them.", len(service.life.problems)),
+            "minik8s_store_alarms": ("Alarms that are raised.", len(service.list_alarms())),
         }
         for name, (text, value) in gauges.items():
             yield GaugeMetricFamily(name, text, value=float(value))
         counters = {
             "etcd_server_leader_changes_seen": ("Changes of this member's leadership.", self._leader_changes),
             "etcd_server_proposals_failed": ("Proposals that were not carried out.", service.failed),
+            "minik8s_store_state_comparisons": ("Comparisons with the others that had a result.", service.comparisons),
         }
         for name, (text, value) in counters.items():
             yield CounterMetricFamily(name, text, value=value)
+        states = GaugeMetricFamily("minik8s_store_member_state", "1 for the state of this member.", labels=["state"])
+        for state in LifeState:
+            states.add_metric([state.value], state is service.life.state)
+        yield states
         labels = {
             "etcd_server_version": ("server_version", VERSION),
             "etcd_cluster_version": ("cluster_version", VERSION.rpartition(".")[0]),

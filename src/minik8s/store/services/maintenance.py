@@ -25,10 +25,13 @@ class MaintenanceService:
         service = self._service
         consensus, size_bytes = service.consensus, service.mvcc.size_bytes
         errors = [] if consensus.leader else [NO_LEADER.text]
+        if reason := service.life.why_not_ready():
+            errors.append(reason)
+        else:
+            errors += service.life.problems.values()
         # As etcd writes them.
         errors += [
-            f"memberID:{alarm.memberID} alarm:{rpc_pb2.AlarmType.Name(alarm.alarm)} "
-            for alarm in service.machine.alarms.list_alarms()
+            f"memberID:{alarm.memberID} alarm:{rpc_pb2.AlarmType.Name(alarm.alarm)} " for alarm in service.list_alarms()
         ]
         return rpc_pb2.StatusResponse(
             header=service.response_header(service.mvcc.revision),
@@ -48,12 +51,21 @@ class MaintenanceService:
         service = self._service
         if request.action == rpc_pb2.AlarmRequest.GET:
             await service.read_index()
-            response = rpc_pb2.AlarmResponse(alarms=service.machine.alarms.list_alarms(request.alarm))
+            response = rpc_pb2.AlarmResponse(alarms=service.list_alarms(request.alarm))
         else:
-            applied = await service.propose(commands.ALARM + request.SerializeToString())
-            response = rpc_pb2.AlarmResponse.FromString(applied.body)
+            response = await self._change_alarm(request)
         response.header.CopyFrom(service.response_header(0))
         return response
+
+    async def _change_alarm(self, request: rpc_pb2.AlarmRequest) -> rpc_pb2.AlarmResponse:
+        service = self._service
+        request.ClearField("comparison")
+        applied = await service.propose(commands.ALARM + request.SerializeToString())
+        member = service.corrupt_members().get(request.memberID)
+        if member and request.action == request.DEACTIVATE and request.alarm == rpc_pb2.CORRUPT:
+            await service.propose(commands.mark_corrupt_command(member, is_corrupt=False))
+            return rpc_pb2.AlarmResponse(alarms=[rpc_pb2.AlarmMember(memberID=member.ID, alarm=rpc_pb2.CORRUPT)])
+        return rpc_pb2.AlarmResponse.FromString(applied.body)
 
     async def hash(self, request: rpc_pb2.HashRequest) -> rpc_pb2.HashResponse:
         """Compute a hash over all data of a member: versions, compact revision, and leases."""

@@ -68,7 +68,7 @@ class PeriodicTasks:
         self._notify_progress()
         self._end_leaderless_streams()
         self._note_older_releases()  # before this member replaces what its older release has published
-        if self._service.consensus.leader:
+        if self._service.consensus.leader and not self._service.life.facts.damage:
             await self._publish_client_urls()
             await self._auto_compact()
             await self._expire_leases()

@@ -117,6 +117,7 @@ class KvWatchLeaseService:
         self.streams: set[WatchStream] = set()
         self.pending = 0
         self.failed = 0  # proposals that failed, as far as is known
+        self.comparisons = 0  # of this member's state with the others' that came to a result
         self.clock = clock
         self.rng = rng
         self.auth = machine.auth
@@ -287,6 +288,15 @@ class KvWatchLeaseService:
     def member_name(self, member_id: int) -> str | None:
         """Return the name of a member in Raft, or None if there is no such member."""
         return next((name for name in self.consensus.configuration if member_id == self.member_by_name(name).ID), None)
+
+    def corrupt_members(self) -> dict[int, rpc_pb2.Member]:
+        """Return the members whose state differs from that of the majority, by id."""
+        members = map(self.member_by_name, self.consensus.configuration)
+        return {member.ID: member for member in members if member.isCorrupt}
+
+    def list_alarms(self, kind: int = rpc_pb2.NONE) -> list[rpc_pb2.AlarmMember]:
+        """Return the alarms of one kind as clients see them; with NONE, all alarms."""
+        return self.machine.alarms.list_alarms(kind, self.corrupt_members())
 
     def members_of_older_releases(self, *, with_this_one: bool = False) -> list[str]:
         """Return the names of the members that last ran a release which cannot apply all of our commands.

@@ -4,6 +4,8 @@ NOSPACE rejects commands that add data, so that a user can delete keys and compa
 stays until it is disarmed, also after a restart.
 """
 
+from collections.abc import Iterable
+
 from minik8s.store.errors import CORRUPT, NO_SPACE, EtcdError
 from minik8s.store.state import commands
 from minik8s.wire.etcd import rpc_pb2
@@ -40,9 +42,10 @@ class Alarms:
             return []
         return [_alarm_member(alarm)]
 
-    def list_alarms(self, kind: int = rpc_pb2.NONE) -> list[rpc_pb2.AlarmMember]:
-        """Return the alarms of one kind; with NONE, all alarms."""
-        return [_alarm_member(alarm) for alarm in sorted(self.raised) if kind in (rpc_pb2.NONE, alarm[1])]
+    def list_alarms(self, kind: int = rpc_pb2.NONE, corrupt_ids: Iterable[int] = ()) -> list[rpc_pb2.AlarmMember]:
+        """Return the alarms of one kind; with NONE, all alarms. The members `corrupt_ids` have CORRUPT, too."""
+        raised = self.raised | {(member_id, rpc_pb2.CORRUPT) for member_id in corrupt_ids}
+        return [_alarm_member(alarm) for alarm in sorted(raised) if kind in (rpc_pb2.NONE, alarm[1])]
 
     def check_read(self) -> None:
         """Raises EtcdError if an alarm forbids reading."""

@@ -12,6 +12,8 @@ from typing import NamedTuple
 
 import msgspec
 
+from minik8s.wire.etcd import rpc_pb2
+
 PUT = b"p"  # PutRequest
 DELETE_RANGE = b"d"  # DeleteRangeRequest
 TXN = b"t"  # TxnRequest
@@ -23,7 +25,7 @@ LEASE_EXPIRE = b"x"  # Expiration
 LEASE_TAKE_OVER = b"l"  # a term: its leader restarts all timers
 PUBLISH = b"m"  # Member: its name and the URLs it serves clients on
 CLUSTER = b"i"  # the id of the cluster, once
-ALARM = b"a"  # AlarmRequest that raises or disarms
+ALARM = b"a"  # AlarmRequest that raises or disarms, or carries a StateComparison
 # The commands of format 2.
 LEASE_CHECKPOINT = b"h"  # the number of checkpoints before this one
 AS_USER = b"u"  # the name of a user, and the command that the user has requested
@@ -85,6 +87,19 @@ def lease_checkpoint_command(checkpoints: int) -> bytes:
 
 def decode_checkpoints(payload: bytes) -> int:
     return int(_COUNT.unpack(payload)[0])
+
+
+def comparison_command(comparison: rpc_pb2.StateComparison) -> bytes:
+    """Create a command of a comparison of states. It raises the alarm NONE, which has no effect in any release."""
+    return ALARM + rpc_pb2.AlarmRequest(action=rpc_pb2.AlarmRequest.ACTIVATE, comparison=comparison).SerializeToString()
+
+
+def mark_corrupt_command(member: rpc_pb2.Member, *, is_corrupt: bool) -> bytes:
+    """Create the command that records whether a member's state differs. Older releases keep the mark, and ignore it."""
+    marked = rpc_pb2.Member()
+    marked.CopyFrom(member)
+    marked.isCorrupt = is_corrupt
+    return PUBLISH + marked.SerializeToString()
 
 
 def as_user(user: str, command: bytes) -> bytes:

@@ -58,6 +58,8 @@ class StoreStateMachine:
         self.auth = AuthStore()
         self.observers: list[StateChangeObserver] = []
         self.token_observers: list[Callable[[commands.IssuedToken], None]] = []
+        self.comparison_observers: list[Callable[[rpc_pb2.StateComparison], None]] = []
+        self.member_observers: list[Callable[[], None]] = []
         self._handlers: dict[bytes, Callable[[bytes], bytes]] = {
             commands.PUT: self._apply_put,
             commands.DELETE_RANGE: self._apply_delete_range,
@@ -120,6 +122,7 @@ class StoreStateMachine:
             self._notify_lease_renewed(lease)
         for observer in self.observers:
             observer.state_restored(before)
+        self._notify_members_changed()
 
     def _apply_put(self, payload: bytes) -> bytes:
         return txn.put(self.space, rpc_pb2.PutRequest.FromString(payload))
@@ -195,6 +198,7 @@ class StoreStateMachine:
             if member_status.name != member.name
         }
         self.members[member.ID] = member
+        self._notify_members_changed()
         return b""
 
     def _apply_cluster_id(self, payload: bytes) -> bytes:
@@ -202,8 +206,16 @@ class StoreStateMachine:
         return b""
 
     def _apply_alarm(self, payload: bytes) -> bytes:
-        alarms = self.alarms.apply_request(rpc_pb2.AlarmRequest.FromString(payload))
+        request = rpc_pb2.AlarmRequest.FromString(payload)
+        if request.HasField("comparison"):
+            for observer in self.comparison_observers:
+                observer(request.comparison)
+        alarms = self.alarms.apply_request(request)
         return _serialize_message(rpc_pb2.AlarmResponse(alarms=alarms))
+
+    def _notify_members_changed(self) -> None:
+        for observer in self.member_observers:
+            observer()
 
     def _notify_lease_renewed(self, lease: Lease) -> None:
         for observer in self.observers:

@@ -394,20 +394,22 @@ class LeaseLeasesResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., leases: _Optional[_Iterable[_Union[LeaseStatus, _Mapping]]] = ...) -> None: ...
 
 class Member(_message.Message):
-    __slots__ = ("ID", "name", "peerURLs", "clientURLs", "isLearner", "stateFormat")
+    __slots__ = ("ID", "name", "peerURLs", "clientURLs", "isLearner", "stateFormat", "isCorrupt")
     ID_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     PEERURLS_FIELD_NUMBER: _ClassVar[int]
     CLIENTURLS_FIELD_NUMBER: _ClassVar[int]
     ISLEARNER_FIELD_NUMBER: _ClassVar[int]
     STATEFORMAT_FIELD_NUMBER: _ClassVar[int]
+    ISCORRUPT_FIELD_NUMBER: _ClassVar[int]
     ID: int
     name: str
     peerURLs: _containers.RepeatedScalarFieldContainer[str]
     clientURLs: _containers.RepeatedScalarFieldContainer[str]
     isLearner: bool
     stateFormat: int
-    def __init__(self, ID: _Optional[int] = ..., name: _Optional[str] = ..., peerURLs: _Optional[_Iterable[str]] = ..., clientURLs: _Optional[_Iterable[str]] = ..., isLearner: _Optional[bool] = ..., stateFormat: _Optional[int] = ...) -> None: ...
+    isCorrupt: bool
+    def __init__(self, ID: _Optional[int] = ..., name: _Optional[str] = ..., peerURLs: _Optional[_Iterable[str]] = ..., clientURLs: _Optional[_Iterable[str]] = ..., isLearner: _Optional[bool] = ..., stateFormat: _Optional[int] = ..., isCorrupt: _Optional[bool] = ...) -> None: ...
 
 class MemberAddRequest(_message.Message):
     __slots__ = ("peerURLs", "isLearner")
@@ -486,7 +488,7 @@ class MemberPromoteResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ...) -> None: ...
 
 class AlarmRequest(_message.Message):
-    __slots__ = ("action", "memberID", "alarm")
+    __slots__ = ("action", "memberID", "alarm", "comparison")
     class AlarmAction(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         GET: _ClassVar[AlarmRequest.AlarmAction]
@@ -498,10 +500,24 @@ class AlarmRequest(_message.Message):
     ACTION_FIELD_NUMBER: _ClassVar[int]
     MEMBERID_FIELD_NUMBER: _ClassVar[int]
     ALARM_FIELD_NUMBER: _ClassVar[int]
+    COMPARISON_FIELD_NUMBER: _ClassVar[int]
     action: AlarmRequest.AlarmAction
     memberID: int
     alarm: AlarmType
-    def __init__(self, action: _Optional[_Union[AlarmRequest.AlarmAction, str]] = ..., memberID: _Optional[int] = ..., alarm: _Optional[_Union[AlarmType, str]] = ...) -> None: ...
+    comparison: StateComparison
+    def __init__(self, action: _Optional[_Union[AlarmRequest.AlarmAction, str]] = ..., memberID: _Optional[int] = ..., alarm: _Optional[_Union[AlarmType, str]] = ..., comparison: _Optional[_Union[StateComparison, _Mapping]] = ...) -> None: ...
+
+class StateComparison(_message.Message):
+    __slots__ = ("id", "method", "member", "digest")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    METHOD_FIELD_NUMBER: _ClassVar[int]
+    MEMBER_FIELD_NUMBER: _ClassVar[int]
+    DIGEST_FIELD_NUMBER: _ClassVar[int]
+    id: int
+    method: int
+    member: str
+    digest: int
+    def __init__(self, id: _Optional[int] = ..., method: _Optional[int] = ..., member: _Optional[str] = ..., digest: _Optional[int] = ...) -> None: ...
 
 class AlarmMember(_message.Message):
     __slots__ = ("memberID", "alarm")
