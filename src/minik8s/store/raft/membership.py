@@ -55,7 +55,8 @@ class RaftMembership:
     core: Callable[[], RaftCore]
     is_handing_over: bool = False
     """While True, no new entries are logged, so that the next leader's log can become equal to this one."""
-    _number: int = 0
+    number: int = 0
+    """The number of the last request."""
     _replies: dict[int, asyncio.Future[MembershipChangeReply]] = field(default_factory=dict)
 
     async def change_members(self, kind: str, name: str, address: tuple[str, int] = ("", 0)) -> None:
@@ -167,8 +168,8 @@ class RaftMembership:
             return self._accept_or_refuse_change(change)
         if leader is None:
             return None
-        self._number += 1
-        change.number = self._number
+        self.number += 1
+        change.number = self.number
         reply = self._replies[change.number] = asyncio.get_running_loop().create_future()
         try:
             self.send(leader, change)

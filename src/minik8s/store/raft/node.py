@@ -98,11 +98,19 @@ class RaftNode:
         self._disk: RaftStorage = disk or FileRaftStorage(config)
         self._network: MessageNetwork = network or SocketNetwork(config, rng, oldest_protocol)
         self._elections = ElectionState(config, clock, rng)
+        incarnation = rng.getrandbits(63)
+        # Each process numbers its requests from another start, so that a reply to an earlier process answers none.
+        first_number = incarnation // 2
         self._proposer = Proposer(
-            config, clock, incarnation=rng.getrandbits(63), append=self._append_entry, send=self._network.send
+            config, clock, incarnation=incarnation, append=self._append_entry, send=self._network.send
         )
         self._reads = ReadIndex(
-            config, clock, send=self._network.send, view=lambda: read_core_state(self._core), hurry=self._replicate_now
+            config,
+            clock,
+            send=self._network.send,
+            view=lambda: read_core_state(self._core),
+            hurry=self._replicate_now,
+            number=first_number,
         )
         self._leadership = LeadershipNotifier(self.name)
         self._restored_callbacks: list[Callable[[], None]] = []
@@ -118,7 +126,7 @@ class RaftNode:
         self._held: list[tuple[str, ProposeBatch]] = []
         """Batches of followers that arrived during a transfer of leadership."""
         self._membership = RaftMembership(
-            config, clock, self._network.send, self._turns.schedule_soon, lambda: self._core
+            config, clock, self._network.send, self._turns.schedule_soon, lambda: self._core, number=first_number
         )
         self._sender = SnapshotSender(config, self._disk, clock, self._network.send)
         self._receiver = SnapshotReceiver(config, self._disk, self._network.send, self._install_snapshot)

@@ -110,7 +110,8 @@ class ReadIndex:
     """The next round does not start before this time."""
     _prompt: str = ""
     """The peer that responded last. It is asked first, as two of three members are a majority."""
-    _number: int = 0
+    number: int = 0
+    """The number of the last request."""
     _until_applied: list[tuple[int, int, PendingRead]] = field(default_factory=list)
     _ticket: int = 0
 
@@ -154,9 +155,9 @@ class ReadIndex:
             self._waiting = []
         elif self._waiting and view.leader and not self._question:
             reads, self._waiting = self._waiting, []
-            self._number += 1
-            self._question = ReadIndexRequest(self._number, view.leader, self.clock.monotonic_s(), reads)
-            self.send(view.leader, ReadRequest(self._number))
+            self.number += 1
+            self._question = ReadIndexRequest(self.number, view.leader, self.clock.monotonic_s(), reads)
+            self.send(view.leader, ReadRequest(self.number))
         return self._advance_confirmation_round(view)
 
     def fail_timed_out(self) -> None:
@@ -228,8 +229,8 @@ class ReadIndex:
             # A round costs far more than a read. If several reads arrive at a time, wait for more of them.
             self._linger_until_s = now_s + min(self.config.linger_max_s, self._width * _LINGER_PER_ASKER_S)
         askers, self._askers = self._askers, PendingReads()
-        self._number += 1
-        self._round = LeadershipConfirmation(self._number, view.term, view.commit_index, askers, {self.config.name})
+        self.number += 1
+        self._round = LeadershipConfirmation(self.number, view.term, view.commit_index, askers, {self.config.name})
         self._request_confirmations(self._round, view)
         return self._advance_confirmation_round(view) if view.configuration.quorum == 1 else None
 
