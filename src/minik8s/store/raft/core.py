@@ -62,6 +62,7 @@ class RaftCore(PeerTrackingMixin):
         self._is_writable = is_writable
         self._needs_snapshot = needs_snapshot
         self._transfer_term = 0
+        self._won_term = 0
         self._handled_epoch = 0
         self._commit_floor = 0
         self._pacing = ReplicationPacing(config)
@@ -89,6 +90,8 @@ class RaftCore(PeerTrackingMixin):
     def tick_without_replicating(self) -> None:
         """Do what `tick` does, except for `replicate`, which the caller does after it has appended entries."""
         now_s = self._clock.monotonic_s()
+        if self.awaits_own_vote():
+            self._on_election_won()
         if self.is_leader() and not self._may_lead():
             self._step_down()
         if self.is_leader():
@@ -300,7 +303,17 @@ class RaftCore(PeerTrackingMixin):
     def _election_timeout_s(self) -> float:
         return self.elections.timeout_s()
 
+    def awaits_own_vote(self) -> bool:
+        """Whether this member has won an election, and leads as soon as its own vote is on disk."""
+        return self._won_term == self.term() and self._is_candidate()
+
     def _on_election_won(self) -> None:
+        """PySyncObj counts a candidate's own vote at once. A sole voter that led before that vote is on disk would
+        lead the same term again after a crash."""
+        self._won_term = self.term()
+        if self.journal.durable_term < self.term():
+            self._reset_election_deadline()
+            return
         for name in self._progress:
             self._reset_progress(name)
         self._become_leader()

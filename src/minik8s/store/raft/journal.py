@@ -152,6 +152,8 @@ class Journal(PySyncObjJournal):
         """All entries up to this index are on disk."""
         self._taken_index = self.durable_index
         self._taken_sequence = 0
+        self.durable_term = self._taken_term = self._term
+        """The term on disk. A candidate's vote for itself is in the same record."""
         self.unwritten_bytes = 0
         """About how much memory the entries take that are not on disk yet."""
         self._taken_bytes = 0
@@ -275,6 +277,7 @@ class Journal(PySyncObjJournal):
             records.append(EntriesCommitted(self._commit_index))
         self._taken_index = self.last_index
         self._taken_sequence = self.sequence
+        self._taken_term = self._term
         self._taken_bytes = self.unwritten_bytes
         self._state_before, self._state_taken = self._state_taken, self._encode_hard_state()
         return _encode(records)
@@ -283,6 +286,7 @@ class Journal(PySyncObjJournal):
         """Mark the group that was taken last as durable."""
         self.durable_index = self._taken_index
         self.durable_sequence = self._taken_sequence
+        self.durable_term = self._taken_term
         self.unwritten_bytes -= self._taken_bytes
         self._taken_bytes = 0
 

@@ -387,7 +387,9 @@ class RaftNode:
             self._catch_up.fall_behind()
         if self.life.facts.has_state:
             return
-        if core.applied_index() >= min(self._replay_index, core.commit_index()):
+        # A sole voter is about to commit its whole log.
+        is_alone = self._journal.configuration.quorum == 1 and (core.is_leader() or core.awaits_own_vote())
+        if core.applied_index() >= (self._replay_index if is_alone else min(self._replay_index, core.commit_index())):
             self.replayed.set()
         # Entry 1 is the same in every log, and is no state.
         if self.replayed.is_set() and core.applied_index() > 1 and not core.is_joining():
@@ -409,7 +411,7 @@ class RaftNode:
     def _on_log_written(self) -> None:
         if self._removal and not self._journal.is_dirty:
             self._turns.fail(self._removal)
-        if self._core.is_leader():  # Only a leader's commit index depends on its own disk.
+        if self._core.is_leader() or self._core.awaits_own_vote():  # No other member waits for its own disk.
             self._turns.schedule_soon()
 
     def _append_entry(self, entry: bytes) -> None:
