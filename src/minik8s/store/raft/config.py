@@ -13,6 +13,9 @@ PROTOCOLS = (3, 4)
 """The versions of the protocol between members. A release that adds a version keeps the latest one of the last
 release. Version 4 has the messages of version 3, and tells that the member reads format 2 of the state."""
 
+ITEM_OVERHEAD_BYTES = 16
+"""The most that the encoding adds to a command in an entry, or to an entry in a message."""
+
 
 class RaftConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     """The settings of one Raft member. Names end in the unit: `_s` is seconds. Sizes are in bytes.
@@ -60,8 +63,8 @@ class RaftConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     """Larger commands are refused with CommandTooLarge. If a member has a lower limit than its peers, it closes their
     connections when they send a larger command."""
     max_batch_bytes: int = 1 << 20
-    """Commands are added to a log entry, and entries to a message, until this size is reached. A single command may be
-    larger."""
+    """Commands are added to a log entry until it has reached this size. A message has one entry, or several that
+    together stay within this size."""
     max_pending_commands: int = 20_000
     max_pending_bytes: int = 64 << 20
     """The limits for commands that were accepted and not yet applied. Beyond them, proposals are refused with
@@ -158,5 +161,6 @@ class RaftConfig(DataclassCompatible, msgspec.Struct, frozen=True):
 
     @property
     def max_frame_bytes(self) -> int:
-        """The largest frame that a peer can send: an almost full batch with one more large command, and overhead."""
-        return self.max_batch_bytes + self.max_command_bytes + (64 << 10)
+        """The largest frame that is accepted. The largest entry is an almost full batch with one more large command.
+        Leaders of earlier releases may put another batch in front of it."""
+        return 2 * self.max_batch_bytes + self.max_command_bytes + (64 << 10)

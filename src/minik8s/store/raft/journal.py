@@ -15,6 +15,7 @@ import msgspec
 from pysyncobj.journal import Journal as PySyncObjJournal
 
 from minik8s.store.raft.cluster_configuration import ClusterConfiguration, decode_entry
+from minik8s.store.raft.config import ITEM_OVERHEAD_BYTES
 from minik8s.store.raft.snapshots import SnapshotHeader
 
 Entry = tuple[bytes, int, int]
@@ -196,14 +197,14 @@ class Journal(PySyncObjJournal):
         return self._entries[place : place + count] if place >= 0 else []
 
     def entries_from(self, first: int, max_bytes: int) -> list[Entry]:
-        """Return entries from `first` on: at least one, and up to about `max_bytes`."""
+        """Return the entry at `first`, and as many later ones as fit with it into `max_bytes` of a message."""
         entries: list[Entry] = []
         size = 0
         for place in range(first - self.first_index, len(self._entries)):
-            entries.append(self._entries[place])
-            size += len(self._entries[place][0])
-            if size >= max_bytes:
+            size += len(self._entries[place][0]) + ITEM_OVERHEAD_BYTES
+            if entries and size > max_bytes:
                 break
+            entries.append(self._entries[place])
         return entries
 
     def first_index_of_term_at(self, index: int) -> int:

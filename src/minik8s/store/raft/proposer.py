@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from minik8s.kit.time.clock import Clock
-from minik8s.store.raft.config import RaftConfig
+from minik8s.store.raft.config import ITEM_OVERHEAD_BYTES, RaftConfig
 from minik8s.store.raft.errors import CommandTooLarge, NoLeader, NotStarted, ProposalTimeout, TooManyProposals
 from minik8s.store.raft.messages import CommandBatch, ProposalRefused, ProposeBatch, encode_batch
 
@@ -217,7 +217,7 @@ class Proposer:
                 self._resolve_proposal(proposal)
                 continue
             batch.append(proposal)
-            size += len(proposal.command)
+            size += len(proposal.command) + ITEM_OVERHEAD_BYTES
         return batch
 
     def _send_batch(self, proposals: list[Proposal], *, term: int, leader: str, connection: int) -> None:
