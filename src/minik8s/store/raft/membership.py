@@ -55,6 +55,7 @@ class RaftMembership:
     core: Callable[[], RaftCore]
     is_handing_over: bool = False
     """While True, no new entries are logged, so that the next leader's log can become equal to this one."""
+    is_damaged: Callable[[str], bool] = lambda name: False
     number: int = 0
     """The number of the last request."""
     _replies: dict[int, asyncio.Future[MembershipChangeReply]] = field(default_factory=dict)
@@ -144,7 +145,7 @@ class RaftMembership:
         """Return the voter to transfer leadership to: of those that respond, the one with the most complete log."""
         core = self.core()
         voters = [peer for peer in core.connected_peers() if peer in core.journal.configuration.voters]
-        return max(voters, key=lambda peer: (core.is_responsive(peer), core.match_index(peer)), default=None)
+        return max(voters, key=lambda peer: (self._is_healthy(peer), core.match_index(peer)), default=None)
 
     def on_message(self, peer: str, message: Message) -> None:
         match message:
@@ -195,6 +196,7 @@ class RaftMembership:
                 return self._transfer_before_removal(change)
             self._check_change_possible(change)
             after = _apply_change(change, before)
+            self._check_quorum(change, before, after)
         except MembershipRefused as error:
             return MembershipChangeReply(change.number, 0, 0, type(error).__name__, str(error))
         index = core.propose_configuration(after, encode_entry(after))
@@ -202,7 +204,7 @@ class RaftMembership:
         return MembershipChangeReply(change.number, index, core.term())
 
     def _check_change_possible(self, change: MembershipChange) -> None:
-        """Check that the change is possible now. Raises ChangeUnderWay, LearnerNotReady, QuorumAtRisk."""
+        """Check that the change is possible now. Raises ChangeUnderWay, LearnerNotReady."""
         core = self.core()
         journal = core.journal
         if core.commit_index() < max(core.own_term_index(), journal.configuration_index) or self.is_handing_over:
@@ -210,11 +212,21 @@ class RaftMembership:
         is_known = change.name in journal.configuration.members
         if change.kind == "promote" and is_known and core.match_index(change.name) < _READY_SHARE * journal.last_index:
             raise LearnerNotReady("can only promote a learner member which is in sync with leader")
-        if change.kind == "remove" and change.name in journal.configuration.voters:
-            left = journal.configuration.without_member(change.name)
-            alive = {self.config.name, *(name for name in core.connected_peers() if core.is_responsive(name))}
-            if not left.is_majority(alive):
-                raise QuorumAtRisk(f"without {change.name!r} no majority of voters could be reached")
+
+    def _check_quorum(
+        self, change: MembershipChange, before: ClusterConfiguration, after: ClusterConfiguration
+    ) -> None:
+        """Check that the healthy members are a majority after a change of the voters. Raises QuorumAtRisk."""
+        # As in etcd, a sole voter may get a second one, although writes then wait until that has started.
+        if after.voters == before.voters or (change.kind == "add voter" and len(before.voters) == 1):
+            return
+        healthy = {name for name in self.core().connected_peers() if name in before.members and self._is_healthy(name)}
+        if not after.is_majority({self.config.name, *healthy}):
+            how = "without" if change.kind == "remove" else "with"
+            raise QuorumAtRisk(f"{how} {change.name!r} no majority of voters could be reached")
+
+    def _is_healthy(self, peer: str) -> bool:
+        return self.core().is_responsive(peer) and not self.is_damaged(peer)
 
     def _transfer_before_removal(self, change: MembershipChange) -> MembershipChangeReply:
         """Transfer leadership, as this member is to be removed. The next leader removes it."""

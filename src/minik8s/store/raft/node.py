@@ -78,9 +78,11 @@ class RaftNode:
         state_bytes: Callable[[], int] = lambda: 0,
         oldest_protocol: Callable[[], int] = lambda: 0,
         may_need_auth: Callable[[], bool] = lambda: False,
+        is_damaged: Callable[[str], bool] = lambda name: False,
     ) -> None:
         """`has_run` returns whether a member was part of the cluster before, according to the state machine.
-        `state_bytes` returns the size of its state, and `oldest_protocol` the version that a peer needs to read it."""
+        `state_bytes` returns the size of its state, and `oldest_protocol` the version that a peer needs to read it.
+        `is_damaged` returns whether the state of another member is known to be wrong."""
         assert config.name in config.peers, f"{config.name} is not among the peers {config.member_names}"
         self.config = config
         self.name = config.name
@@ -126,7 +128,13 @@ class RaftNode:
         self._held: list[tuple[str, ProposeBatch]] = []
         """Batches of followers that arrived during a transfer of leadership."""
         self._membership = RaftMembership(
-            config, clock, self._network.send, self._turns.schedule_soon, lambda: self._core, number=first_number
+            config,
+            clock,
+            self._network.send,
+            self._turns.schedule_soon,
+            lambda: self._core,
+            is_damaged=is_damaged,
+            number=first_number,
         )
         self._sender = SnapshotSender(config, self._disk, clock, self._network.send)
         self._receiver = SnapshotReceiver(config, self._disk, self._network.send, self._install_snapshot)
