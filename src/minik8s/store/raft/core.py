@@ -264,7 +264,8 @@ class RaftCore(PeerTrackingMixin):
             )
 
     def _may_vote_for(self, candidate: PreVote | RequestVote) -> bool:
-        return self._life.abilities.votes
+        # A candidate from before this member's addition may take it for an earlier member of its name.
+        return self._life.abilities.votes and candidate.last_index >= self.journal.join_index
 
     def _may_lead(self) -> bool:
         return self._life.abilities.leads and not self._is_disk_behind()
@@ -333,6 +334,8 @@ class RaftCore(PeerTrackingMixin):
             self._send(peer, StaleTerm(self.term()))
             return
         self.elections.on_leader_message(message.term)
+        if self.config.joins and not self.journal.join_index and self.journal.last_index <= 1:
+            self.journal.record_join(message.commit_index)
         self._handled_epoch = message.epoch
         prev_index, prev_term, entries = message.prev_index, message.prev_term, message.entries
         if self._is_disk_behind():

@@ -41,6 +41,8 @@ class HardState(msgspec.Struct, frozen=True, array_like=True, tag=3):
 
     term: int
     vote: str | None
+    join_index: int = 0
+    """See `Journal.join_index`. Earlier releases ignore it."""
 
 
 class EntriesCommitted(msgspec.Struct, frozen=True, array_like=True, tag=4):
@@ -76,6 +78,7 @@ class RecoveredLogState:
     record this."""
     highest: int = 0
     """The highest index of an entry read since this was set to 0."""
+    join_index: int = 0
 
     def replay(self, group: bytes) -> None:
         """Apply a group of records. Raises ValueError if they contradict earlier ones."""
@@ -93,8 +96,8 @@ class RecoveredLogState:
                         raise ValueError(f"truncation from {index}, but {self.commit_index} is committed")
                     if self.entries:
                         del self.entries[max(0, index - self.entries[0][1]) :]
-                case HardState(term, vote):
-                    self.term, self.vote = term, vote
+                case HardState(term, vote, join_index):
+                    self.term, self.vote, self.join_index = term, vote, join_index
                 case EntriesCommitted(index):
                     self.commit_index = index
                 case SnapshotInstalled(index, term):
@@ -141,6 +144,9 @@ class Journal(PySyncObjJournal):
         """The index up to which entries count as applied at the start: the snapshot's, or that of the first entry."""
         self._term = state.term
         self._vote = state.vote
+        self.join_index = state.join_index
+        """For a member that was added to a running cluster: the first commit index that it heard from a leader. A name
+        is added only after its removal is committed, so all about earlier members of that name is up to this index."""
         # A commit index after the end of the log would make later, uncommitted entries look committed.
         self._commit_index = min(state.commit_index, self.last_index)
         self._commit_written = self._commit_index
@@ -298,12 +304,17 @@ class Journal(PySyncObjJournal):
         return self._state_before
 
     def _encode_hard_state(self) -> bytes:
-        return _encode([HardState(self._term, self._vote), EntriesCommitted(self._commit_written)])
+        return _encode([HardState(self._term, self._vote, self.join_index), EntriesCommitted(self._commit_written)])
 
     def record_commit(self) -> None:
         """Record the commit index even if there is nothing else to write."""
         self._commit_written = self._commit_index
         self._queue_record(EntriesCommitted(self._commit_index))
+
+    def record_join(self, commit_index: int) -> None:
+        """Record `join_index`, before the first entries of a leader."""
+        self.join_index = commit_index
+        self._queue_record(HardState(self._term, self._vote, commit_index))
 
     def _queue_record(self, record: Record) -> None:
         self._records.append(record)
@@ -345,7 +356,7 @@ class Journal(PySyncObjJournal):
         if (term, votedForNodeId) != (self._term, self._vote):
             assert term >= self._term, "terms never decrease"
             self._term, self._vote = term, votedForNodeId
-            self._queue_record(HardState(term, votedForNodeId))
+            self._queue_record(HardState(term, votedForNodeId, self.join_index))
 
     def getCurrentTerm(self) -> int:
         return self._term

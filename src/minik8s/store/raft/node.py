@@ -400,7 +400,8 @@ class RaftNode:
         if core.applied_index() >= (self._replay_index if is_alone else min(self._replay_index, core.commit_index())):
             self.replayed.set()
         # Entry 1 is the same in every log, and is no state.
-        if self.replayed.is_set() and core.applied_index() > 1 and not core.is_joining():
+        if self.replayed.is_set() and core.applied_index() >= max(2, self._journal.join_index):
+            core.update_peer_addresses()
             self.life.update(is_joining=False, has_state=True)
 
     def _set_timer(self, due_s: float, *others_s: float | None) -> None:
@@ -438,6 +439,8 @@ class RaftNode:
     def _on_members_changed(self, index: int, members: set[str]) -> None:
         """React to a change of the members. If this member was removed, this is its last entry."""
         log.info("members changed", member=self.name, members=",".join(sorted(members)))
+        if index <= self._journal.join_index:
+            return
         before = self._journal.configuration_at(index - 1)
         was_member = self.name in before.members if before else not self.config.joins
         if was_member and self.name not in members and self.name not in self._journal.configuration.members:

@@ -56,7 +56,7 @@ class PeerTrackingMixin(PySyncObjSeam):
 
     def is_joining(self) -> bool:
         """Whether this member was added to a running cluster, and lacks what was committed before that."""
-        return self.config.joins and self.commit_index() <= 1
+        return self.config.joins and self.commit_index() < max(2, self.journal.join_index)
 
     def connected_peers(self) -> list[str]:
         """The connected members. May include peers that are not known to be members yet."""
@@ -66,14 +66,15 @@ class PeerTrackingMixin(PySyncObjSeam):
         """The peers to keep connections to, with their addresses. A new dictionary at each change."""
         return self._linked
 
-    def _compute_peer_addresses(self) -> dict[str, tuple[str, int]]:
+    def update_peer_addresses(self) -> None:
+        """Compute `peer_addresses` anew."""
         addresses = {name: place.address for name, place in self._configuration.members.items()}
-        if self.config.name not in addresses or not self.journal.configuration_index:
+        if self.config.name not in addresses or not self.journal.configuration_index or self.is_joining():
             # Our log may not yet contain the current members, so connect to those from the settings, too.
             addresses = {**addresses, **self.config.peers}
         addresses |= {name: leaving.address for name, leaving in self._leaving.items()}
         addresses.pop(self.config.name, None)
-        return addresses
+        self._linked = addresses
 
     def needs_snapshot(self, peer: str) -> bool:
         """As leader: whether a member needs entries that only the snapshot contains."""
@@ -124,7 +125,7 @@ class PeerTrackingMixin(PySyncObjSeam):
         } | {self._pysyncobj_node(other) for other in self._leaving}
         reachable = self._replication_targets() - {self._pysyncobj_node(other) for other in anew}
         self._set_peer_nodes(voters, learners)
-        self._linked = self._compute_peer_addresses()
+        self.update_peer_addresses()
         for node in (voters | learners) - reachable:
             self._next_indexes[node] = self.journal.last_index + 1
             self._match_indexes[node] = 0
@@ -143,7 +144,7 @@ class PeerTrackingMixin(PySyncObjSeam):
             if leaving.heartbeats > 3 or self._clock.monotonic_s() > leaving.until_s or not self.is_leader():
                 del self._leaving[name]
                 self._learner_nodes.discard(self._pysyncobj_node(name))
-                self._linked = self._compute_peer_addresses()
+                self.update_peer_addresses()
                 self._update_followers()
 
     def _update_followers(self) -> None:
