@@ -47,6 +47,9 @@ class Inbox:
     def was_in_cluster(self, peer):
         return peer in self.ran
 
+    def is_current(self):
+        return True
+
     def on_data_lost(self, peer):
         self.lost.append(peer)
 
@@ -328,35 +331,6 @@ class Wire:
         return 0
 
 
-class Listener:
-    """What a link tells its network."""
-
-    def __init__(self):
-        self.config = RaftConfig("a", PATH, {"a": ("h", 1), "b": ("h", 2)}, ("h", 1))
-        self.received_from = []
-
-    def register_link(self, link):
-        return True
-
-    def is_removed(self, name):
-        return False
-
-    def is_known_peer(self, name):
-        return name in self.config.peers
-
-    def on_link_established(self, link, peer):
-        pass
-
-    def build_hello(self, receiver, protocol):
-        return messages.PeerHandshake(protocol, "", "a", receiver)
-
-    def neither_lost_data(self, hello):
-        return True
-
-    def deliver_message(self, peer, message):
-        self.received_from.append((peer, message))
-
-
 GREETING = messages.encode(messages.PeerHandshake(3, "", "b", "a"))
 
 
@@ -369,7 +343,9 @@ GREETING = messages.encode(messages.PeerHandshake(3, "", "b", "a"))
 )
 def test_arbitrary_bytes_from_a_peer_are_decoded_or_close_the_connection(frames, says_hello, are_framed, piece):
     async def scenario():
-        network = Listener()
+        config = RaftConfig("a", PATH, {"a": ("h", 1), "b": ("h", 2)}, ("h", 1))
+        network = SocketNetwork(config, random.Random(1))
+        inbox = network._receiver = Inbox()
         link, wire = PeerLink(network, None), Wire()
         link.connection_made(wire)
         parts = [GREETING, *frames] if says_hello else frames
@@ -377,7 +353,7 @@ def test_arbitrary_bytes_from_a_peer_are_decoded_or_close_the_connection(frames,
         for first in range(0, len(data), piece):
             link.data_received(data[first : first + piece])
         if not (says_hello and are_framed):
-            assert not network.received_from
+            assert not inbox.messages
 
     asyncio.run(scenario())
 

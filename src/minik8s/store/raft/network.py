@@ -24,6 +24,9 @@ class MessageReceiver(Protocol):
     def was_in_cluster(self, peer: str) -> bool:
         """Whether `peer` has been part of the cluster, so that it should have data."""
 
+    def is_current(self) -> bool:
+        """Whether this member keeps up with a leader, so that it knows who the members are."""
+
     def on_data_lost(self, peer: str) -> None:
         """This member has no data, although `peer` reports that it has been part of the cluster."""
 

@@ -329,6 +329,9 @@ class RaftNode:
     def was_in_cluster(self, peer: str) -> bool:
         return self._has_run(peer)
 
+    def is_current(self) -> bool:
+        return self.life.facts.is_current
+
     def on_data_lost(self, peer: str) -> None:
         self._turns.fail(MemberDataLost(self.name, self.config.data_dir, peer))
 

@@ -94,11 +94,15 @@ class SocketNetwork:
         link = self._links.get(peer)
         return link is not None and not link.is_full
 
-    def is_known_peer(self, name: str) -> bool:
-        return name in self._peers
-
-    def is_removed(self, name: str) -> bool:
-        return name in self._removed
+    def check_membership(self, name: str) -> None:
+        """Raises PeerHandshakeRefused for a peer that is known not to be a member. A member that is not current cannot
+        know that: the peer may have been added meanwhile, and may be the leader."""
+        if name in self._peers or not self._require_receiver().is_current():
+            return
+        if name in self._removed:
+            raise PeerHandshakeRefused(f"{name!r} was removed from the cluster")
+        if self.config.identity is None:
+            raise PeerHandshakeRefused(f"{name!r} is not a member of the cluster")
 
     def _dial_peers(self) -> None:
         if self._group is None:
@@ -306,16 +310,13 @@ class PeerLink(asyncio.Protocol):
             )
         if hello.token != self._config.cluster_token:
             raise PeerHandshakeRefused("it belongs to another cluster (cluster token)")
-        if self._network.is_removed(hello.sender):
-            raise PeerHandshakeRefused(f"{hello.sender!r} was removed from the cluster")
-        # Without certificates, the name alone proves nothing, so the peer must be known.
-        is_admitted = self._config.identity is not None or self._network.is_known_peer(hello.sender)
-        if hello.receiver != own or hello.sender == own or not hello.sender or not is_admitted:
+        if hello.receiver != own or hello.sender == own or not hello.sender:
             raise PeerHandshakeRefused(f"{hello.sender!r} expected the member {hello.receiver!r}, but this is {own!r}")
         if self._expected and hello.sender != self._expected:
             raise PeerHandshakeRefused(f"connected to {self._expected!r}, but {hello.sender!r} responded")
         if self._config.identity and (name := self._certificate_name()) != hello.sender:
             raise PeerHandshakeRefused(f"{hello.sender!r} shows the certificate of {name!r}")
+        self._network.check_membership(hello.sender)
         return hello.sender
 
     def _certificate_name(self) -> str | None:
