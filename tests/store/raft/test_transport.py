@@ -50,6 +50,9 @@ class Inbox:
     def is_current(self):
         return True
 
+    def set_problem(self, subject, problem):
+        pass
+
     def on_data_lost(self, peer):
         self.lost.append(peer)
 

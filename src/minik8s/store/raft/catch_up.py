@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable
 from minik8s.kit.time.clock import Clock
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.errors import ReadTimeout, TooManyProposals
-from minik8s.store.raft.life import MemberLife
+from minik8s.store.raft.life import CATCH_UP, MemberLife
 
 
 class CatchUpTracker:
@@ -36,6 +36,7 @@ class CatchUpTracker:
                 continue
             if has_leader():
                 self._is_behind.clear()
+                self._life.set_problem(CATCH_UP, None)
                 self._life.update(is_current=True)
                 await self._is_behind.wait()
 

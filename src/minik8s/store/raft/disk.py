@@ -81,7 +81,8 @@ class FileRaftStorage:
     """Stores log and snapshots in files below the data directory.
 
     The file `initial-cluster-state` contains `new` or `existing`, the flag at the member's first start. As in etcd, the
-    flag has no effect later.
+    flag has no effect later. A repair writes `existing` into an empty directory, so that the member joins with its old
+    flags.
 
     Threads do the writing: fdatasync would block the event loop, and writing a snapshot would block the log. Only a
     member that starts alone and does not sync writes its log on the event loop: it has no heartbeats to miss, and
@@ -156,9 +157,9 @@ class FileRaftStorage:
 
     def _joined_existing_cluster(self) -> bool | None:
         """Return whether the member was added to a running cluster. Its first start records that. Raises OSError."""
-        if not self._segments.is_empty:
-            text = self._first_state.read_text() if self._first_state.exists() else ""
-            return {"new": False, "existing": True}.get(text)
+        text = self._first_state.read_bytes() if self._first_state.exists() else b""
+        if text == b"existing" or not self._segments.is_empty:
+            return {b"new": False, b"existing": True}.get(text)
         with self._first_state.open("w") as file:
             file.write("existing" if self._joins else "new")
             file.flush()

@@ -8,6 +8,12 @@ from pathlib import Path
 
 from minik8s.kit.process.run import StartError
 
+_REMEDY = (
+    "If most members are healthy, repair this one: minik8s store member repair {name}. Otherwise restore a backup: "
+    "minik8s down --delete, then minik8s restore FILE (for a store that you started yourself: minik8s store snapshot "
+    "restore)"
+)
+
 
 class RaftError(Exception):
     """The base class of all errors of Raft."""
@@ -92,8 +98,7 @@ class MemberDataLost(StartError):
     def __init__(self, name: str, data_dir: Path, witness: str) -> None:
         super().__init__(
             f"{name} has been part of this cluster, according to {witness}, but {data_dir} has no data of it: its log "
-            f"and votes are lost. Restore the data, or remove the member and add it again (minik8s "
-            f"store member remove, add; --initial-cluster-state existing)"
+            f"and votes are lost. {_REMEDY.format(name=name)}"
         )
 
 
@@ -105,13 +110,16 @@ class LogCorrupt(StartError):
     """The log on disk has damage that no crash can cause. Continuing could lose acknowledged writes."""
 
     def __init__(self, path: Path, offset: int, why: str) -> None:
-        super().__init__(
-            f"{path}: corrupt at byte {offset}: {why}. If most members are healthy, replace this one: minik8s store "
-            "member remove NAME, then minik8s store member add. Otherwise restore a backup: minik8s down --delete, "
-            "then minik8s restore FILE (for a store that you started yourself: minik8s store snapshot restore)"
-        )
+        super().__init__(f"{path}: corrupt at byte {offset}: {why}. {_REMEDY.format(name='NAME')}")
         self.path = path
         self.offset = offset
+
+
+class MemberDataDamaged(StartError):
+    """The files of a member do not fit together, so it may have lost votes or entries that it has acknowledged."""
+
+    def __init__(self, name: str, data_dir: Path, why: str) -> None:
+        super().__init__(f"{data_dir}: {why}. {_REMEDY.format(name=name)}")
 
 
 class LogWriteFailed(StartError):

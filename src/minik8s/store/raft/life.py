@@ -17,6 +17,9 @@ from minik8s.store.raft.errors import MemberUnavailable
 
 log = get_logger(__name__)
 
+CATCH_UP = "catching up"
+"""The subject of a problem that keeps this member behind. It ends when the member is current."""
+
 
 class LifeState(Enum):
     """Where a member is in its life."""

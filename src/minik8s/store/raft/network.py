@@ -27,6 +27,9 @@ class MessageReceiver(Protocol):
     def is_current(self) -> bool:
         """Whether this member keeps up with a leader, so that it knows who the members are."""
 
+    def set_problem(self, subject: str, problem: str | None) -> None:
+        """Record what keeps failing, or with None that it works again."""
+
     def on_data_lost(self, peer: str) -> None:
         """This member has no data, although `peer` reports that it has been part of the cluster."""
 

@@ -25,7 +25,7 @@ from minik8s.store.raft.core import RaftCore, make_core
 from minik8s.store.raft.disk import FileRaftStorage, RaftStorage
 from minik8s.store.raft.durability_gate import DurabilityGate
 from minik8s.store.raft.election import ElectionState
-from minik8s.store.raft.errors import MemberDataLost, MemberRemoved, NotStarted
+from minik8s.store.raft.errors import MemberDataDamaged, MemberDataLost, MemberRemoved, NotStarted
 from minik8s.store.raft.event_loop_driver import EventLoopDriver
 from minik8s.store.raft.journal import Journal, RecoveredLogState
 from minik8s.store.raft.leadership import LeadershipNotifier
@@ -184,7 +184,8 @@ class RaftNode:
         try:
             self._journal = Journal(state, self.config.initial_configuration)
         except ValueError as error:
-            raise StartError(f"{self.config.data_dir}: log and snapshot do not match: {error}") from error
+            why = f"log and snapshot do not match: {error}"
+            raise MemberDataDamaged(self.name, self.config.data_dir, why) from error
         snapshot_index = state.snapshot.index if state.snapshot else 0
         if state.snapshot:
             self._restore_snapshot()
@@ -331,6 +332,9 @@ class RaftNode:
 
     def is_current(self) -> bool:
         return self.life.facts.is_current
+
+    def set_problem(self, subject: str, problem: str | None) -> None:
+        self.life.set_problem(subject, problem)
 
     def on_data_lost(self, peer: str) -> None:
         self._turns.fail(MemberDataLost(self.name, self.config.data_dir, peer))

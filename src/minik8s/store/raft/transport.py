@@ -25,6 +25,7 @@ from minik8s.kit.process.listener import close_servers
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
 from minik8s.store.raft.config import RaftConfig
+from minik8s.store.raft.life import CATCH_UP
 from minik8s.store.raft.messages import Message, PeerHandshake, decode_message, encode
 from minik8s.store.raft.network import MessageReceiver
 
@@ -159,6 +160,12 @@ class SocketNetwork:
             del self._links[link.peer]
             self._require_receiver().on_disconnected(link.peer)
 
+    def on_refused(self, peer: str | None, why: str) -> None:
+        """Report a refused message of a peer as the likely reason why this member is behind."""
+        node = self._require_receiver()
+        if peer and not node.is_current():
+            node.set_problem(CATCH_UP, f"it refuses the messages of {peer}: {why}")
+
     def build_hello(self, receiver: str, protocol: int) -> PeerHandshake:
         """Create the PeerHandshake of this member."""
         node = self._require_receiver()
@@ -179,7 +186,7 @@ class SocketNetwork:
             node.on_data_lost(hello.sender)
             return False
         if hello.is_blank and node.was_in_cluster(hello.sender):
-            log.warning("refused a member that has lost its data: remove it, and add it again", peer=hello.sender)
+            log.warning("refused a member that has lost its data: minik8s store member repair NAME", peer=hello.sender)
             return False
         return True
 
@@ -248,7 +255,8 @@ class PeerLink(asyncio.Protocol):
             while len(buffer) - start >= _LENGTH_BYTES:
                 length = int.from_bytes(buffer[start : start + _LENGTH_BYTES], "little")
                 if length > (self._config.max_frame_bytes if self.peer else _HELLO_BYTES_MAX):
-                    raise PeerHandshakeRefused(f"a frame of {length} bytes is too large")
+                    hint = ": give all members the same --max-request-bytes" if self.peer else ""
+                    raise PeerHandshakeRefused(f"a frame of {length} bytes is too large{hint}")
                 end = start + _LENGTH_BYTES + length
                 if len(buffer) < end:
                     break
@@ -257,6 +265,7 @@ class PeerLink(asyncio.Protocol):
                 self._on_frame(message)
         except (PeerHandshakeRefused, msgspec.MsgspecError) as error:
             log.warning("closing a peer connection", peer=self.peer or self._remote_address(), why=str(error))
+            self._network.on_refused(self.peer, str(error))
             self.abort()
             return
         if start:
