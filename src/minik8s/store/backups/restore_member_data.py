@@ -13,7 +13,13 @@ from minik8s.kit.process.run import StartError
 from minik8s.store.backups import backup
 from minik8s.store.raft.journal import Journal
 from minik8s.store.raft.messages import decode_batch
-from minik8s.store.raft.snapshots import SnapshotDirectory, SnapshotFrameEncoder, SnapshotHeader
+from minik8s.store.raft.snapshots import (
+    RESTORED_INDEX,
+    RESTORED_TERM,
+    SnapshotDirectory,
+    SnapshotFrameEncoder,
+    SnapshotHeader,
+)
 from minik8s.store.raft.wal import LogSegments
 from minik8s.store.state import commands
 from minik8s.store.state.auth_store import ROOT
@@ -115,12 +121,6 @@ def read_stopped_member(data_dir: Path, name: str) -> StoppedMemberState:
     return StoppedMemberState((journal.term_at(journal.last_index), journal.last_index), machine, members)
 
 
-# The restored state has the index of a log of this length. A member that starts without the state then has a shorter
-# log, and gets the state from the leader. With index 1, it would continue without it.
-_INDEX = 1000
-_TERM = 1
-
-
 def write_member_data(machine: StoreStateMachine, data_dir: Path) -> None:
     """Write the snapshot that a member starts from. Raises OSError; FileExistsError if the directory contains data."""
     if data_dir.exists() and any(data_dir.iterdir()):
@@ -130,7 +130,7 @@ def write_member_data(machine: StoreStateMachine, data_dir: Path) -> None:
     snapshots.open()
     draft, framer = snapshots.new_draft("restored"), SnapshotFrameEncoder()
     # The snapshot has no configuration: members get it from their flags at the start.
-    header = SnapshotHeader(_INDEX, _TERM, None)
+    header = SnapshotHeader(RESTORED_INDEX, RESTORED_TERM, None)
     draft.write(framer.encode_header(header))
     for chunk in machine.snapshot():
         draft.write(framer.encode_chunk(chunk))

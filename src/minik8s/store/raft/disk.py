@@ -12,10 +12,16 @@ from typing import Any, Protocol
 
 from minik8s.kit.process.run import StartError
 from minik8s.store.raft.config import RaftConfig
-from minik8s.store.raft.errors import LogWriteFailed
+from minik8s.store.raft.errors import LogWriteFailed, MemberDataDamaged
 from minik8s.store.raft.journal import RecoveredLogState
 from minik8s.store.raft.log_thread import LogIoThread
-from minik8s.store.raft.snapshots import SnapshotDirectory, SnapshotHeader, TemporarySnapshotFile
+from minik8s.store.raft.snapshots import (
+    RESTORED_INDEX,
+    RESTORED_TERM,
+    SnapshotDirectory,
+    SnapshotHeader,
+    TemporarySnapshotFile,
+)
 from minik8s.store.raft.wal import LogSegments
 
 SlowDisk = Callable[[], Awaitable[None]]
@@ -90,6 +96,7 @@ class FileRaftStorage:
     """
 
     def __init__(self, config: RaftConfig, slow_disk: SlowDisk | None = None) -> None:
+        self._config = config
         self._slow_disk = slow_disk
         self._segments = LogSegments(
             config.data_dir / "wal",
@@ -147,13 +154,25 @@ class FileRaftStorage:
 
     def _recover_state(self) -> RecoveredLogState:
         try:
-            self._snapshots.read_newest_header()  # Fail on an unreadable snapshot before a torn log is cut.
+            # Fail before anything is changed, so that the next start fails, too.
+            self._check_log_exists(self._snapshots.read_newest_header())
             state = self._segments.open()
             state.snapshot = self._snapshots.open()
             state.joins = self._joined_existing_cluster()
         except OSError as error:
             raise StartError(f"cannot use the data directory: {error}") from error
         return state
+
+    def _check_log_exists(self, snapshot: SnapshotHeader | None) -> None:
+        """Raises MemberDataDamaged if there is no log, but other files show that the member had one."""
+        if not self._segments.is_empty:
+            return
+        directory = self._config.data_dir
+        # A first start creates wal/LOCK, snap, and then initial-cluster-state.
+        has_started = self._first_state.exists() and (directory / "snap").exists()
+        has_applied = snapshot is not None and (snapshot.index, snapshot.term) != (RESTORED_INDEX, RESTORED_TERM)
+        if has_applied or (has_started and not (directory / "wal" / "LOCK").exists()):
+            raise MemberDataDamaged(self._config.name, directory, "the log in wal/ is gone, with the member's votes")
 
     def _joined_existing_cluster(self) -> bool | None:
         """Return whether the member was added to a running cluster. Its first start records that. Raises OSError."""

@@ -20,7 +20,7 @@ class PeerHandshake(Message, tag=1):
     sender: str
     receiver: str
     is_blank: bool = False
-    """The sender has no term, vote or entry: it is new, or has lost its data."""
+    """The sender has no term: it is new, or has lost its log."""
     knows_you: bool = False
     """As far as the sender knows, the receiver has been part of this cluster."""
 

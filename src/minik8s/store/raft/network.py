@@ -19,7 +19,7 @@ class MessageReceiver(Protocol):
         """Process a message from `peer`, whose identity is verified."""
 
     def has_empty_raft_state(self) -> bool:
-        """Whether this member has no term, vote or entry."""
+        """Whether this member has no term, and so has never voted or acknowledged an entry."""
 
     def was_in_cluster(self, peer: str) -> bool:
         """Whether `peer` has been part of the cluster, so that it should have data."""

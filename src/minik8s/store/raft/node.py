@@ -325,7 +325,7 @@ class RaftNode:
             self._turns.call_and_schedule(self._dispatch_message, peer, message)
 
     def has_empty_raft_state(self) -> bool:
-        return self.term == 0 and self.last_index <= 1  # PySyncObj begins every log with an entry of its own
+        return not self._journal.getCurrentTerm()  # Not `term`, which PySyncObj raises to that of a snapshot.
 
     def was_in_cluster(self, peer: str) -> bool:
         return self._has_run(peer)

@@ -22,6 +22,9 @@ from minik8s.store.raft.errors import LogCorrupt
 from minik8s.store.raft.frames import HEAD_BYTES, encode_frame, read_frame_header, read_payload, sync_directory
 
 FORMAT = 1
+RESTORED_INDEX, RESTORED_TERM = 1000, 1
+"""Where the snapshot of a restored store stands in its log. A member that starts without it has a shorter log, and gets
+it from the leader. With index 1, that member would continue without it."""
 _SYNC_BYTES = 4 << 20
 _READ_BYTES = 1 << 20
 _RESERVED_BYTES_MAX, _RESERVED_SHARE = 16 << 20, 0.25
