@@ -44,6 +44,9 @@ class Inbox:
     def has_empty_raft_state(self):
         return self.blank
 
+    def origin(self):
+        return ""
+
     def was_in_cluster(self, peer):
         return peer in self.ran
 

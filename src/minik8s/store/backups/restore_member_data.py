@@ -5,6 +5,7 @@ with far higher revisions, and all earlier ones count as compacted. `without` ar
 are deleted. The functions block.
 """
 
+import hashlib
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import BinaryIO, NamedTuple
@@ -18,7 +19,7 @@ from minik8s.store.raft.snapshots import (
     RESTORED_TERM,
     SnapshotDirectory,
     SnapshotFrameEncoder,
-    SnapshotHeader,
+    make_header,
 )
 from minik8s.store.raft.wal import LogSegments
 from minik8s.store.state import commands
@@ -130,9 +131,17 @@ def write_member_data(machine: StoreStateMachine, data_dir: Path) -> None:
     snapshots.open()
     draft, framer = snapshots.new_draft("restored"), SnapshotFrameEncoder()
     # The snapshot has no configuration: members get it from their flags at the start.
-    header = SnapshotHeader(RESTORED_INDEX, RESTORED_TERM, None)
+    header = make_header(RESTORED_INDEX, RESTORED_TERM, None, _origin(machine))
     draft.write(framer.encode_header(header))
     for chunk in machine.snapshot():
         draft.write(framer.encode_chunk(chunk))
     draft.write(framer.encode_end())
     draft.make_current(header)
+
+
+def _origin(machine: StoreStateMachine) -> str:
+    """Members that are restored to the same state have the same origin, and form one cluster."""
+    digest = hashlib.sha256()
+    for chunk in machine.snapshot():
+        digest.update(chunk)
+    return digest.hexdigest()[:32]

@@ -142,6 +142,7 @@ class Journal(PySyncObjJournal):
         self._entries = state.entries
         self.restored_index = state.snapshot.index if state.snapshot else self.first_index
         """The index up to which entries count as applied at the start: the snapshot's, or that of the first entry."""
+        self.origin = state.snapshot.origin if state.snapshot else ""
         self._term = state.term
         self._vote = state.vote
         self.join_index = state.join_index
@@ -259,6 +260,7 @@ class Journal(PySyncObjJournal):
         assert header.index > self._commit_index
         assert not self.contains_entry(header.index, header.term)
         self._entries = [(b"", header.index, header.term)]
+        self.origin = header.origin
         self.size_bytes = 0
         self._commit_index = header.index
         self.durable_index = self._taken_index = header.index - 1

@@ -17,6 +17,7 @@ class PeerHandshake(Message, tag=1):
 
     version: int
     token: str
+    """The cluster token. A restored store adds a zero byte and its origin, so that earlier releases refuse it, too."""
     sender: str
     receiver: str
     is_blank: bool = False

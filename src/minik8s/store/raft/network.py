@@ -21,6 +21,9 @@ class MessageReceiver(Protocol):
     def has_empty_raft_state(self) -> bool:
         """Whether this member has no term, and so has never voted or acknowledged an entry."""
 
+    def origin(self) -> str | None:
+        """What this member's log began with (`SnapshotHeader.origin`); None while it is empty, and fits any origin."""
+
     def was_in_cluster(self, peer: str) -> bool:
         """Whether `peer` has been part of the cluster, so that it should have data."""
 

@@ -327,6 +327,9 @@ class RaftNode:
     def has_empty_raft_state(self) -> bool:
         return not self._journal.getCurrentTerm()  # Not `term`, which PySyncObj raises to that of a snapshot.
 
+    def origin(self) -> str | None:
+        return self._journal.origin if self.last_index > 1 else None
+
     def was_in_cluster(self, peer: str) -> bool:
         return self._has_run(peer)
 

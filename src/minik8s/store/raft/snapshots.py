@@ -21,7 +21,8 @@ from minik8s.store.raft.cluster_configuration import ClusterConfiguration
 from minik8s.store.raft.errors import LogCorrupt
 from minik8s.store.raft.frames import HEAD_BYTES, encode_frame, read_frame_header, read_payload, sync_directory
 
-FORMAT = 1
+FORMAT = 2
+"""Format 2 adds the origin. A snapshot without one is written in format 1, which earlier releases read."""
 RESTORED_INDEX, RESTORED_TERM = 1000, 1
 """Where the snapshot of a restored store stands in its log. A member that starts without it has a shorter log, and gets
 it from the leader. With index 1, that member would continue without it."""
@@ -39,7 +40,15 @@ class SnapshotHeader(msgspec.Struct, frozen=True, array_like=True, forbid_unknow
     configuration: ClusterConfiguration | None
     """The members as of `index`. None if they were never changed: then a member uses the addresses it is started
     with."""
-    format: int = FORMAT
+    format: int = 1
+    origin: str = ""
+    """The digest of the state from which the store was restored; empty if it began without data. Logs of different
+    origins have nothing in common, even where indexes and terms are equal."""
+
+
+def make_header(index: int, term: int, configuration: ClusterConfiguration | None, origin: str) -> SnapshotHeader:
+    """Return a header in the oldest format that can describe the snapshot."""
+    return SnapshotHeader(index, term, configuration, FORMAT if origin else 1, origin)
 
 
 class _FormatMarker(msgspec.Struct, array_like=True):
@@ -48,7 +57,7 @@ class _FormatMarker(msgspec.Struct, array_like=True):
     index: msgspec.Raw
     term: msgspec.Raw
     configuration: msgspec.Raw
-    format: int = FORMAT
+    format: int = 1
 
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -63,7 +72,8 @@ class SnapshotFrameEncoder:
         self._number = 0
 
     def encode_header(self, header: SnapshotHeader) -> bytes:
-        return self.encode_chunk(_encode(header))
+        fields = msgspec.structs.astuple(header)
+        return self.encode_chunk(_encode(fields if header.origin else fields[:-1]))
 
     def encode_chunk(self, chunk: bytes) -> bytes:
         assert chunk, "an empty chunk would be the end"
@@ -106,7 +116,7 @@ def read_header(path: Path, payload: bytes) -> SnapshotHeader:
         header = _decode(payload)
     except (msgspec.MsgspecError, UnicodeDecodeError) as error:
         raise LogCorrupt(path, 0, f"the snapshot's header cannot be read: {error}") from error
-    if header.format != FORMAT or header.index < 1:
+    if header.format < 1 or header.index < 1:
         raise LogCorrupt(path, 0, f"the snapshot's header says format {header.format}, entry {header.index}")
     return header
 

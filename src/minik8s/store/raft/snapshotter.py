@@ -16,7 +16,7 @@ from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.disk import RaftStorage
 from minik8s.store.raft.errors import LogWriteFailed
 from minik8s.store.raft.journal import Journal
-from minik8s.store.raft.snapshots import SnapshotFrameEncoder, SnapshotHeader
+from minik8s.store.raft.snapshots import SnapshotFrameEncoder, SnapshotHeader, make_header
 
 log = get_logger(__name__)
 
@@ -132,7 +132,8 @@ class RaftSnapshotter:
         """Take a snapshot, and drop the log before it. Returns False if it cannot be written."""
         begun_s = self._clock.monotonic_s()
         self._reset_growth()
-        header = SnapshotHeader(index, self._journal.term_at(index), self._journal.configuration_at(index))
+        journal = self._journal
+        header = make_header(index, journal.term_at(index), journal.configuration_at(index), journal.origin)
         chunks = self._machine.snapshot()
         # The disk is about to hold two snapshots. Log files that neither of them needs make room first.
         await self._disk.drop_entries_before(min(self._snapshot_index, self._first_kept_index(index)))

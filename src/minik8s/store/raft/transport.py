@@ -81,6 +81,8 @@ class SocketNetwork:
         moved = {name for name, address in self._peers.items() if peers.get(name) != address}
         self._peers = dict(peers)
         for name in sorted(moved):
+            if self._receiver:
+                self._receiver.set_problem(f"origin of {name}", None)
             if task := self._dialling.pop(name, None):
                 task.cancel()
             if link := self._links.get(name):
@@ -166,17 +168,32 @@ class SocketNetwork:
         if peer and not node.is_current():
             node.set_problem(CATCH_UP, f"it refuses the messages of {peer}: {why}")
 
-    def build_hello(self, receiver: str, protocol: int) -> PeerHandshake:
+    def build_hello(self, receiver: str, protocol: int, origin: str = "") -> PeerHandshake:
         """Create the PeerHandshake of this member."""
         node = self._require_receiver()
         return PeerHandshake(
             protocol,
-            self.config.cluster_token,
+            f"{self.config.cluster_token}\0{origin}" if origin else self.config.cluster_token,
             self.config.name,
             receiver,
             is_blank=node.has_empty_raft_state(),
             knows_you=node.was_in_cluster(receiver),
         )
+
+    def origin(self) -> str | None:
+        return self._require_receiver().origin()
+
+    def has_same_origin(self, hello: PeerHandshake) -> bool:
+        """Check that the logs of both sides began with the same state, unless one of them is empty."""
+        origin = _origin_of(hello)
+        is_same = self.origin() in (None, origin) or (hello.is_blank and not origin)
+        if hello.sender in self._peers:
+            problem = (
+                f"{hello.sender} and {self.config.name} belong to different clusters, as one was restored from a "
+                "backup. Restore all members from the same backup, or repair one: minik8s store member repair NAME"
+            )
+            self._require_receiver().set_problem(f"origin of {hello.sender}", None if is_same else problem)
+        return is_same
 
     def neither_lost_data(self, hello: PeerHandshake) -> bool:
         """Check that neither side has lost its data. A member without its vote could vote a second time in the same
@@ -214,6 +231,8 @@ class PeerLink(asyncio.Protocol):
         self._hello_timer: asyncio.TimerHandle | None = None
         self.peer: str | None = None
         self.protocol = UNNAMED
+        self._origin: str | None = None
+        """The origin of the cluster that this connection belongs to."""
         self.is_established = False
         self.is_full = False
         self.closed = asyncio.Event()
@@ -231,6 +250,7 @@ class PeerLink(asyncio.Protocol):
             return
         self._hello_timer = asyncio.get_running_loop().call_later(self._config.hello_timeout_s, self.abort)
         if self._expected:
+            self._origin = self._network.origin()
             self._send_handshake(self._expected)
 
     def connection_lost(self, error: Exception | None) -> None:
@@ -288,7 +308,10 @@ class PeerLink(asyncio.Protocol):
         if self.peer is not None:
             if isinstance(message, PeerHandshake):
                 raise PeerHandshakeRefused("a second Hello")
-            self._network.deliver_message(self.peer, message)
+            if self.is_established and self._network.origin() in (None, self._origin):
+                self._network.deliver_message(self.peer, message)
+            else:
+                self.abort()  # This member was empty at the handshake, and has since got the data of another cluster.
             return
         if not isinstance(message, PeerHandshake):
             raise PeerHandshakeRefused("the first frame is not Hello")
@@ -296,9 +319,11 @@ class PeerLink(asyncio.Protocol):
         if self._hello_timer:
             self._hello_timer.cancel()
         self.peer = peer
+        own_origin = self._network.origin()
+        self._origin = _origin_of(message) if own_origin is None else own_origin
         if not self._expected:
             self._send_handshake(peer)
-        if not self._network.neither_lost_data(message):
+        if not (self._network.has_same_origin(message) and self._network.neither_lost_data(message)):
             assert self._transport
             self._transport.close()  # Not abort(): the peer must still receive our handshake.
             return
@@ -317,7 +342,7 @@ class PeerLink(asyncio.Protocol):
                 f"{hello.sender!r} uses protocol {hello.version}, but this release supports "
                 f"{' and '.join(map(str, supported))}: upgrade in steps, through a release between the two"
             )
-        if hello.token != self._config.cluster_token:
+        if hello.token.partition("\0")[0] != self._config.cluster_token:
             raise PeerHandshakeRefused("it belongs to another cluster (cluster token)")
         if hello.receiver != own or hello.sender == own or not hello.sender:
             raise PeerHandshakeRefused(f"{hello.sender!r} expected the member {hello.receiver!r}, but this is {own!r}")
@@ -335,10 +360,14 @@ class PeerLink(asyncio.Protocol):
         return names[0] if len(names) == 1 else None
 
     def _send_handshake(self, receiver: str) -> None:
-        self.write(self._network.build_hello(receiver, self.protocol))
+        self.write(self._network.build_hello(receiver, self.protocol, self._origin or ""))
 
     def _remote_address(self) -> str:
         return str(self._transport.get_extra_info("peername") if self._transport else None)
+
+
+def _origin_of(hello: PeerHandshake) -> str:
+    return hello.token.partition("\0")[2]
 
 
 def _alpn_protocols(config: RaftConfig) -> dict[str, int]:
