@@ -113,6 +113,7 @@ class LogCorrupt(StartError):
         super().__init__(f"{path}: corrupt at byte {offset}: {why}. {_REMEDY.format(name='NAME')}")
         self.path = path
         self.offset = offset
+        self.why = why
 
 
 class MemberDataDamaged(StartError):

@@ -136,8 +136,8 @@ class RaftNode:
             is_damaged=is_damaged,
             number=first_number,
         )
-        self._sender = SnapshotSender(config, self._disk, clock, self._network.send)
-        self._receiver = SnapshotReceiver(config, self._disk, self._network.send, self._install_snapshot)
+        self._sender = SnapshotSender(config, self._disk, clock, self._network.send, self.life, self._replace_snapshot)
+        self._receiver = SnapshotReceiver(config, self._disk, self._network.send, self._install_snapshot, self.life)
         self._keeper: RaftSnapshotter | None = None
 
     # Called by the store.
@@ -200,6 +200,7 @@ class RaftNode:
             snapshot_index=snapshot_index,
             sending=self._sender.oldest_sent_index,
             state_bytes=self._state_bytes,
+            set_problem=self.life.set_problem,
         )
         self._keeper.shorten_recovered_log()
         self._core_or_none = make_core(
@@ -474,6 +475,10 @@ class RaftNode:
             self._sender.start(
                 self._group, peer, term, lambda: core.term() == term and core.is_leader() and core.needs_snapshot(peer)
             )
+
+    def _replace_snapshot(self) -> None:
+        assert self._keeper
+        self._keeper.replace_snapshot()
 
     def _on_snapshot_chunk(self, peer: str, chunk: SnapshotChunk) -> None:
         """Process a part of a snapshot, if it is from the current leader."""

@@ -4,19 +4,25 @@ The leader sends its snapshot file in chunks: a few at a time, at a limited rate
 heartbeats and writes continue. The follower writes the chunks to a file, checks it, and makes it durable. Only then
 does it replace its log and its state, in one step. It acknowledges the snapshot when its log on disk refers to it. A
 crash before that leaves the member as it was.
+
+The leader checks its file before each transfer, and replaces a damaged one from its state in memory. A transfer that
+fails is reported as a problem on both sides, and is repeated at growing intervals.
 """
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from pathlib import Path
 
 from minik8s.kit.process.format_versions import DataFormatTooNewError
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.store.raft.config import RaftConfig
-from minik8s.store.raft.disk import RaftStorage, SnapshotWriter
-from minik8s.store.raft.errors import LogCorrupt
+from minik8s.store.raft.disk import RaftStorage, SnapshotReader, SnapshotWriter
+from minik8s.store.raft.errors import LogCorrupt, LogWriteFailed
+from minik8s.store.raft.frames import HEAD_BYTES, read_frame_header, read_payload
+from minik8s.store.raft.life import CATCH_UP, MemberLife
 from minik8s.store.raft.messages import Message, SnapshotChunk, SnapshotChunkAck
-from minik8s.store.raft.snapshots import SnapshotHeader
+from minik8s.store.raft.snapshots import SnapshotHeader, read_header
 
 log = get_logger(__name__)
 
@@ -25,8 +31,16 @@ class SnapshotSender:
     """Sends snapshots to followers as leader, with one task for each follower."""
 
     def __init__(
-        self, config: RaftConfig, disk: RaftStorage, clock: Clock, send: Callable[[str, Message], None]
+        self,
+        config: RaftConfig,
+        disk: RaftStorage,
+        clock: Clock,
+        send: Callable[[str, Message], None],
+        life: MemberLife,
+        replace_snapshot: Callable[[], None],
     ) -> None:
+        self._life = life
+        self._replace_snapshot = replace_snapshot
         self._config = config
         self._disk = disk
         self._clock = clock
@@ -49,19 +63,38 @@ class SnapshotSender:
             queue.put_nowait(ack)
 
     async def _send_to(self, peer: str, term: int, is_wanted: Callable[[], bool]) -> None:
-        reader = self._disk.open_snapshot()
+        subject, pause_s = f"snapshot for {peer}", self._config.install_retry_s
         try:
-            if reader:
-                self._acks[peer] = asyncio.Queue()
-                self._indexes[peer] = reader.header.index
-                log.info("sending a snapshot", member=self._config.name, to=peer, index=reader.header.index)
-                await self._send_chunks(peer, term, reader.header, reader.read, is_wanted)
+            while is_wanted() and (why := await self._send_once(peer, term, is_wanted)):
+                self._life.set_problem(subject, f"{peer} cannot catch up: {why}")
+                retry_at_s = self._clock.monotonic_s() + pause_s
+                while is_wanted() and self._clock.monotonic_s() < retry_at_s:  # noqa: ASYNC110 (it has no event)
+                    await asyncio.sleep(self._config.heartbeat_s)
+                pause_s = min(2 * pause_s, self._config.snapshot_retry_s)
+        finally:
+            self._life.set_problem(subject, None)
+            del self._tasks[peer]
+
+    async def _send_once(self, peer: str, term: int, is_wanted: Callable[[], bool]) -> str | None:
+        """Check and send the current snapshot. Returns why that failed, if it did."""
+        reader = None
+        try:
+            if not (reader := self._disk.open_snapshot()):
+                return None
+            self._indexes[peer] = reader.header.index
+            await _check_snapshot(reader)
+            self._acks[peer] = asyncio.Queue()
+            log.info("sending a snapshot", member=self._config.name, to=peer, index=reader.header.index)
+            is_accepted = await self._send_chunks(peer, term, reader.header, reader.read, is_wanted)
+            return None if is_accepted else "it rejects the leader's snapshot; its log says why"
+        except (LogCorrupt, LogWriteFailed, DataFormatTooNewError, OSError):
+            self._replace_snapshot()
+            return "the leader's snapshot file is unreadable, and is being written again; check the leader's disk"
         finally:
             if reader:
                 reader.close()
             self._acks.pop(peer, None)
             self._indexes.pop(peer, None)
-            del self._tasks[peer]
 
     async def _send_chunks(
         self,
@@ -70,8 +103,9 @@ class SnapshotSender:
         header: SnapshotHeader,
         read: Callable[[int, int], Awaitable[bytes]],
         is_wanted: Callable[[], bool],
-    ) -> None:
-        """Send chunks until `is_wanted` returns False, because the follower has acknowledged the snapshot."""
+    ) -> bool:
+        """Send chunks until `is_wanted` returns False, because the follower has acknowledged the snapshot. Returns
+        False if the follower has rejected it."""
         size = self._config.install_chunk_bytes
         sent = acknowledged = 0
         is_at_end = False
@@ -86,6 +120,8 @@ class SnapshotSender:
                     continue
                 if (ack.term, ack.index) == (term, header.index):
                     if ack.next_offset < acknowledged:
+                        if is_at_end and not ack.next_offset:
+                            return False
                         # The follower has started from the beginning.
                         sent, is_at_end = ack.next_offset, False
                     acknowledged = ack.next_offset
@@ -94,11 +130,28 @@ class SnapshotSender:
                 ack = self._acks[peer].get_nowait()
                 if (ack.term, ack.index) == (term, header.index):
                     acknowledged = max(acknowledged, ack.next_offset)
+            sent = max(sent, acknowledged)  # The follower keeps what it got over an earlier connection.
             data = await read(sent, size)
             self._send(peer, SnapshotChunk(term, header.index, header.term, sent, data))
             sent += len(data)
             is_at_end = not data
             await asyncio.sleep(len(data) / self._config.install_bytes_per_s)
+        return True
+
+
+async def _check_snapshot(reader: SnapshotReader) -> None:
+    """Read a whole snapshot. Raises LogCorrupt, LogWriteFailed, DataFormatTooNewError."""
+    path, offset, number = Path("snap"), 0, 1
+    while len(head := await reader.read(offset, HEAD_BYTES)) == HEAD_BYTES:
+        size = HEAD_BYTES + read_frame_header(path, offset, head, number)
+        data = await reader.read(offset, size + 1)
+        payload = read_payload(path, offset, data)
+        if number == 1 and read_header(path, payload) != reader.header:
+            break
+        if not payload and len(data) == size:
+            return
+        offset, number = offset + size, number + 1
+    raise LogCorrupt(path, offset, "this is not the whole current snapshot")
 
 
 class SnapshotReceiver:
@@ -110,7 +163,9 @@ class SnapshotReceiver:
         disk: RaftStorage,
         send: Callable[[str, Message], None],
         install: Callable[[str, SnapshotHeader], None],
+        life: MemberLife,
     ) -> None:
+        self._life = life
         self._config = config
         self._disk = disk
         self._send = send
@@ -145,7 +200,7 @@ class SnapshotReceiver:
                     draft, source, offset = self._disk.new_snapshot_draft("received"), origin, 0
                 if chunk.offset == offset:
                     if not chunk.data:
-                        if await self._finish_transfer(peer, draft):
+                        if offset and await self._finish_transfer(peer, draft):
                             done = (chunk.index, chunk.snapshot_term)
                         else:
                             self._send(peer, SnapshotChunkAck(chunk.term, chunk.index, 0))
@@ -163,9 +218,8 @@ class SnapshotReceiver:
         try:
             header = await draft.verify()
         except (LogCorrupt, DataFormatTooNewError) as error:
-            log.warning(
-                "received an unreadable snapshot; waiting for another one", member=self._config.name, why=str(error)
-            )
+            why = error.why if isinstance(error, LogCorrupt) else error
+            self._life.set_problem(CATCH_UP, f"received an unreadable snapshot from {peer}: {why}")
             return False
         await draft.make_current(header)
         self._install(peer, header)

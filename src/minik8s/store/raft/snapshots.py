@@ -170,13 +170,13 @@ class SnapshotDirectory:
 
     def make_current(self, path: Path, header: SnapshotHeader) -> bool:
         """Make a complete file the current snapshot, unless a newer one is current."""
-        if self.current and self.current.index >= header.index:
+        if self.current and self.current.index > header.index:
             path.unlink()
             return False
         path.rename(self._snapshot_path(header.index))
         sync_directory(self._directory)
         old, self.current = self.current, header
-        if old:
+        if old and old.index != header.index:
             self._snapshot_path(old.index).unlink(missing_ok=True)
             sync_directory(self._directory)
         return True

@@ -47,7 +47,10 @@ class RaftSnapshotter:
         snapshot_index: int,
         sending: Callable[[], int | None],
         state_bytes: Callable[[], int] = lambda: 0,
+        set_problem: Callable[[str, str | None], None] = lambda subject, problem: None,
     ) -> None:
+        self._set_problem = set_problem
+        self._is_file_damaged = False
         self._config = config
         self._journal = journal
         self._disk = disk
@@ -80,6 +83,11 @@ class RaftSnapshotter:
         self._snapshot_index = index
         self._reset_growth()
 
+    def replace_snapshot(self) -> None:
+        """Take a snapshot even if nothing was applied since the current one, whose file is unreadable."""
+        self._is_file_damaged = True
+        self._due.set()
+
     def shorten_recovered_log(self) -> None:
         """Drop from a log that was just read what the member had dropped from memory before it restarted."""
         keep_from = self._first_kept_index(self._snapshot_index)
@@ -91,7 +99,7 @@ class RaftSnapshotter:
         while True:
             await self._due.wait()
             index = applied_index()
-            if index > self._snapshot_index and not await self._take_snapshot(index):
+            if (index > self._snapshot_index or self._is_file_damaged) and not await self._take_snapshot(index):
                 await asyncio.sleep(self._config.snapshot_retry_s)
                 continue
             # Only now: every entry that was applied meanwhile has found the same snapshot due.
@@ -146,7 +154,10 @@ class RaftSnapshotter:
                 why=str(error.__cause__ or error),
                 retry_s=self._config.snapshot_retry_s,
             )
+            self._set_problem("own snapshot", f"cannot write a snapshot: {error.__cause__ or error}")
             return False
+        self._set_problem("own snapshot", None)
+        self._is_file_damaged = False
         if self._snapshot_index >= index:
             return True
         self._snapshot_index = index
