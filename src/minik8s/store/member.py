@@ -82,7 +82,7 @@ class Member:
             has_run=machine.was_in_cluster,
             state_bytes=lambda: machine.space.mvcc.size_bytes,
             oldest_protocol=lambda: _PROTOCOL_OF_FORMAT_2 if snapshot.needs_format_2(machine) else 0,
-            may_need_auth=lambda: machine.auth.is_enabled,
+            may_need_auth=self._may_need_auth,
         )
         self.service = KvWatchLeaseService(_service_config(config), machine, self._raft, clock=clock, rng=rng)
         self._upkeep = PeriodicTasks(_periodic_tasks_config(config), self.service, clock=clock)
@@ -112,6 +112,10 @@ class Member:
         self.service.machine.apply(commands.LEASE_GRANT + grant.SerializeToString())
         self._corruption_check.request()
 
+    def _may_need_auth(self) -> bool:
+        """The last entries of the log may be committed, although a member that was killed does not know it."""
+        return self.service.machine.auth.is_enabled or any(map(_enables_auth, self._raft.unapplied_commands()))
+
     async def run(self) -> None:
         config = self._config
         async with (
@@ -132,6 +136,12 @@ class Member:
             group.create_task(self._upkeep.run())
             group.create_task(self._corruption_check.run())
             await self._server.run(over_http)
+
+
+def _enables_auth(command: bytes) -> bool:
+    if command.startswith(commands.AS_USER):
+        _, command = commands.split_name(command[1:])
+    return command.startswith(commands.auth_command("AuthEnable", b""))
 
 
 def _raft_config(config: Config) -> RaftConfig:

@@ -85,7 +85,7 @@ class RaftConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     If this is wrongly False, a new member without data can take part in elections."""
     hand_over_s: float = 0.0
     """How long a leader that is stopped may take to transfer leadership. 0: it does not, and the other members elect a
-    leader when its connections close."""
+    leader when its connections close. A member that is stopped waits as long to write its commit index."""
 
     segment_bytes: int = 2 << 20
     """When a file of the log has reached this size, the next one is started. Space is freed by whole files."""

@@ -10,7 +10,7 @@ The node passes data between these parts and makes no decisions. Everything runs
 
 import asyncio
 import random
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 import msgspec
@@ -152,8 +152,15 @@ class RaftNode:
             if not life.done():
                 if self.is_leader:
                     await self._membership.transfer_before_stop()
+                await self._save_commit_index()
                 life.cancel()
                 await asyncio.wait([life])
+
+    async def _save_commit_index(self) -> None:
+        """Write the commit index before a stop, so that the next start has the same state even without a leader."""
+        if self.config.hand_over_s and self._turns.is_running:
+            self._journal.record_commit()
+            await self._writer.flush(self.config.hand_over_s)
 
     async def _run_member(self) -> None:
         try:
@@ -242,6 +249,12 @@ class RaftNode:
         if not self._reads.is_batching:
             self._turns.schedule_soon()
         await done
+
+    def unapplied_commands(self) -> Iterator[bytes]:
+        """Yield the commands in the log that are not applied. Before a restart, this member may have applied them."""
+        for entry, _, _ in self._journal.read_entries(self.applied_index + 1, self.last_index):
+            if batch := decode_batch(entry):
+                yield from batch.commands
 
     def on_leadership(self, callback: Callable[[bool, int], None]) -> None:
         """Call `callback` with (is_leader, term) when this member stops to be leader, or has become leader and applied

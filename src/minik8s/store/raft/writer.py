@@ -1,6 +1,7 @@
 """Writes the Raft log to disk. Records that arrive during a write are written together in the next one."""
 
 import asyncio
+import contextlib
 from collections.abc import Callable
 
 from minik8s.store.raft.disk import RaftStorage
@@ -17,11 +18,22 @@ class JournalWriter:
         self._gate = gate
         self._written = written
         self._due = asyncio.Event()
+        self._has_written = asyncio.Event()
 
     def wake(self) -> None:
         """Start a write if there are new records."""
         if self._journal.is_dirty:
             self._due.set()
+
+    async def flush(self, timeout_s: float) -> None:
+        """Wait until the records so far are durable, or the time is up."""
+        sequence = self._journal.sequence
+        self.wake()
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(timeout_s):
+                while self._journal.durable_sequence < sequence:
+                    self._has_written.clear()
+                    await self._has_written.wait()
 
     async def run(self) -> None:
         """Write until cancelled. Raises the errors of the disk."""
@@ -33,4 +45,5 @@ class JournalWriter:
                 await self._disk.append(group, journal.segment_start_records(), journal.last_index)
                 journal.mark_durable()
                 self._gate.release_messages()
+                self._has_written.set()
                 self._written()
