@@ -122,7 +122,7 @@ class FileRaftStorage:
         if self._slow_disk:
             await self._slow_disk()
         if self._writes_in_thread or self._is_dropping:
-            await self._log_thread.call(self._segments.append, group, preamble, last_index)
+            await self._log_thread.call(self._append_and_mark, group, preamble, last_index)
         else:
             self._segments.append(group, preamble, last_index)
 
@@ -151,6 +151,10 @@ class FileRaftStorage:
         if self._snapshot_thread:
             self._snapshot_thread.shutdown(wait=True)
         self._segments.close()
+
+    def _append_and_mark(self, group: bytes, preamble: bytes, last_index: int) -> None:
+        self._segments.append(group, preamble, last_index)
+        self._segments.write_end_marker()
 
     def _recover_state(self) -> RecoveredLogState:
         try:

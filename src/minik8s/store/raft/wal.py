@@ -14,8 +14,9 @@ calls them in a separate thread.
 A write that makes a file longer also has to sync the file's size and blocks. So such a write adds zeros, which the next
 frames overwrite. The zeros are removed when the segment is closed, or after a crash, like a torn frame.
 
-A log that is closed records the number of its last durable frame in DIR/wal/END. No later crash can remove that frame,
-so a log that ends before it is damaged. A log without that file is accepted.
+DIR/wal/END has the number of the last durable frame. No crash can remove that frame, so a log that ends before it is
+damaged. The file is synced only when the log is closed, so after a power failure it may name an earlier frame. A log
+without that file is accepted.
 """
 
 import contextlib
@@ -130,6 +131,7 @@ class LogSegments:
         """The number of the last frame that `append` has completed."""
         self._file: int | None = None
         self._lock: int | None = None
+        self._end_file: int | None = None
 
     def open(self) -> RecoveredLogState:
         """Take the lock, read every segment, and remove a torn frame at the end. Raises StartError."""
@@ -181,25 +183,26 @@ class LogSegments:
         if self._file is not None and self._zeros_end > self._size_bytes:
             with contextlib.suppress(OSError):  # The next start removes the zeros, too.
                 os.ftruncate(self._file, self._size_bytes)
-        if self._is_synced and self._last_appended:
-            with contextlib.suppress(OSError):  # A start ignores a file that is missing or incomplete.
-                self._write_end_marker()
-            self._last_appended = 0
-        for descriptor in (self._file, self._lock):
+        self.write_end_marker()
+        self._last_appended = 0
+        if self._end_file is not None:
+            with contextlib.suppress(OSError):
+                os.fdatasync(self._end_file)
+        for descriptor in (self._file, self._end_file, self._lock):
             if descriptor is not None:
                 os.close(descriptor)
-        self._file = self._lock = None
+        self._file = self._end_file = self._lock = None
 
-    def _write_end_marker(self) -> None:
-        descriptor = os.open(self.directory / _END_FILE, self._flags | os.O_CREAT, 0o600)
-        try:
-            os.write(descriptor, encode_frame(self._last_appended, b""))
-        finally:
-            os.close(descriptor)
+    def write_end_marker(self) -> None:
+        """Record which frame `append` has completed last, without waiting for the disk."""
+        if self._is_synced and self._last_appended:
+            with contextlib.suppress(OSError):  # A start ignores a file that is missing or incomplete.
+                if self._end_file is None:
+                    self._end_file = os.open(self.directory / _END_FILE, os.O_WRONLY | os.O_CLOEXEC | os.O_CREAT, 0o600)
+                os.pwrite(self._end_file, encode_frame(self._last_appended, b""), 0)
 
     def _check_end_marker(self, path: Path, offset: int, last_number: int) -> None:
-        """Check that the log, which ends at `offset` of `path`, has all frames that it had when it was last closed.
-        Raises LogCorrupt."""
+        """Check that the log, which ends at `offset` of `path`, has all frames that were durable. Raises LogCorrupt."""
         file = self.directory / _END_FILE
         end = decode_frame_at(file.read_bytes(), 0) if file.exists() else None
         if end and last_number < end[0]:
