@@ -20,7 +20,7 @@ FORMAT = 1
 _NAME = b"minik8s store backup "
 _MAGIC = b"%s%d\n" % (_NAME, FORMAT)
 _FRAME = struct.Struct(">II")
-_CHUNK_BYTES_MAX = 64 << 20
+_READ_BYTES = 1 << 20
 _PIECE_BYTES = 32 << 10
 _DIGEST_BYTES = 32
 _BLOCK_BYTES = 512
@@ -114,8 +114,6 @@ class _BackupReader:
         while True:
             start = self.offset
             length, crc = _FRAME.unpack(self._read_exactly(_FRAME.size, "a frame"))
-            if length > _CHUNK_BYTES_MAX:
-                raise BackupUnreadable(start, f"a frame has an invalid length of {length} bytes")
             chunk = self._read_exactly(length, "a frame's content")
             if zlib.crc32(chunk) != crc:
                 raise BackupUnreadable(start, "the checksum of a frame is wrong")
@@ -131,7 +129,8 @@ class _BackupReader:
             raise BackupUnreadable(self.offset, "there is data after its end")
 
     def _read_exactly(self, count: int, what: str) -> bytes:
-        data = self._file.read(count)
+        # A chunk holds a whole revision of any size. In pieces, a damaged length costs no more memory than the file.
+        data = b"".join(self._file.read(min(_READ_BYTES, count - start)) for start in range(0, count, _READ_BYTES))
         if len(data) < count:
             raise BackupUnreadable(self.offset + len(data), f"the file ends within {what}")
         self.offset += count
