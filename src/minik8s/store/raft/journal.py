@@ -115,13 +115,16 @@ class RecoveredLogState:
                 raise ValueError(f"the log begins with entry {first}, but there is no snapshot of earlier entries")
             return False
         index, term = self.snapshot.index, self.snapshot.term
-        self.commit_index = max(self.commit_index, index)
+        committed, self.commit_index = self.commit_index, max(self.commit_index, index)
+        # An entry without a command stands for a snapshot that ends with it.
+        if first is not None and first > (index + 1 if self.entries[0][0] else index):
+            raise ValueError(f"entries are missing: the log begins with entry {first}, the snapshot ends with {index}")
         if first == index + 1:
             self.entries.insert(0, (b"", index, term))
-        if first is not None and first > index + 1:
-            raise ValueError(f"entries are missing: the log begins with entry {first}, the snapshot ends with {index}")
         if first is not None and index <= self.entries[-1][1] and self.entries[index - self.entries[0][1]][2] == term:
             return False
+        if first is not None and index <= min(committed, self.entries[-1][1]):
+            raise ValueError(f"the snapshot ends with another entry {index} than the one that was committed")
         # A received snapshot was stored, and then a crash came before the log recorded it.
         self.entries = [(b"", index, term)]
         return True
