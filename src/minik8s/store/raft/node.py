@@ -124,6 +124,7 @@ class RaftNode:
         self._expired_s = 0.0
         self._linked: dict[str, tuple[str, int]] = {}
         self._group: asyncio.TaskGroup | None = None
+        self._witnesses: set[str] = set()
         self._removal: MemberRemoved | None = None
         self._held: list[tuple[str, ProposeBatch]] = []
         """Batches of followers that arrived during a transfer of leadership."""
@@ -175,7 +176,7 @@ class RaftNode:
                 self._group = group
                 assert self._keeper
                 group.create_task(self._writer.run())
-                group.create_task(self._network.run(self))
+                group.create_task(self._run_network())
                 group.create_task(self._receiver.run())
                 group.create_task(self._keeper.run(lambda: self.applied_index))
                 group.create_task(self._catch_up.run(self.read_index, lambda: self.leader is not None))
@@ -183,6 +184,11 @@ class RaftNode:
                 await error
         finally:
             self._stop()
+
+    async def _run_network(self) -> None:
+        # Until its log is applied, this member does not know which peers should have data.
+        await self.replayed.wait()
+        await self._network.run(self)
 
     def _recover_state(self, state: RecoveredLogState) -> None:
         """Restore the state on disk, and create the parts of the node. Raises StartError."""
@@ -354,7 +360,10 @@ class RaftNode:
         self.life.set_problem(subject, problem)
 
     def on_data_lost(self, peer: str) -> None:
-        self._turns.fail(MemberDataLost(self.name, self.config.data_dir, peer))
+        # A peer that is behind may remember an earlier member of this name. Half of all peers cannot be behind.
+        self._witnesses.add(peer)
+        if not self.config.joins or 2 * len(self._witnesses) >= len(self.config.peers) - 1:
+            self._turns.fail(MemberDataLost(self.name, self.config.data_dir, peer))
 
     # Internal.
 
@@ -400,7 +409,8 @@ class RaftNode:
         self._update_network_peers()
         leader = core.leader()
         connection = self._connections.get(leader or "", 0)
-        if self._membership.is_handing_over:
+        # The cluster learns from a member's commands that it has data, so they wait until it has some.
+        if self._membership.is_handing_over or not self._journal.durable_term:
             leader = None
         elif self._held:
             held, self._held = self._held, []
