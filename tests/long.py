@@ -5,6 +5,7 @@ import pytest
 LONG = (
     # Fault runs.
     "tests/chaos/",
+    "tests/store/raft/test_damaged_files.py",
     "tests/cluster/test_replicas.py",
     "tests/cluster/test_standby.py",
     "tests/cluster/startup/test_service_network.py",

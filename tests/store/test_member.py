@@ -2,14 +2,20 @@
 
 import asyncio
 import random
+import shutil
 
 import msgspec
+import pytest
 
 from minik8s.kit.time.clock import SystemClock
 from minik8s.store import member
 from minik8s.store.initial_cluster import parse_cluster
+from minik8s.store.raft.life import CallKind
+from minik8s.store.state import commands
 from minik8s.wire.etcd import rpc_pb2 as rpc
+from tests.factories import scenario
 from tests.ports import free_port
+from tests.waiting import until
 
 PUTS = 396  # The member pauses just before the last put, whose commit is not in its log.
 
@@ -37,3 +43,42 @@ def test_restarted_member_is_not_ready_before_it_has_applied_its_log(tmp_path, m
 
     first = asyncio.run(revision_when_ready_then_put(PUTS))
     assert asyncio.run(revision_when_ready_then_put(0)) == first + PUTS
+
+
+@pytest.mark.parametrize("end", ["stopped", "killed"])
+@scenario
+async def test_member_without_a_quorum_remembers_that_its_last_write_enabled_authentication(tmp_path, end):
+    peers = {name: f"http://127.0.0.1:{free_port()}" for name in "ab"}
+    cluster = parse_cluster(",".join(f"{name}={url}" for name, url in peers.items()), "")
+    tasks = []
+
+    async def start(name, folder):
+        clients = [f"http://127.0.0.1:{free_port()}"]
+        config = member.Config(name, tmp_path / folder, cluster, clients, clients, peers[name])
+        store = member.Member(config, clock=SystemClock(), rng=random.Random())
+        tasks.append(asyncio.ensure_future(store.run()))
+        await store.service.consensus.replayed.wait()
+        return store.service
+
+    async def stop_all():
+        while tasks:
+            tasks[0].cancel()
+            await asyncio.wait([tasks.pop(0)])
+
+    a, b = await start("a", "stopped"), await start("b", "other")
+    await until(lambda: len(a.machine.members) == 2)
+    if a.consensus.is_leader:
+        await a.consensus.transfer_leadership(b.consensus.name)
+    for call, request in {
+        "UserAdd": rpc.AuthUserAddRequest(name="root"),
+        "UserGrantRole": rpc.AuthUserGrantRoleRequest(user="root", role="root"),
+        "AuthEnable": rpc.AuthEnableRequest(),
+    }.items():
+        await a.consensus.propose(commands.auth_command(call, request.SerializeToString()))
+    assert a.machine.auth.is_enabled
+    shutil.copytree(tmp_path / "stopped", tmp_path / "killed")
+    await stop_all()
+    a = await start("a", end)
+    assert end == "killed" or a.machine.auth.is_enabled
+    assert not a.consensus.life.answers(CallKind.LOCAL_READ)
+    await stop_all()

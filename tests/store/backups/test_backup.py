@@ -99,3 +99,10 @@ def test_maintenance_snapshot_stream_is_consistent_despite_concurrent_writes():
         assert len(responses[-1].blob) == 32
 
     asyncio.run(main())
+
+
+def test_backup_with_a_revision_of_more_than_64_mib_is_readable():
+    machine = StoreStateMachine()
+    puts = [{"request_put": {"key": b"%d" % number, "value": bytes(1 << 20)}} for number in range(65)]
+    machine.apply(commands.TXN + rpc.TxnRequest(success=puts).SerializeToString())
+    assert backup.read(io.BytesIO(b"".join(backup.encode_backup(machine)))).space.mvcc.key_count == 65

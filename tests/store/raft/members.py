@@ -10,9 +10,13 @@ import msgspec
 from minik8s.kit.crypto import tls
 from minik8s.kit.time.clock import SystemClock
 from minik8s.store.raft.config import RaftConfig
+from minik8s.store.raft.errors import NotStarted
 from minik8s.store.raft.node import RaftNode
 from tests.ports import free_port
 from tests.waiting import until
+
+QUICK = {"secure": False, "heartbeat_s": 0.02, "dial_retry_s": 0.01, "dial_reverse_s": 0.05, "install_retry_s": 0.1}
+"""Settings with short pauses, and the usual timeouts."""
 
 
 def configs(directory: Path, names, *, secure=True, **knobs) -> dict[str, RaftConfig]:
@@ -84,6 +88,28 @@ class Members:
         task.cancel()
         with contextlib.suppress(asyncio.CancelledError):
             await task
+
+    async def join(self, name: str, *, learner: bool = True) -> RaftNode:
+        """Add a member without data, and start it."""
+        leader, address = await self.leader(), ("127.0.0.1", free_port())
+        await leader.add_member(name, address, learner=learner)
+        self.configs[name] = msgspec.structs.replace(
+            leader.config,
+            name=name,
+            data_dir=leader.config.data_dir.with_name(f"{name}-{address[1]}"),
+            peers={peer: place for peer, (place, _) in leader.configuration.items()},
+            listen=address,
+            joins=True,
+        )
+        return await self.start(name)
+
+    async def read(self, name: str) -> list[bytes]:
+        """A linearizable read of a member's commands. Raises the error that has ended the member."""
+        try:
+            await self.nodes[name].read_index()
+        except NotStarted:
+            await self.tasks[name]
+        return self.ledgers[name].commands
 
     async def leader(self) -> RaftNode:
         """A leader that others follow too."""

@@ -3,7 +3,7 @@
 import pytest
 
 from minik8s.store.raft.journal import CommittedEntryOverwritten
-from minik8s.store.raft.messages import AppendEntries, AppendEntriesReply, StaleTerm
+from minik8s.store.raft.messages import AppendEntries, AppendEntriesReply, StaleTerm, encode
 from tests.store.raft.cores import HandCluster
 
 
@@ -18,6 +18,8 @@ def test_follower_acknowledges_entries_only_after_fsync():
 def test_leader_counts_only_its_fsynced_entries_toward_the_commit_quorum():
     cluster = HandCluster("L", syncs=False)
     core = cluster.cores["L"]
+    cluster.tick("L")
+    cluster.sync("L")
     cluster.tick("L")
     core.append(b"\0x")
     cluster.tick("L")
@@ -137,3 +139,28 @@ def test_entry_of_an_earlier_term_is_not_committed_while_the_leaders_own_entry_i
     cluster.sync("L")
     cluster.tick("L")
     assert leader.commit_index() == leader.own_term_index()
+
+
+def test_sole_voter_leads_only_when_its_vote_is_on_disk_however_long_that_takes():
+    cluster = HandCluster("L", syncs=False)
+    core = cluster.cores["L"]
+    for _ in range(3):
+        cluster.tick("L")
+        assert not core.is_leader()
+        cluster.clock.at_s += 10
+    cluster.sync("L")
+    cluster.tick("L")
+    assert (core.is_leader(), core.term()) == (True, 1)
+
+
+@pytest.mark.parametrize("sizes", [[99_000, 299_000], [1] * 30_000], ids=["large after almost full", "many tiny"])
+def test_message_is_never_larger_than_a_batch_unless_it_has_one_entry(sizes):
+    cluster = HandCluster(max_batch_bytes=100_000, max_command_bytes=200_000)
+    cluster.elect("L", "F")
+    for size in sizes:
+        cluster.cores["L"].append(bytes(size))
+    cluster.clock.at_s += 0.2
+    cluster.tick("L")
+    messages = cluster.waiting("L", "F")
+    assert sum(len(message.entries) for message in messages) == len(sizes)
+    assert all(len(message.entries) == 1 or len(encode(message)) < 100_100 for message in messages)

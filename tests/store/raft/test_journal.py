@@ -1,10 +1,13 @@
 """What records of a log make of a member's state."""
 
 import msgspec
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from minik8s.store.raft.frames import encode_frame
+from minik8s.store.raft.journal import Journal, RecoveredLogState
+from minik8s.store.raft.snapshots import SnapshotHeader
 from tests.store.raft.bytes import check_log
 
 records = st.lists(
@@ -23,3 +26,10 @@ records = st.lists(
 @given(records)
 def test_arbitrary_log_records_are_replayed_or_rejected_without_a_crash(found):
     check_log(encode_frame(1, msgspec.msgpack.encode(found)))
+
+
+@pytest.mark.parametrize(("index", "term"), [(4, 1), (6, 2)], ids=["one entry too old", "of another cluster"])
+def test_snapshot_that_contradicts_the_log_is_refused(index, term):
+    entries = [(b"", 5, 1), (b"\1", 6, 1)]  # after a leader's snapshot at 5
+    with pytest.raises(ValueError, match="the snapshot ends with"):
+        Journal(RecoveredLogState(entries, commit_index=6, snapshot=SnapshotHeader(index, term, None)))

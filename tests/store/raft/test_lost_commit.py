@@ -110,7 +110,7 @@ def test_upstream_pysyncobj_loses_acknowledged_writes():
 
 
 def test_our_raft_keeps_acknowledged_writes():
-    cluster = HandCluster(max_batch_bytes=100)
+    cluster = HandCluster(max_batch_bytes=200)
     leader = cluster.cores["L"]
     cluster.elect("L", "F")
     cluster.queues.clear()  # From here on G hears nothing.

@@ -140,12 +140,12 @@ def test_any_damage_to_a_snapshot_is_refused_with_file_and_offset(tmp_path):
 
 def test_snapshot_in_a_newer_format_is_rejected_without_changing_files(tmp_path):
     framer = SnapshotFrameEncoder()
-    header = framer.encode_chunk(msgspec.msgpack.encode([9, 3, "members as later releases tell them", 2, "more"]))
+    header = framer.encode_chunk(msgspec.msgpack.encode([9, 3, "members as later releases tell them", 3, "more"]))
     (tmp_path / f"{9:016x}.snap").write_bytes(header + b"chunks as later releases frame them")
     (tmp_path / "own.tmp").write_bytes(b"half")
     for look in (SnapshotDirectory(tmp_path).read_newest_header, SnapshotDirectory(tmp_path).open):
         with pytest.raises(
-            DataFormatTooNewError, match=f"{9:016x}.snap has format 2, and this minik8s reads up to 1: install"
+            DataFormatTooNewError, match=f"{9:016x}.snap has format 3, and this minik8s reads up to 2: install"
         ):
             look()
     assert (tmp_path / "own.tmp").exists()

@@ -78,7 +78,8 @@ def test_every_write_is_synced_unless_that_is_turned_off(tmp_path, monkeypatch, 
     pwrite, syncs = os.pwrite, set()
 
     def record(descriptor, data, offset):
-        syncs.add(bool(fcntl.fcntl(descriptor, fcntl.F_GETFL) & os.O_DSYNC))
+        if os.path.realpath(f"/proc/self/fd/{descriptor}").endswith(".wal"):
+            syncs.add(bool(fcntl.fcntl(descriptor, fcntl.F_GETFL) & os.O_DSYNC))
         return pwrite(descriptor, data, offset)
 
     monkeypatch.setattr(os, "pwrite", record)

@@ -1,0 +1,80 @@
+"""What a member may do in the states of its life."""
+
+import asyncio
+
+import pytest
+
+from minik8s.store.raft.catch_up import CatchUpTracker
+from minik8s.store.raft.errors import MemberUnavailable
+from minik8s.store.raft.journal import replay_records
+from minik8s.store.raft.life import CallKind, LifeFacts, LifeState, MemberLife
+from minik8s.store.raft.messages import PreVote, RequestVote
+from tests.clocks import HandClock
+from tests.factories import scenario
+from tests.store.raft.cores import HandCluster
+from tests.store.raft.members import QUICK, Members, configs
+from tests.waiting import until
+
+
+@scenario
+async def test_call_waits_for_a_state_that_can_authorize_it():
+    life = MemberLife("a", wait_s=100, may_need_auth=lambda: True)
+    call = asyncio.ensure_future(life.admit(CallKind.LOCAL_READ))
+    life.update(has_state=True)
+    await asyncio.sleep(0)
+    assert not call.done()
+    life.update(is_current=True)
+    await call
+    life.update(damage="its hash differs")
+    with pytest.raises(MemberUnavailable, match="damaged: its hash differs"):
+        await life.admit(CallKind.LOCAL_READ)
+
+
+@scenario
+async def test_member_joins_serves_and_falls_behind_without_its_leader(tmp_path):
+    async with Members(configs(tmp_path, "a", **QUICK)) as cluster:
+        life = (await cluster.join("b")).life
+        await until(lambda: life.state is LifeState.SERVING)
+        await cluster.stop("a")
+        await until(lambda: life.state is LifeState.CATCHING_UP)
+        assert life.answers(CallKind.LOCAL_READ)
+        assert not life.answers(CallKind.CURRENT)
+        await cluster.start("a")
+        await until(lambda: not life.why_not_ready())
+
+
+def test_member_that_applies_nothing_of_what_is_committed_is_not_ready(tmp_path):
+    life, clock = MemberLife("a", facts=LifeFacts(has_state=True, is_current=True)), HandClock()
+    tracker = CatchUpTracker(configs(tmp_path, "a", **QUICK)["a"], life, clock)
+    for applied_index in (5, 6, 6):
+        assert not life.why_not_ready()
+        clock.at_s += 10
+        tracker.on_leader_commit(9, applied_index)
+    assert life.why_not_ready() == "this member is catching up"
+
+
+def test_damaged_leader_steps_down_and_neither_stands_nor_votes():
+    cluster = HandCluster()
+    cluster.elect("L", "F")
+    core = cluster.cores["L"]
+    core._life.update(damage="its hash differs")
+    cluster.tick("L")
+    assert not core.is_leader()
+    cluster.queues.clear()
+    cluster.clock.at_s += 10
+    core.step("F", PreVote(1, 1, 9, 1))
+    core.step("F", RequestVote(2, 9, 1))
+    cluster.tick("L")
+    assert not cluster.waiting("L", "F")
+
+
+def test_added_member_remembers_where_it_joined_and_votes_for_no_candidate_from_before():
+    cluster = HandCluster()
+    journal = cluster.journals["F"]
+    journal.record_join(50)
+    journal.setCurrentTerm(1, None)
+    assert replay_records([journal.take_new_records()]).join_index == 50
+    for last_index, votes in ((49, 0), (50, 1)):
+        cluster.cores["F"].step("G", RequestVote(2, last_index, 1))
+        cluster.sync("F")
+        assert len(cluster.waiting("F", "G")) == votes

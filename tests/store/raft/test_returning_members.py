@@ -1,0 +1,194 @@
+"""Members that return, join or are restored: nothing of an earlier life counts, and nothing keeps them out for ever."""
+
+import asyncio
+import contextlib
+import random
+import shutil
+
+import msgspec
+import pytest
+
+from minik8s.kit.time.clock import SystemClock
+from minik8s.store.backups.restore_member_data import write_member_data
+from minik8s.store.raft.errors import LearnerNotReady, QuorumAtRisk, TransferFailed
+from minik8s.store.raft.messages import AppendEntries, MembershipChange, ReadRequest
+from minik8s.store.raft.node import RaftNode
+from tests.factories import scenario
+from tests.ports import free_port
+from tests.store.raft.members import QUICK, Ledger, Members, configs
+from tests.waiting import until
+
+
+async def stop_a_follower(cluster):
+    leader = await cluster.leader()
+    name = max(set(cluster.tasks) - {leader.name})
+    await asyncio.gather(*map(cluster.read, cluster.tasks))
+    await cluster.stop(name)
+    await leader.read_index()
+    return leader, name
+
+
+async def make_leader(cluster, name):
+    async def transfer():
+        leader = await cluster.leader()
+        if leader.configuration[name][1]:
+            await leader.promote_learner(name)
+        await leader.transfer_leadership(name)
+        return True
+
+    await until(transfer, failures=(LearnerNotReady, TransferFailed))
+
+
+def restore(config, *commands):
+    ledger = Ledger()
+    ledger.commands += commands
+    shutil.rmtree(config.data_dir, ignore_errors=True)
+    write_member_data(ledger, config.data_dir)
+
+
+@scenario
+async def test_voter_is_not_added_while_one_of_three_is_down(tmp_path):
+    async with Members(configs(tmp_path, "abc", **QUICK)) as cluster:
+        leader, _ = await stop_a_follower(cluster)
+        with pytest.raises(QuorumAtRisk):
+            await leader.add_member("d", ("127.0.0.1", free_port()), learner=False)
+        assert await leader.propose(b"x") == 1
+
+
+@scenario
+async def test_learner_that_is_down_is_not_promoted_if_the_majority_would_need_it(tmp_path):
+    async with Members(configs(tmp_path, "a", **QUICK)) as cluster:
+        await cluster.join("b")
+        await until(lambda: cluster.nodes["a"]._core.match_index("b") == cluster.nodes["a"].last_index)
+        await cluster.stop("b")
+        await until(lambda: not cluster.nodes["a"]._core.connected_peers())
+        with pytest.raises(QuorumAtRisk):
+            await cluster.nodes["a"].promote_learner("b")
+
+
+@scenario
+async def test_member_that_is_added_again_ignores_the_removal_of_its_predecessor(tmp_path):
+    async with Members(configs(tmp_path, "a", max_batch_bytes=1, **QUICK)) as cluster:
+        leader = await cluster.leader()
+        await leader.add_member("b", ("127.0.0.1", free_port()), learner=True)
+        await leader.remove_member("b")
+        for _ in range(100):
+            await leader.propose(b"x")
+        await cluster.join("b")
+        assert len(await cluster.read("b")) == 100
+        await cluster.stop("b")
+        await cluster.start("b")
+        assert len(await cluster.read("b")) == 100
+
+
+@scenario
+async def test_returning_member_follows_a_leader_that_was_added_meanwhile(tmp_path):
+    async with Members(configs(tmp_path, "abc", **QUICK)) as cluster:
+        leader, away = await stop_a_follower(cluster)
+        await cluster.join("d")
+        await make_leader(cluster, "d")
+        await leader.propose(b"x")
+        await cluster.start(away)
+        assert await cluster.read(away) == [b"x"]
+
+
+@pytest.mark.parametrize("damage", ["bit flipped", "emptied", "extended", "deleted"])
+@scenario
+async def test_leader_replaces_its_damaged_snapshot(tmp_path, damage):
+    async with Members(configs(tmp_path, "a", snapshot_entries=10, keep_entries=1, **QUICK)) as cluster:
+        leader = await cluster.leader()
+        for _ in range(8):
+            await leader.propose(b"x")
+        await until(lambda: leader._journal.first_index > 1)
+        [file] = (tmp_path / "a/snap").glob("*.snap")
+        data = file.read_bytes()
+        file.unlink()
+        contents = {"bit flipped": data.replace(b"x", b"y", 1), "emptied": b"", "extended": data + b"x"}
+        if damage in contents:
+            file.write_bytes(contents[damage])
+        await cluster.join("b")
+        assert await cluster.read("b") == [b"x"] * 8
+
+
+@scenario
+async def test_member_that_is_restored_beside_live_ones_is_refused(tmp_path, caplog):
+    async with Members(configs(tmp_path, "abc", **QUICK)) as cluster:
+        leader, name = await stop_a_follower(cluster)
+        restore(cluster.configs[name], b"old")
+        node = await cluster.start(name)
+        await until(
+            lambda: node.leader or "belong to different clusters" in str([vars(line) for line in caplog.records])
+        )
+        assert not node.leader
+        await until(lambda: len(node.life.problems) == 2)
+        assert node.has_empty_raft_state()
+        assert "belong to different clusters" in node.life.why_not_ready()
+        assert await leader.propose(b"new") == 1
+
+
+@scenario
+async def test_members_restored_from_one_backup_form_a_cluster_that_others_can_join(tmp_path):
+    members = configs(tmp_path, "ab", snapshot_entries=4, **QUICK)
+    for config in members.values():
+        restore(config, b"old")
+    async with Members(members) as cluster:
+        await cluster.join("c")
+        for name in "abc":
+            for _ in range(4):
+                await (await cluster.leader()).propose(b"new")
+            await cluster.read(name)
+            await cluster.stop(name)
+            await cluster.start(name)
+        assert await cluster.read("c") == [b"old", *[b"new"] * 12]
+
+
+@scenario
+async def test_follower_with_a_lower_size_limit_says_why_it_is_stuck(tmp_path):
+    async with Members(configs(tmp_path, "abc", max_batch_bytes=1000, **QUICK)) as cluster:
+        leader, name = await stop_a_follower(cluster)
+        await leader.propose(bytes(100_000))
+        cluster.configs[name] = msgspec.structs.replace(cluster.configs[name], max_command_bytes=1000)
+        node = await cluster.start(name)
+        await until(lambda: "--max-request-bytes" in node.life.why_not_ready())
+
+
+class SilentLeader:
+    """A network on which the member `b` leads, and answers nothing."""
+
+    def __init__(self):
+        self.numbers = {}
+
+    async def run(self, receiver):
+        receiver.on_connected("b")
+        while True:
+            receiver.on_message("b", AppendEntries(1, 0, 1, 1, 0, []))
+            await asyncio.sleep(0.02)
+
+    def set_peers(self, peers):
+        pass
+
+    def is_writable(self, peer):
+        return True
+
+    def send(self, peer, message):
+        if isinstance(message, ReadRequest | MembershipChange):
+            self.numbers.setdefault(type(message), message.number)
+
+
+@scenario
+async def test_restarted_member_does_not_use_the_numbers_of_its_earlier_requests(tmp_path):
+    config = configs(tmp_path, "ab", **QUICK)["a"]
+
+    async def first_requests(seed):
+        network = SilentLeader()
+        node = RaftNode(config, Ledger(), clock=SystemClock(), rng=random.Random(seed), network=network)
+        running = asyncio.ensure_future(node.run())
+        await node.opened.wait()
+        calls = asyncio.gather(running, node.read_index(), node.remove_member("b"), return_exceptions=True)
+        await until(lambda: len(network.numbers) == 2)
+        calls.cancel()
+        with contextlib.suppress(asyncio.CancelledError):
+            await calls
+        return set(network.numbers.items())
+
+    assert not await first_requests(1) & await first_requests(2)
