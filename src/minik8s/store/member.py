@@ -83,6 +83,7 @@ class Member:
             state_bytes=lambda: machine.space.mvcc.size_bytes,
             oldest_protocol=lambda: _PROTOCOL_OF_FORMAT_2 if snapshot.needs_format_2(machine) else 0,
             may_need_auth=self._may_need_auth,
+            is_damaged=lambda name: any(peer.name == name and peer.isCorrupt for peer in machine.members.values()),
         )
         self.service = KvWatchLeaseService(_service_config(config), machine, self._raft, clock=clock, rng=rng)
         self._upkeep = PeriodicTasks(_periodic_tasks_config(config), self.service, clock=clock)
