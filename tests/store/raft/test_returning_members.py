@@ -10,8 +10,9 @@ import pytest
 
 from minik8s.kit.time.clock import SystemClock
 from minik8s.store.backups.restore_member_data import write_member_data
-from minik8s.store.raft.errors import LearnerNotReady, QuorumAtRisk, TransferFailed
-from minik8s.store.raft.messages import AppendEntries, MembershipChange, ReadRequest
+from minik8s.store.raft.disk import FileRaftStorage
+from minik8s.store.raft.errors import LearnerNotReady, MemberDataLost, QuorumAtRisk, TransferFailed
+from minik8s.store.raft.messages import AppendEntries, MembershipChange, ProposeBatch, ReadRequest
 from minik8s.store.raft.node import RaftNode
 from tests.factories import scenario
 from tests.ports import free_port
@@ -157,8 +158,11 @@ class SilentLeader:
 
     def __init__(self):
         self.numbers = {}
+        self.sent = []
+        self.applied_at_start = 0
 
     async def run(self, receiver):
+        self.applied_at_start = receiver.applied_index
         receiver.on_connected("b")
         while True:
             receiver.on_message("b", AppendEntries(1, 0, 1, 1, 0, []))
@@ -171,8 +175,22 @@ class SilentLeader:
         return True
 
     def send(self, peer, message):
+        self.sent.append(type(message))
         if isinstance(message, ReadRequest | MembershipChange):
             self.numbers.setdefault(type(message), message.number)
+
+
+@contextlib.asynccontextmanager
+async def follower(config, *, seed=0, disk=None):
+    network = SilentLeader()
+    node = RaftNode(config, Ledger(), clock=SystemClock(), rng=random.Random(seed), network=network, disk=disk)
+    running = asyncio.ensure_future(node.run())
+    await node.opened.wait()
+    try:
+        yield node, network
+    finally:
+        running.cancel()
+        await asyncio.wait([running])
 
 
 @scenario
@@ -180,15 +198,41 @@ async def test_restarted_member_does_not_use_the_numbers_of_its_earlier_requests
     config = configs(tmp_path, "ab", **QUICK)["a"]
 
     async def first_requests(seed):
-        network = SilentLeader()
-        node = RaftNode(config, Ledger(), clock=SystemClock(), rng=random.Random(seed), network=network)
-        running = asyncio.ensure_future(node.run())
-        await node.opened.wait()
-        calls = asyncio.gather(running, node.read_index(), node.remove_member("b"), return_exceptions=True)
-        await until(lambda: len(network.numbers) == 2)
-        calls.cancel()
-        with contextlib.suppress(asyncio.CancelledError):
-            await calls
+        async with follower(config, seed=seed) as (node, network):
+            calls = asyncio.gather(node.read_index(), node.remove_member("b"), return_exceptions=True)
+            await until(lambda: len(network.numbers) == 2)
+        await calls
         return set(network.numbers.items())
 
     assert not await first_requests(1) & await first_requests(2)
+
+
+@scenario
+async def test_member_proposes_nothing_before_it_has_data_on_disk(tmp_path):
+    config, disk_works = configs(tmp_path, "ab", **QUICK)["a"], asyncio.Event()
+    async with follower(config, disk=FileRaftStorage(config, disk_works.wait)) as (node, network):
+        calls = asyncio.gather(node.propose(b"I have run"), node.read_index(), return_exceptions=True)
+        await until(lambda: ReadRequest in network.sent)
+        assert ProposeBatch not in network.sent
+        disk_works.set()
+        await until(lambda: ProposeBatch in network.sent)
+    await calls
+
+
+@scenario
+async def test_member_applies_its_log_before_it_meets_its_peers(tmp_path):
+    members = configs(tmp_path, "a", **QUICK)
+    async with Members(members) as cluster:
+        await cluster.nodes["a"].propose(b"b has run")
+    async with follower(members["a"]) as (_, network):
+        assert await until(lambda: network.applied_at_start) >= 3
+
+
+@scenario
+async def test_one_outdated_peer_does_not_end_a_joining_member(tmp_path):
+    async with Members({"a": configs(tmp_path, "abcde", joins=True, **QUICK)["a"]}) as cluster:
+        for witness in "bbc":
+            cluster.nodes["a"].on_data_lost(witness)
+        with pytest.raises(ExceptionGroup) as raised:
+            await cluster.tasks["a"]
+        assert raised.group_contains(MemberDataLost, match="according to c")
