@@ -6,6 +6,7 @@ LONG = (
     # Fault runs.
     "tests/chaos/",
     "tests/store/raft/test_damaged_files.py",
+    "tests/cluster/test_member_repair.py",
     "tests/cluster/test_replicas.py",
     "tests/cluster/test_standby.py",
     "tests/cluster/startup/test_service_network.py",

@@ -69,7 +69,7 @@ def command() -> None:
     """Inject faults into a running cluster, and measure how long writes fail.
 
     TARGET is a component as `minik8s status` lists it (store-1), all components of a kind (apiserver), a node with its
-    pods (node-1), or `leader`, the current leader of the store. Each fault ends by itself, or with Ctrl-C.
+    pods (node-1), or `leader`, the current leader of the store. Faults but `damage` end by themselves, or with Ctrl-C.
 
     \b
     minik8s fault kill leader
@@ -275,6 +275,32 @@ def slow_disk(faults: "ClusterFaultInjector", cluster: Cluster, target: str, del
     minik8s fault slow-disk leader --by 2s --for 30s
     """
     _hold_fault_and_report(faults.keep_disk_slow(target, delay_s), lasts_s)
+
+
+@command.command()
+@_target
+@click.option(
+    "--kind",
+    type=click.Choice(["state", "log"]),
+    default="state",
+    show_default=True,
+    help="What is damaged. `state`: the member gets a lease that the others lack, and raises the alarm CORRUPT. `log`: "
+    "the member is killed, and a bit of its log is flipped, so that it refuses to start.",
+)
+@_with_cluster_flags
+def damage(faults: "ClusterFaultInjector", cluster: Cluster, target: str, kind: str) -> None:
+    """Damage a store member. It serves nothing until you run `minik8s store member repair`.
+
+    TARGET is a store member (store-1), `leader` or `follower`. The cluster must have been made with `minik8s up
+    --fault-injection`, and its store must be healthy, with at least three members.
+
+    \b
+    minik8s fault damage store-1
+    """
+    name = faults.damage(target, kind)
+    click.echo(
+        f"damaged the {kind} of {name}; repair it with: minik8s store member repair {name} --name {cluster.name}"
+    )
 
 
 @command.command()

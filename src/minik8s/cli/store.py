@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from minik8s.store.services.autocompaction import Retention
 
 _COMMANDS = {
-    "member": "List, add, promote and remove the members of a running store.",
+    "member": "List, add, promote, repair and remove the members of a running store.",
     "snapshot": "Back up a running store; start a new cluster from a backup.",
 }
 
@@ -366,6 +366,8 @@ def command(
     member = Member(
         config, clock=SystemClock(), rng=ids.system_random(), slow_disk=faults.wait_for_disk if faults else None
     )
+    if faults:
+        faults.on_damage = member.damage_state
     # Keys never form cycles, but the garbage collector would visit all of them, and block the process meanwhile.
     gc.freeze()
     gc.set_threshold(*_COLLECTIONS)

@@ -60,28 +60,27 @@ class StoreClient:
     """
 
     def __init__(self, endpoints: str, identity: Identity | None, *, silence_s: float = 10.0) -> None:
-        self._endpoints = [endpoint.strip().rpartition("//")[2] for endpoint in endpoints.split(",")]
-        self._identity = identity
+        self.urls = ["https://" + endpoint.strip().rpartition("//")[2] for endpoint in endpoints.split(",")]
+        self.identity = identity
         self._silence_s = silence_s
 
     def call(self, method: str, request: Any, kind: Any, *, timeout_s: float = 10.0) -> Any:
         """Returns the response of the first member that responds. Raises click.ClickException."""
         from minik8s.cluster.clients import store_members
 
-        urls = [f"https://{endpoint}" for endpoint in self._endpoints]
         with exit_with_message_on_error(store_members.StoreCallError):
             return store_members.call_any_member(
-                urls, self._identity, method, request, kind, timeout_s=timeout_s, silence_s=self._silence_s
+                self.urls, self.identity, method, request, kind, timeout_s=timeout_s, silence_s=self._silence_s
             )
 
     def stream(self, method: str, request: Any, kind: Any) -> Iterator[Any]:
         """Yields the responses of the first endpoint only, because another member cannot continue a stream."""
         from minik8s.cluster.clients import store_members
 
-        url = f"https://{self._endpoints[0]}"
+        url = self.urls[0]
         with exit_with_message_on_error(store_members.StoreCallError):
             yield from store_members.stream_from_member(
-                url, self._identity, method, request, kind, silence_s=self._silence_s
+                url, self.identity, method, request, kind, silence_s=self._silence_s
             )
 
     def stream_snapshot(self) -> Iterator[bytes]:
@@ -90,9 +89,7 @@ class StoreClient:
 
         with exit_with_message_on_error():
             try:
-                yield from store_members.stream_snapshot(
-                    f"https://{self._endpoints[0]}", self._identity, silence_s=self._silence_s
-                )
+                yield from store_members.stream_snapshot(self.urls[0], self.identity, silence_s=self._silence_s)
             except store_members.StoreCallError as error:
                 raise click.ClickException(f"{error}: nothing was written") from error
 

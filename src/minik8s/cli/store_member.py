@@ -1,4 +1,4 @@
-"""`minik8s store member`: lists, adds, promotes and removes the members of a running store.
+"""`minik8s store member`: lists, adds, promotes, repairs and removes the members of a running store.
 
 Members of a store that was started manually are started and stopped by the user. In clusters of `minik8s up`, this
 happens automatically.
@@ -15,11 +15,13 @@ from minik8s.cli.options.option_types import exit_with_message_on_error, option_
 from minik8s.cli.store_client import ENDPOINTS, StoreClient, make_store_client_decorator, with_store_client
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
+from minik8s.cluster.member_repair import MemberRepair
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.replicas import StoreReplicas
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError
 
+_EXIT_WAIT_S = 15.0  # for a member that was removed
 _REFUSED = "Refused without the arguments NAME and PEER_URL."
 _DATA_DIR = "$XDG_DATA_HOME/minik8s, or ~/.local/share/minik8s"
 _CLUSTER_DATA_DIR = click.option(
@@ -72,11 +74,12 @@ _shrunk_cluster = option_group(
 
 @click.group("member")
 def command() -> None:
-    """List, add, promote and remove the members of a running store.
+    """List, add, promote, repair and remove the members of a running store.
 
     \b
     minik8s store member list                 the members in the cluster of `minik8s up`
     minik8s store member add                  add one
+    minik8s store member repair store-1       replace the data of a damaged one
     minik8s store member remove store-1       remove one
     \b
     minik8s store member list --endpoints 127.0.0.1:2379
@@ -198,8 +201,73 @@ def remove(client: StoreClient, name: str, cluster: str | None, data_dir: Path |
     _print_members(client.call("Cluster/MemberRemove", request, rpc_pb2.MemberRemoveResponse).members)
 
 
+@command.command()
+@click.argument("name", shell_complete=_complete_member)
+@click.option(
+    "--name",
+    "cluster",
+    shell_complete=complete_cluster_name,
+    help="Cluster of `minik8s up` on this machine that has the member. Refused with --member-dir.  [default: the "
+    "cluster that `minik8s status` shows without --name]",
+)
+@click.option(
+    "--data-dir",
+    type=click.Path(path_type=Path),
+    help="Directory in which the command looks for the cluster in --name: the --data-dir with which the cluster was "
+    f"created. Refused with --member-dir.  [default: {_DATA_DIR}]",
+)
+@click.option(
+    "--member-dir",
+    type=click.Path(path_type=Path, file_okay=False),
+    help="Data directory of the member, if you started it yourself.  [default: the member belongs to a cluster of "
+    "`minik8s up`]",
+)
+@click.option(
+    "--wait",
+    "wait_s",
+    type=click.FloatRange(min=0),
+    default=300.0,
+    show_default=True,
+    help="Seconds to wait until the member has all data. After that, the command fails, and you can repeat it.",
+)
+@make_store_client_decorator(
+    endpoints=f"{ENDPOINTS} Refused without --member-dir.", tls_note="Refused without --member-dir."
+)
+def repair(
+    client: StoreClient, name: str, cluster: str | None, data_dir: Path | None, member_dir: Path | None, wait_s: float
+) -> None:
+    """Replace the data of the damaged member NAME by that of the others, while the store serves requests.
+
+    The old data directory is kept beside the new one. Nothing is changed unless the others are a healthy majority. If
+    you started the member yourself, run this on its machine, and start the member again when the command says so.
+
+    \b
+    minik8s store member repair store-1
+    minik8s store member repair s1 --member-dir s1 --endpoints 127.0.0.1:2479
+    """
+    if member_dir is None:
+        for option in ("endpoints", "cacert", "cert", "key"):
+            if click.get_current_context().get_parameter_source(option) is ParameterSource.COMMANDLINE:
+                raise click.UsageError(f"--{option} needs --member-dir, the data directory of {name}")
+        _apply_membership_change(
+            _selected_cluster_directory(cluster, data_dir), lambda store: store.repair(name), wait_s
+        )
+        return
+    if cluster or data_dir:
+        raise click.UsageError("--name and --data-dir select a cluster of `minik8s up`, which needs no --member-dir")
+    last_resort = "If --endpoints is right, and the others do not return, use a backup: minik8s store snapshot restore"
+    with exit_with_message_on_error(ClusterError):
+        steps = MemberRepair(name, member_dir, client.urls, client.identity, last_resort=last_resort)
+        steps.remove()
+        if kept := steps.add_without_data(min(wait_s, _EXIT_WAIT_S)):
+            click.echo(f"The old data of {name} is in {kept}.")
+        click.echo(f"Start {name} again now, with its usual flags. Waiting for it to catch up.")
+        steps.finish(wait_s)
+    click.echo(f"{name} is repaired.")
+
+
 def _apply_membership_change(directory: Path, change: Callable[[StoreReplicas], object], wait_s: float = 60.0) -> None:
-    """Adds or removes store members of the cluster in `directory`."""
+    """Changes the store members of the cluster in `directory`."""
     with exit_with_message_on_error(ClusterError, StartupError):
         change(StoreReplicas(_load_cluster_record(directory), directory, StartupProgress(), wait_s))
 

@@ -1,4 +1,4 @@
-"""Adds and removes members of a running cluster's store, one at a time, while it serves requests.
+"""Adds, removes and repairs members of a running cluster's store, one at a time, while it serves requests.
 
     add:    name and ports ─▶ a learner ─▶ its process ─▶ caught up ─▶ a vote
     remove: removed from the store ─▶ its process ends ─▶ its data is deleted
@@ -9,6 +9,7 @@ is interrupted, the next one reads this entry, asks the store for the result, an
 """
 
 import shutil
+import signal
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -29,7 +30,9 @@ from minik8s.cluster.directory.cluster import (
     save_cluster,
 )
 from minik8s.cluster.directory.requested_settings import reserve_new_store_member
-from minik8s.cluster.processes.component_locks import lock_data_directory
+from minik8s.cluster.member_repair import MemberRepair
+from minik8s.cluster.processes import store_data_loss_guard
+from minik8s.cluster.processes.component_locks import hold_shared_lock, lock_data_directory, no_restart_lock_path
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError, wait_for
@@ -38,6 +41,10 @@ from minik8s.wire.etcd import rpc_pb2
 
 # API servers read the list of members every 2 s. One that has not done so loses the store with the members it knows.
 _DISCOVERY_S = 2.5
+_LAST_RESORT = (
+    "If the other members do not return, restore a backup: minik8s down --delete, then minik8s restore BACKUP. "
+    "Without one: minik8s down, then minik8s up --force-new-cluster"
+)
 
 
 class StoreReplicas:
@@ -72,6 +79,30 @@ class StoreReplicas:
         """Remove a member. Refused if the others would have no majority."""
         with self._lock_membership_change(except_for=name):
             self._remove_member(name)
+
+    def repair(self, name: str) -> None:
+        """Replace the data of a member by that of the others. Refused unless they are a healthy majority."""
+        with self._lock_membership_change(except_for=name):
+            self._require_member(name)
+            cluster, directory = self.cluster, self._directory
+            repair = MemberRepair(
+                name,
+                directory / name,
+                [*cluster.store_urls, *(place.client for place in cluster.others.values())],
+                ClusterCertificates(cluster, directory / "pki").store_client_identity(),
+                last_resort=_LAST_RESORT,
+            )
+            with hold_shared_lock(no_restart_lock_path(directory, name)):
+                repair.remove()
+                self._kill_member(name)
+                store_data_loss_guard.forget_member_data(directory, name)
+                if kept := repair.add_without_data(self._wait_s):
+                    self._progress.report_phase_done(name, f"its old data is in {kept}")
+            self._save_cluster_record(changing=name)
+            repair.finish(self._wait_s)
+            self._finish_interrupted_change()
+            self._progress.report_phase_done(name, "repaired: it has caught up, and can vote")
+            time.sleep(_DISCOVERY_S)
 
     def remove_local_members(self) -> None:
         """Remove all members on this machine from the store, which continues on other machines. The caller deletes the
@@ -145,11 +176,20 @@ class StoreReplicas:
         self._finish_interrupted_change()
         return name
 
-    def _remove_member(self, name: str) -> None:
+    def _kill_member(self, name: str) -> None:
+        state = read_state(self._directory)
+        for task in state.tasks if state else []:
+            if task.name == name and task.process:
+                task.process.kill(signal.SIGKILL)
+
+    def _require_member(self, name: str) -> None:
         names = self.cluster.store_names
         if name not in names:
             raise ClusterError(f"cluster {self.cluster.name} has no store {name} (there: {', '.join(names)})")
-        if len(names) == 1:
+
+    def _remove_member(self, name: str) -> None:
+        self._require_member(name)
+        if len(self.cluster.store_names) == 1:
             way = "remove this machine with minik8s leave" if self.cluster.others else "it has all data of the cluster"
             raise ClusterError(f"{name} cannot be removed: it is the only store of this machine; {way}")
         self._save_cluster_record(changing=name)

@@ -81,6 +81,11 @@ def collect_cluster_status(cluster: Cluster, directory: Path) -> ClusterStatus:
     errors += _component_problems(directory, state.tasks, components)
     unhealthy = {component.name for component in components if component.health != "ok"}
     errors += [f"{each.name}: {each.error}" for each in store_members if each.error and each.name not in unhealthy]
+    # All members report the same alarms.
+    reporters = {
+        problem: member.name for member in store_members if member.name not in unhealthy for problem in member.problems
+    }
+    errors += [f"{name} reports: {problem}" for problem, name in reporters.items()]
     if not any(member.is_leader for member in store_members):
         errors.append("the store has no leader")
     if nodes is None:

@@ -20,6 +20,8 @@ if TYPE_CHECKING:
     from minik8s.cluster.faults.outage import Outage
     from minik8s.testing.snapshots import ClusterSnapshot
 
+_REPAIR_WAIT_S = 120.0
+
 
 class FaultInjection(ClusterHandle):
     """A running cluster in which tests can inject faults, move the clock, take snapshots and read API requests.
@@ -93,6 +95,18 @@ class FaultInjection(ClusterHandle):
     def slow_disk(self, target: str, by: str) -> "AbstractContextManager[Outage]":
         """Let each write of a store member to its log take longer in the block: `cluster.slow_disk("leader", "1s")`."""
         return self._cluster_faults.keep_disk_slow(target, parse_duration_s(str(by)))
+
+    @contextmanager
+    def damaged(self, target: str, kind: str = "state") -> Iterator[str]:
+        """Damage the `state` or the `log` of a store member, and repair it after the block. Yields its name."""
+        from minik8s.cluster.replicas import StoreReplicas  # loads gRPC
+        from minik8s.cluster.startup.progress import StartupProgress
+
+        name = self._cluster_faults.damage(target, kind)
+        try:
+            yield name
+        finally:
+            StoreReplicas(self.record, self.directory, StartupProgress(), _REPAIR_WAIT_S).repair(name)
 
     @contextmanager
     def client(self, name: str) -> Iterator[str]:

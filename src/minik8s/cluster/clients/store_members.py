@@ -26,6 +26,7 @@ class StoreMemberStatus(msgspec.Struct, frozen=True, kw_only=True):
     applied_index: int = 0  # of the last entry that it has applied, which is committed
     version: str = ""
     error: str = ""
+    problems: tuple[str, ...] = ()  # that the member reports, among them the store's alarms
 
     @property
     def is_leader(self) -> bool:
@@ -282,4 +283,5 @@ def _call_status_rpc(opened: grpc.Channel, url: str, name: str, timeout_s: float
         index=answer.raftIndex,
         applied_index=answer.raftAppliedIndex,
         version=answer.version,
+        problems=tuple(problem.strip() for problem in answer.errors),
     )

@@ -1,9 +1,9 @@
-"""Injects faults into the components of a running cluster: kill, pause, restart, cut, delay, slow disk.
+"""Injects faults into the components of a running cluster: kill, pause, restart, cut, delay, slow disk, damage.
 
 For `minik8s fault` and minik8s.testing. A target is a component (`store-1`), all components of a kind (`apiserver`), a
 node with its pods (`node-1`), the store's `leader`, or its first `follower`. Faults of connections also hit a named
 client (`client_relay`). Every fault ends with its context. All except a pause also end if this process is killed;
-`resume` ends a pause.
+`resume` ends a pause. Damage lasts until the member is repaired.
 """
 
 import signal
@@ -248,6 +248,37 @@ class ClusterFaultInjector:
             outage.begin()
             yield outage
 
+    def damage(self, target: str, kind: str = "state") -> str:
+        """Damage the `state` or the `log` of a store member. Returns its name, once it is out of service."""
+        if not self._cluster.links:
+            raise FaultError("only members of a cluster of minik8s up --fault-injection can be damaged")
+        if kind not in ("state", "log"):
+            raise FaultError(f"there is no kind of damage {kind!r}; there are state, log")
+        if target not in (LEADER, FOLLOWER, *self._cluster.store_names):
+            raise FaultError(f"only a single store member can be damaged, and {target} is none")
+        if len(self._cluster.store_names) < 3:
+            raise FaultError(
+                "a damaged member can only be repaired in a store of at least three: minik8s up --stores 3"
+            )
+        for member in self._probe.member_statuses():
+            if problem := member.error or "; ".join(member.problems):
+                raise FaultError(f"only a healthy store can be damaged, and {member.name} reports: {problem}")
+        victims = self._resolve_target(target)
+        (name,), (process,) = victims.names, victims.processes
+        if kind == "log":
+            with self._hold_component_locks(victims, no_restart_lock_path):
+                process.kill(signal.SIGKILL)
+                wait_until(lambda: not process.is_alive(), f"{name} to end")
+                _flip_first_bit(min((self.directory / name).glob("wal/*.wal")))
+        else:
+            with self._apply_in_components(InjectedFault(kind="damage", targets=frozenset([name]))):
+                wait_until(self._has_corruption_alarm, f"the alarm CORRUPT of {name}")
+        return name
+
+    def _has_corruption_alarm(self) -> bool:
+        problems = (problem for member in self._probe.member_statuses() for problem in member.problems)
+        return any(problem.endswith("alarm:CORRUPT") for problem in problems)
+
     def run_schedule(self, seed: int, over: Event, lasts_s: float = inf, *, all_kinds: bool = False) -> Iterator[str]:
         """Inject the faults of a schedule, until `over` is set. Yields a line for each fault that has ended."""
         clock = SystemClock()
@@ -456,6 +487,13 @@ class ClusterFaultInjector:
 
         if victims.are_components:
             wait_until(all_well, f"{', '.join(victims.names)} to be healthy again")
+
+
+def _flip_first_bit(path: Path) -> None:
+    with path.open("r+b") as file:
+        first = int.from_bytes(file.read(1))
+        file.seek(0)
+        file.write(bytes([first ^ 1]))
 
 
 def _require_positive(delay_s: float) -> None:

@@ -15,14 +15,19 @@ def mark_member_has_data(directory: Path, member: str) -> None:
             _marker_file(directory, member).touch()
 
 
+def forget_member_data(directory: Path, member: str) -> None:
+    """Let a member start without data, as it has been removed from the store."""
+    _marker_file(directory, member).unlink(missing_ok=True)
+
+
 def data_loss_error(directory: Path, member: str) -> str:
     """Return the error and its remedies if a member has lost its data; otherwise ""."""
     data = directory / member
     if _has_data(data) or not _marker_file(directory, member).exists():
         return ""
     return (
-        f"{member} has lost its data: its log is missing in {data}. If most members are healthy, replace it: "
-        f"minik8s store member remove {member}, then minik8s store member add. If only a few have data: minik8s up "
+        f"{member} has lost its data: its log is missing in {data}. If most members are healthy: "
+        f"minik8s store member repair {member}. If only a few have data: minik8s up "
         "--force-new-cluster. If none has: minik8s down --delete, then minik8s restore BACKUP or minik8s up"
     )
 

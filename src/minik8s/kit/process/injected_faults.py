@@ -1,4 +1,4 @@
-"""Applies the faults of `minik8s fault` inside a process: cut and delayed connections, and a slow disk.
+"""Applies the faults of `minik8s fault` inside a process: cut and delayed connections, a slow disk, damage.
 
 Only root can drop packets on loopback. So the process that has opened a connection delays both of its directions: it
 knows its own name and the address of the other end. The components of clusters with fault injection run on an event
@@ -38,6 +38,7 @@ class ProcessFaults:
     def __init__(self, directory: Path, names: Collection[str]) -> None:
         self.directory, self.names = directory, set(names)
         self.active: list[InjectedFault] = []
+        self.on_damage: Callable[[], None] = lambda: None
         self._connections: WeakKeyDictionary[DelayedConnection, Address] = WeakKeyDictionary()
         self._changed = asyncio.Event()
         self._pipes: list[int] = []
@@ -92,6 +93,8 @@ class ProcessFaults:
             self._timer.cancel()
         if self.active:
             self._timer = loop.call_later(_LOOK_EVERY_S, self._apply_changes, loop)
+        if any(fault.kind == "damage" and fault.targets & self.names for fault in set(self.active) - set(before)):
+            self.on_damage()
         if self.active != before:
             for connection, address in list(self._connections.items()):
                 connection.set_delays(*connection_delays(self.active, self.names, address))

@@ -33,7 +33,7 @@ class AffectedConnections(msgspec.Struct, frozen=True, kw_only=True):
 class InjectedFault(msgspec.Struct, frozen=True, kw_only=True):
     """A fault of the connections or of the disk of the components `targets`."""
 
-    kind: str  # cut, delay or slow-disk
+    kind: str  # cut, delay, slow-disk or damage
     targets: frozenset[str]
     connections: tuple[AffectedConnections, ...] = ()
     delay_s: float = 0.0

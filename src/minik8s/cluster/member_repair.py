@@ -1,0 +1,151 @@
+"""Replaces the data of a damaged store member by that of the healthy majority, for `minik8s store member repair`.
+
+    check the majority ─▶ remove the member ─▶ set its directory aside ─▶ add it as a learner ─▶ it starts ─▶ a vote
+
+The member keeps its name and address. It is removed first, as it must not vote without its log. A file beside its
+directory keeps its entry meanwhile, so that an interrupted repair can be repeated.
+"""
+
+import itertools
+import os
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+
+import msgspec
+
+from minik8s.cluster.clients.membership import StoreMembership
+from minik8s.cluster.clients.store_members import StoreCallError, call_any_member
+from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.kit.crypto.tls import Identity
+from minik8s.kit.process.file_locks import is_locked
+from minik8s.wire.etcd import rpc_pb2
+
+_FIRST_STATE = "initial-cluster-state"  # With `existing` in this file, a member joins whatever its flags say.
+_POLL_S = 0.1
+
+
+class _RepairedMember(msgspec.Struct, frozen=True):
+    """What is needed to add a member again."""
+
+    name: str
+    peer_url: str
+    is_learner: bool
+
+
+class MemberRepair:
+    """The repair of the member `name`, whose data is in `data_dir`. Raises ClusterError and OSError.
+
+    Creating it changes nothing, and fails without a healthy majority. The error then ends with `last_resort`.
+    """
+
+    def __init__(
+        self, name: str, data_dir: Path, urls: Sequence[str], identity: Identity | None, *, last_resort: str
+    ) -> None:
+        self._data_dir = data_dir.resolve()
+        self._record = self._data_dir.parent / f"{self._data_dir.name}.repair"
+        contents = {path.name for path in self._data_dir.glob("*")}
+        if contents and contents.isdisjoint({"wal", "snap", _FIRST_STATE}):
+            raise ClusterError(f"{data_dir} is not the data directory of a store member")
+        refusal = f"{name} cannot be repaired without a healthy majority, and nothing was changed"
+        try:
+            members = StoreMembership(urls, identity).list_members()
+        except StoreCallError as error:
+            raise ClusterError(f"{refusal} ({error}). {last_resort}") from error
+        self._member = self._identify(name, members)
+        voters = [member for member in members if not member.isLearner]
+        others = [voter.clientURLs for voter in voters if self._member.peer_url not in voter.peerURLs]
+        healthy = [client_urls for client_urls in others if _serves_reads(client_urls, identity)]
+        if 2 * len(healthy) <= len(voters):
+            raise ClusterError(f"{refusal} (healthy others: {len(healthy)} of {len(voters)} voters). {last_resort}")
+        self._identity = identity
+        self._membership = StoreMembership(list(itertools.chain(*healthy)), identity)
+
+    def remove(self) -> None:
+        """Remove the member from the store. Its process exits when it learns of that."""
+        self._record.write_bytes(msgspec.json.encode(self._member))
+        with self._store_errors():
+            if entry := self._find_entry():
+                self._membership.remove(entry.ID)
+
+    def add_without_data(self, wait_s: float) -> Path | None:
+        """Add the member again once its process has ended. Returns where its old data is now, if it had any."""
+        if not _wait_until(lambda: not is_locked(self._data_dir / "wal" / "LOCK"), wait_s):
+            raise ClusterError(
+                f"{self._member.name} was removed, but a process still uses {self._data_dir}. If that is its "
+                "directory, stop it, and repeat this command"
+            )
+        kept = None
+        if self._data_dir.exists():
+            places = (Path(f"{self._data_dir}.damaged-{number}") for number in itertools.count(1))
+            kept = self._data_dir.rename(next(place for place in places if not place.exists()))
+        self._data_dir.mkdir(mode=0o700)
+        (self._data_dir / _FIRST_STATE).write_text("existing")
+        if kept and os.geteuid() == 0:  # The member may run as another user.
+            for path in (self._data_dir / _FIRST_STATE, self._data_dir):
+                os.chown(path, kept.stat().st_uid, kept.stat().st_gid)
+        with self._store_errors():
+            self._membership.add_learner(self._member.name, self._member.peer_url)
+        return kept
+
+    def finish(self, wait_s: float) -> None:
+        """Wait until the member has been started and serves. Give it back its vote, if it had one."""
+        if not _wait_until(self._promote_if_serving, wait_s):
+            raise ClusterError(
+                f"{self._member.name} did not catch up within {wait_s:g} s, and has no vote. See its log, and repeat "
+                "this command, perhaps with a longer --wait"
+            )
+        self._record.unlink()
+
+    def _promote_if_serving(self) -> bool:
+        try:
+            entry = self._find_entry()
+            if not entry or not _serves_reads(entry.clientURLs, self._identity):
+                return False
+            if entry.isLearner and not self._member.is_learner:
+                self._membership.promote(entry.ID)
+        except StoreCallError:
+            return False
+        return True
+
+    def _identify(self, name: str, members: Sequence[rpc_pb2.Member]) -> _RepairedMember:
+        try:
+            interrupted = msgspec.json.decode(self._record.read_bytes(), type=_RepairedMember)
+        except (FileNotFoundError, msgspec.DecodeError):
+            interrupted = None
+        entry = next((member for member in members if member.name == name), None)
+        if interrupted and interrupted.name == name and (not entry or interrupted.peer_url in entry.peerURLs):
+            return interrupted
+        if not entry:
+            names = ", ".join(member.name for member in members if member.name)
+            raise ClusterError(f"the store has no member {name} (there: {names})")
+        return _RepairedMember(name, entry.peerURLs[0], entry.isLearner)
+
+    def _find_entry(self) -> rpc_pb2.Member | None:
+        members = self._membership.list_members()
+        return next((member for member in members if self._member.peer_url in member.peerURLs), None)
+
+    @contextmanager
+    def _store_errors(self) -> Iterator[None]:
+        try:
+            yield
+        except StoreCallError as error:
+            raise ClusterError(f"the repair of {self._member.name} failed ({error}): repeat this command") from error
+
+
+def _serves_reads(urls: Sequence[str], identity: Identity | None) -> bool:
+    try:
+        call_any_member(urls, identity, "KV/Range", rpc_pb2.RangeRequest(key=b"\0"), rpc_pb2.RangeResponse)
+    except StoreCallError:
+        return False
+    return True
+
+
+def _wait_until(condition: Callable[[], bool], wait_s: float) -> bool:
+    deadline_s = time.monotonic() + wait_s
+    while not condition():
+        if time.monotonic() > deadline_s:
+            return False
+        time.sleep(_POLL_S)
+    return True

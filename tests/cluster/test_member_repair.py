@@ -1,0 +1,84 @@
+"""A damaged store member is repaired from the healthy majority."""
+
+import asyncio
+import shutil
+
+import pytest
+
+from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.cluster.faults.outage import FaultError
+from minik8s.cluster.member_repair import MemberRepair
+from minik8s.cluster.status import collect_cluster_status
+from minik8s.testing import Cluster
+from minik8s.wire.etcd import rpc_pb2 as rpc
+from tests.cluster.writer import CONFIGMAPS, Writer, api_of
+from tests.e2e.harness import MINIK8S, run
+from tests.factories import scenario
+from tests.store.replicas import Replicas
+from tests.waiting import until, wait_until
+
+
+@pytest.mark.slow
+def test_damaged_members_of_a_cluster_are_repaired_while_a_client_writes():
+    with Cluster(apiservers=1, nodes=0, engine="fake") as cluster:
+
+        def problems() -> str:
+            return "\n".join(collect_cluster_status(cluster.record, cluster.directory).faults)
+
+        writer = Writer(api_of(cluster.directory, keep_alive=True))
+        with writer.writing(pause_s=0.05):
+            for target, kind in (("leader", "state"), ("store-0", "log")):
+                with cluster.damaged(target, kind) as name:
+                    wait_until(lambda: "minik8s store member repair" in problems(), problems)
+                    with pytest.raises(FaultError, match="only a healthy store"), cluster.damaged("store-1"):
+                        pass
+                    writer.until_more()
+                assert any(cluster.directory.glob(f"{name}.damaged-1/wal/*.wal"))
+                wait_until(lambda: not problems(), problems)
+            with cluster.killed("store-2"):  # The others vote again.
+                writer.until_more()
+        stored = {item["metadata"]["name"] for item in api_of(cluster.directory).get(CONFIGMAPS)["items"]}
+        assert stored >= set(writer.acknowledged)
+
+
+@pytest.mark.slow
+@scenario
+async def test_member_started_by_hand_is_repaired_only_by_a_majority_and_also_after_an_interruption(tmp_path):
+    async with Replicas(tmp_path) as store:
+
+        async def members() -> list[rpc.Member]:
+            request = rpc.MemberListRequest(linearizable=True)
+            return list((await store.call("s2", "Cluster/MemberList", request, rpc.MemberListResponse)).members)
+
+        async def have_all_started() -> bool:
+            return all(member.name for member in await members())
+
+        command = [MINIK8S, "store", "member", "repair", "s0", "--member-dir", str(tmp_path / "s0"), "--endpoints"]
+        command += store.etcdctl_endpoints.split()
+        await store.settled()
+        await until(have_all_started)
+        await store.call("s0", "KV/Put", rpc.PutRequest(key=b"key"), rpc.PutResponse)
+        await store.end("s1")
+        refusal = await asyncio.to_thread(run, command, check=False)
+        assert "nothing was changed" in refusal.stdout
+        assert "snapshot restore" in refusal.stdout
+        assert len(await members()) == 3
+
+        await store.start("s1")
+        await store.settled()
+        await store.end("s0")
+        shutil.rmtree(tmp_path / "s0" / "wal")
+        urls = [f"https://{store.address['s2']}"]
+        MemberRepair("s0", tmp_path / "s0", urls, store.client_identity, last_resort="").remove()
+        repair = await asyncio.create_subprocess_exec(*command, "--wait", "100", stdout=asyncio.subprocess.PIPE)
+        await repair.stdout.readuntil(b"Start s0 again")
+        await store.start("s0")
+        assert await repair.wait() == 0
+        assert (await store.call("s0", "KV/Range", rpc.RangeRequest(key=b"key"), rpc.RangeResponse)).count == 1
+        assert [member.isLearner for member in await members()] == [False] * 3
+
+
+def test_directory_of_something_else_is_refused(tmp_path):
+    (tmp_path / "letter.txt").touch()
+    with pytest.raises(ClusterError, match="not the data directory of a store member"):
+        MemberRepair("s0", tmp_path, [], None, last_resort="")
