@@ -10,6 +10,7 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
+from minik8s import testing
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.faults.faults import (
     ClusterFaultInjector,
@@ -132,3 +133,11 @@ def test_resume_leader_resumes_the_paused_store_member(tmp_path: Path) -> None:
         finally:
             one.kill()
             other.kill()
+
+
+@pytest.mark.slow
+def test_fault_does_not_wait_for_a_member_that_another_program_keeps_down() -> None:
+    with testing.Cluster(apiservers=1, nodes=0, engine="fake", compact=False) as cluster, cluster.killed("store-0"):
+        with ClusterFaultInjector(cluster.record, cluster.directory).killed("store-1"):
+            statuses = OutageProbe(cluster.record, cluster.directory).member_statuses()
+        assert [member.name for member in statuses if member.error] == ["store-0", "store-1"]

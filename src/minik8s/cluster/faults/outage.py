@@ -8,7 +8,7 @@ The waits are measured by `client_latency`.
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from time import sleep
 from typing import Protocol
@@ -35,6 +35,7 @@ PROBE_PATH = "/api/v1/namespaces/default/configmaps?dryRun=All"
 WRITE_EVERY_S = 0.02
 SETTLE_S = 30.0  # how long members may take to agree on a leader and catch up
 CALLS_MAX = 64  # pending writes to the API
+_CONNECT_S = 1.0
 _LOOK_EVERY_S = 0.05
 
 
@@ -198,11 +199,10 @@ class OutageProbe:
         """Return functions that write through each member without the fault; through all members if there is none."""
         urls = [url for name, url in self._urls.items() if name not in hit] or list(self._urls.values())
         channels = [opened.enter_context(open_channel(url, self._store_client)) for url in urls]
-        for ready in map(grpc.channel_ready_future, channels):
-            try:
-                ready.result(timeout=SETTLE_S)
-            except grpc.FutureTimeoutError as error:
-                raise FaultError("another member of the store cannot be reached") from error
+        for channel in channels:
+            # Connect before the fault. Waiting for a member that another fault keeps down would put the two in turn.
+            with suppress(grpc.RpcError):
+                channel.unary_unary("/etcdserverpb.Maintenance/Status")(b"", timeout=_CONNECT_S)
         return list(map(_make_store_write_probe, channels))
 
     def _api_write_probes(self, opened: ExitStack) -> list[Callable[[], PendingWrite]]:
