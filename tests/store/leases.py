@@ -17,7 +17,7 @@ class _ConsensusWithOthers(SingleMemberConsensus):
 
     @property
     def configuration(self) -> dict[str, tuple[tuple[str, int], bool]]:
-        return dict.fromkeys(self.members, (("", 0), False))
+        return {name: (("", 0), name == "learner") for name in self.members}
 
 
 class World:

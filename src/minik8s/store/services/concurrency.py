@@ -67,6 +67,7 @@ class LockQueues:
     async def check_queue_readable(self, name: bytes, caller: Caller) -> None:
         """Raise EtcdError unless the caller may read the keys of a queue."""
         await self._service.check_read(caller, name + b"/", name + b"0")
+        self._service.machine.alarms.check_read()
 
     async def leave_queue(self, place: QueuePosition, caller: Caller = ANONYMOUS) -> int:
         """Leave the queue, if the position is still valid. Returns the store's revision."""

@@ -117,7 +117,8 @@ class MaintenanceService:
         if not service.consensus.is_leader:
             raise EtcdError(NOT_LEADER)
         name = service.member_name(request.targetID)
-        if name is None:
+        learners = [member for member, (_, is_learner) in service.consensus.configuration.items() if is_learner]
+        if name is None or name in learners or request.targetID in service.corrupt_members():
             raise EtcdError(BAD_TRANSFEREE)
         await service.transfer_leadership(name)
         return rpc_pb2.MoveLeaderResponse()
