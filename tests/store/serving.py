@@ -21,7 +21,7 @@ from tests.ports import free_port
 
 @asynccontextmanager
 async def serving(
-    identity: tls.Identity | None = None, *, progress_interval_s: float = 600.0
+    identity: tls.Identity | None = None, *, progress_interval_s: float = 600.0, **limits: int
 ) -> AsyncIterator[tuple[KvWatchLeaseService, str]]:
     """(the service, HOST:PORT) while the context lasts."""
     machine, clock = StoreStateMachine(), SystemClock()
@@ -29,7 +29,11 @@ async def serving(
     port = free_port()
     members = {"local": rpc_pb2.Member(ID=0xA1, peerURLs=["http://127.0.0.1:2380"])}
     service = KvWatchLeaseService(
-        ServiceConfig(0xA1, 0xC1, members, password_cost=4), machine, consensus, clock=clock, rng=random.Random(1)
+        ServiceConfig(0xA1, 0xC1, members, password_cost=4, **limits),
+        machine,
+        consensus,
+        clock=clock,
+        rng=random.Random(1),
     )
     published = rpc_pb2.Member(
         ID=0xA1, name="local", peerURLs=members["local"].peerURLs, clientURLs=[f"http://127.0.0.1:{port}"]

@@ -264,7 +264,7 @@ def test_large_watch_responses_are_split_at_revision_boundaries():
     world.watch("a")
     world.take()
     for _ in range(5):
-        world.put("a", value="x" * 600_000)
+        world.put("a", value="x" * 400_000)
     sizes = [len(response.events) for _ in range(3) for response in world.take()]
     assert sizes == [2, 2, 1]
 

@@ -4,6 +4,7 @@
 UNIMPLEMENTED.
 """
 
+import math
 import ssl
 from asyncio import Event, Protocol, TaskGroup
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
@@ -175,7 +176,7 @@ class _MethodTable:
             **dict.fromkeys(REFLECTION_METHODS, _streaming_method(streams.reflection)),
         }
         for name, call in hot.items():
-            self._methods[f"/etcdserverpb.KV/{name}"] = _unary_method(call)
+            self._methods[f"/etcdserverpb.KV/{name}"] = _unary_method(call, service.config.response_bytes_max)
         for name, (kind, typed_call) in cold.items():
             handler = typed_call if name.startswith("etcdserverpb.") else _with_unknown_code_for_denials(typed_call)
             self._methods[f"/{name}"] = _unary_method(_serialized_handler(kind, handler))
@@ -269,7 +270,7 @@ class _BidiStreamHandlers:
                 try:
                     async for response in stream:
                         await permissions.check_unconfirmed()
-                        await call.write(response)
+                        await call.write(_limit_size(response, self._service.config.response_bytes_max))
                 except EtcdError as error:
                     failure = error
                 reader.cancel()
@@ -317,14 +318,23 @@ class _BidiStreamHandlers:
             await call.write(_REFLECTION.answer(request).SerializeToString())
 
 
-def _unary_method(method: Callable[[bytes, Caller], Awaitable[bytes]]) -> UnaryMethod:
+def _unary_method(
+    method: Callable[[bytes, Caller], Awaitable[bytes]], response_bytes_max: float = math.inf
+) -> UnaryMethod:
     async def serve(request: bytes, call: ServerCall) -> bytes:
         try:
-            return await method(request, call)
+            return _limit_size(await method(request, call), response_bytes_max)
         except EtcdError as error:
             raise _to_rpc_error(error) from error
 
     return UnaryMethod(serve)
+
+
+def _limit_size(response: bytes, bytes_max: float) -> bytes:
+    if len(response) > bytes_max:
+        text = f"grpc: trying to send message larger than max ({len(response)} vs. {bytes_max})"
+        raise EtcdError(EtcdErrorKind("RESOURCE_EXHAUSTED", text))
+    return response
 
 
 def _streaming_method(method: Callable[[ServerCall], Awaitable[None]]) -> StreamingMethod:

@@ -1,7 +1,7 @@
 """The periodic tasks of a store member: expire and checkpoint leases, report watch progress, publish its URLs, compact.
 
 All of them run in one slow loop. All changes go through the log, like requests of clients. Failures are retried in the
-next round.
+next round, and become a problem of the member if they last.
 """
 
 import math
@@ -24,6 +24,7 @@ log = get_logger(__name__)
 # Older releases cannot apply a checkpoint of leases, and `minik8s upgrade` returns to the older release of a member
 # that does not become healthy. So the first checkpoint waits for this time after the upgrade of the last member.
 _ROLLBACK_WINDOW_S = 600.0
+_FAILING_MAX_S = 30.0
 
 
 class PeriodicTasksConfig(DataclassCompatible, msgspec.Struct, frozen=True):
@@ -57,11 +58,17 @@ class PeriodicTasks:
         self._progress_at_s = self._led_at_s + self._config.progress_interval_s
         if self._config.retention:
             self._compaction = AutoCompaction(self._config.retention, now_s=self._led_at_s)
+        succeeded_at_s = self._led_at_s
         while True:
+            problem = None
             try:
                 await self._run_due_tasks()
+                succeeded_at_s = self._clock.monotonic_s()
             except* EtcdError as errors:
                 log.debug("periodic tasks failed; retrying", errors=errors.exceptions)
+                if self._clock.monotonic_s() - succeeded_at_s > _FAILING_MAX_S:
+                    problem = f"periodic tasks, such as the expiry of leases, keep failing: {errors.exceptions[0]}"
+            self._service.life.set_problem("periodic tasks", problem)
             await sleep(self._config.beat_s)
 
     async def _run_due_tasks(self) -> None:

@@ -93,6 +93,7 @@ class ServiceConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     token_ttl_s: float = 300.0  # from the last use of a token
     accepts_certificate_users: bool = True  # the common name of a client certificate is the name of a user
     password_cost: int = passwords.COST
+    response_bytes_max: int = (1 << 31) - 1  # as in etcd; protobuf cannot read a larger message
 
 
 class KvWatchLeaseService:
@@ -347,7 +348,7 @@ class KvWatchLeaseService:
         if self.auth.is_enabled and caller is not None:
             user = await self.callers.user_of(caller)
             self.auth.check_authenticated(user)
-        if len(command) > self.config.request_bytes_max:
+        if caller is not None and len(command) > self.config.request_bytes_max:
             raise EtcdError(REQUEST_TOO_LARGE)
         if self.pending >= self.config.pending_max:
             raise EtcdError(TOO_MANY_REQUESTS)

@@ -205,9 +205,13 @@ class WatchStream:
                 if watcher.matches(record)
             ]
             if encoded:
+                encoded_bytes = sum(map(len, encoded))
+                # A client that can receive each revision alone must not fail because they come together.
+                if events and size_bytes + encoded_bytes > _RESPONSE_BYTES:
+                    break
                 events += encoded
                 revisions += 1
-                size_bytes += sum(map(len, encoded))
+                size_bytes += encoded_bytes
             revision += 1
         watcher.next_revision = revision
         del self._behind[watcher]
