@@ -46,3 +46,14 @@ def test_recovery_from_a_member_without_data_is_rejected(tmp_path):
     (tmp_path / "s2").mkdir()
     with pytest.raises(StartError, match="has no data"):
         restore_member_data.read_stopped_member(tmp_path / "s2", "s2")
+
+
+def test_new_cluster_does_not_continue_with_the_data_of_a_corrupt_member(tmp_path):
+    machine = StoreStateMachine()
+    machine.apply(commands.mark_corrupt_command(rpc.Member(ID=1, name="s1"), is_corrupt=True))
+    data = {name: tmp_path / name for name in ("s1", "s2")}
+    for directory in data.values():
+        restore_member_data.write_member_data(machine, directory)
+    assert restore_member_data.create_from_stopped_members(data, [], [])[0] == "s2"
+    with pytest.raises(StartError, match="CORRUPT is raised for s1"):
+        restore_member_data.create_from_stopped_members({"s1": data["s1"]}, [], [])

@@ -62,7 +62,11 @@ def create_from_stopped_members(
             errors.append(str(error))
     if not states:
         raise StartError("; ".join(errors))
-    best = max(states, key=lambda name: states[name].position)
+    newest = max(states.values(), key=lambda state: state.position)
+    corrupt = {member.name for member in newest.machine.members.values() if member.isCorrupt}
+    if not (intact := [name for name in states if name not in corrupt]):
+        raise StartError("; ".join([*errors, f"the alarm CORRUPT is raised for {', '.join(states)}: restore a backup"]))
+    best = max(intact, key=lambda name: states[name].position)
     _write_new_cluster_data(states[best].machine, directories, without)
     return best, states[best].members
 
