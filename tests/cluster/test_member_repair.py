@@ -30,6 +30,7 @@ def test_damaged_members_of_a_cluster_are_repaired_while_a_client_writes():
             for target, kind in (("leader", "state"), ("store-0", "log")):
                 with cluster.damaged(target, kind) as name:
                     wait_until(lambda: "minik8s store member repair" in problems(), problems)
+                    assert problems().count(f"{name} has the alarm CORRUPT") == (kind == "state")
                     with pytest.raises(FaultError, match="only a healthy store"), cluster.damaged("store-1"):
                         pass
                     writer.until_more()

@@ -10,7 +10,7 @@ import itertools
 import os
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import msgspec
@@ -55,12 +55,11 @@ class MemberRepair:
             raise ClusterError(f"{refusal} ({error}). {last_resort}") from error
         self._member = self._identify(name, members)
         voters = [member for member in members if not member.isLearner]
-        others = [voter.clientURLs for voter in voters if self._member.peer_url not in voter.peerURLs]
-        healthy = [client_urls for client_urls in others if _serves_reads(client_urls, identity)]
+        self._urls, self._identity = urls, identity
+        healthy = self._serving_urls([voter for voter in voters if self._member.peer_url not in voter.peerURLs])
         if 2 * len(healthy) <= len(voters):
             raise ClusterError(f"{refusal} (healthy others: {len(healthy)} of {len(voters)} voters). {last_resort}")
-        self._identity = identity
-        self._membership = StoreMembership(list(itertools.chain(*healthy)), identity)
+        self._membership = StoreMembership(healthy, identity)
 
     def remove(self) -> None:
         """Remove the member from the store. Its process exits when it learns of that."""
@@ -101,13 +100,26 @@ class MemberRepair:
     def _promote_if_serving(self) -> bool:
         try:
             entry = self._find_entry()
-            if not entry or not _serves_reads(entry.clientURLs, self._identity):
+            if not entry or not self._serving_urls([entry]):
                 return False
             if entry.isLearner and not self._member.is_learner:
                 self._membership.promote(entry.ID)
         except StoreCallError:
             return False
         return True
+
+    def _serving_urls(self, members: Sequence[rpc_pb2.Member]) -> list[str]:
+        """Return a URL for each of the members that serves linearizable reads. The URL that a member advertises may
+        lead elsewhere from here, so the response decides whose it is."""
+        urls: dict[int, str] = {}
+        read = rpc_pb2.RangeRequest(key=b"\0")
+        for url in dict.fromkeys(itertools.chain(self._urls, *(member.clientURLs for member in members))):
+            if all(member.ID in urls for member in members):
+                break
+            with suppress(StoreCallError):
+                response = call_any_member([url], self._identity, "KV/Range", read, rpc_pb2.RangeResponse)
+                urls[response.header.member_id] = url
+        return [urls[member.ID] for member in members if member.ID in urls]
 
     def _identify(self, name: str, members: Sequence[rpc_pb2.Member]) -> _RepairedMember:
         try:
@@ -132,14 +144,6 @@ class MemberRepair:
             yield
         except StoreCallError as error:
             raise ClusterError(f"the repair of {self._member.name} failed ({error}): repeat this command") from error
-
-
-def _serves_reads(urls: Sequence[str], identity: Identity | None) -> bool:
-    try:
-        call_any_member(urls, identity, "KV/Range", rpc_pb2.RangeRequest(key=b"\0"), rpc_pb2.RangeResponse)
-    except StoreCallError:
-        return False
-    return True
 
 
 def _wait_until(condition: Callable[[], bool], wait_s: float) -> bool:

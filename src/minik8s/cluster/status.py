@@ -81,11 +81,7 @@ def collect_cluster_status(cluster: Cluster, directory: Path) -> ClusterStatus:
     errors += _component_problems(directory, state.tasks, components)
     unhealthy = {component.name for component in components if component.health != "ok"}
     errors += [f"{each.name}: {each.error}" for each in store_members if each.error and each.name not in unhealthy]
-    # All members report the same alarms.
-    reporters = {
-        problem: member.name for member in store_members if member.name not in unhealthy for problem in member.problems
-    }
-    errors += [f"{name} reports: {problem}" for problem, name in reporters.items()]
+    errors += _reported_store_problems(store_members, unhealthy)
     if not any(member.is_leader for member in store_members):
         errors.append("the store has no leader")
     if nodes is None:
@@ -138,6 +134,20 @@ def _component_problems(directory: Path, tasks: list[TaskState], components: lis
             error = last_error(directory, task) if component.uptime_s < STEADY_S else ""
             errors.append(append_remedy(": ".join(filter(None, (task.name, component.health, error)))))
     return errors
+
+
+def _reported_store_problems(members: list[StoreMemberStatus], unhealthy: set[str]) -> list[str]:
+    """Return a line for each alarm, which all members report, and for each other problem of a healthy member."""
+    names = {f"memberID:{member.id}": member.name for member in members if member.id}
+    lines = []
+    for member in members:
+        for problem in member.problems:
+            owner, _, alarm = problem.partition(" alarm:")
+            if alarm:
+                lines.append(f"{names.get(owner, 'the store')} has the alarm {alarm}")
+            elif member.name not in unhealthy:
+                lines.append(f"{member.name}: {problem}")
+    return list(dict.fromkeys(lines))
 
 
 def _outdated_version_notes(tasks: list[TaskState]) -> list[str]:

@@ -7,6 +7,7 @@ import grpc
 import pytest
 
 from minik8s.kit.crypto import tls
+from minik8s.store.raft.life import MemberLife
 from minik8s.store.state import commands
 from minik8s.wire.etcd import election_pb2, lock_pb2
 from minik8s.wire.etcd import rpc_pb2 as rpc
@@ -140,3 +141,14 @@ async def test_member_catches_up_before_it_permits_a_compaction():
         service.consensus.read_index = lambda: service.consensus.propose(ENABLE)
         with pytest.raises(grpc.aio.AioRpcError, match="user name is empty"):
             await channel.unary_unary("/etcdserverpb.KV/Compact")(b"")
+
+
+@scenario
+async def test_member_that_is_catching_up_with_authentication_gives_root_only_its_status_and_a_backup(tmp_path):
+    root = tls.CertificateAuthority(tmp_path).issue("root", user="root", hosts=["127.0.0.1"])
+    async with serving(root) as (service, address), open_channel(address, root) as channel:
+        await enable_auth(service)
+        service.life = MemberLife("local", may_need_auth=lambda: True)
+        service.life.update(has_state=True)
+        texts = await outcomes(channel)
+    assert {name for name, text in texts.items() if "this member is" not in text} == {"Status", "Snapshot"}
