@@ -97,12 +97,18 @@ class SocketNetwork:
         link = self._links.get(peer)
         return link is not None and not link.is_full
 
+    def is_known_peer(self, name: str) -> bool:
+        return name in self._peers
+
+    def is_removed(self, name: str) -> bool:
+        return name in self._removed
+
     def check_membership(self, name: str) -> None:
         """Raises PeerHandshakeRefused for a peer that is known not to be a member. A member that is not current cannot
         know that: the peer may have been added meanwhile, and may be the leader."""
-        if name in self._peers or not self._require_receiver().is_current():
+        if self.is_known_peer(name) or not self._require_receiver().is_current():
             return
-        if name in self._removed:
+        if self.is_removed(name):
             raise PeerHandshakeRefused(f"{name!r} was removed from the cluster")
         if self.config.identity is None:
             raise PeerHandshakeRefused(f"{name!r} is not a member of the cluster")
@@ -187,7 +193,7 @@ class SocketNetwork:
         """Check that the logs of both sides began with the same state, unless one of them is empty."""
         origin = _origin_of(hello)
         is_same = self.origin() in (None, origin) or (hello.is_blank and not origin)
-        if hello.sender in self._peers:
+        if self.is_known_peer(hello.sender):
             problem = (
                 f"{hello.sender} and {self.config.name} belong to different clusters, as one was restored from a "
                 "backup. Restore all members from the same backup, or repair one: minik8s store member repair NAME"
