@@ -41,8 +41,12 @@ class HardState(msgspec.Struct, frozen=True, array_like=True, tag=3):
 
     term: int
     vote: str | None
+
+
+class JoinedHardState(HardState, frozen=True, tag=3):
+    """Record: HardState with `Journal.join_index`, which earlier releases ignore. Both are decoded as this class."""
+
     join_index: int = 0
-    """See `Journal.join_index`. Earlier releases ignore it."""
 
 
 class EntriesCommitted(msgspec.Struct, frozen=True, array_like=True, tag=4):
@@ -59,8 +63,9 @@ class SnapshotInstalled(msgspec.Struct, frozen=True, array_like=True, tag=5):
 
 
 Record = EntryAppended | LogTruncated | HardState | EntriesCommitted | SnapshotInstalled
+_DecodedRecord = EntryAppended | LogTruncated | JoinedHardState | EntriesCommitted | SnapshotInstalled
 _encode = msgspec.msgpack.Encoder().encode
-_decode = msgspec.msgpack.Decoder(list[Record]).decode
+_decode = msgspec.msgpack.Decoder(list[_DecodedRecord]).decode
 _ENTRY_OVERHEAD_BYTES = 200  # the objects around a command
 
 
@@ -96,7 +101,7 @@ class RecoveredLogState:
                         raise ValueError(f"truncation from {index}, but {self.commit_index} is committed")
                     if self.entries:
                         del self.entries[max(0, index - self.entries[0][1]) :]
-                case HardState(term, vote, join_index):
+                case JoinedHardState(term, vote, join_index):
                     self.term, self.vote, self.join_index = term, vote, join_index
                 case EntriesCommitted(index):
                     self.commit_index = index
@@ -308,8 +313,13 @@ class Journal(PySyncObjJournal):
         """
         return self._state_before
 
+    def _hard_state(self) -> HardState:
+        if self.join_index:
+            return JoinedHardState(self._term, self._vote, self.join_index)
+        return HardState(self._term, self._vote)
+
     def _encode_hard_state(self) -> bytes:
-        return _encode([HardState(self._term, self._vote, self.join_index), EntriesCommitted(self._commit_written)])
+        return _encode([self._hard_state(), EntriesCommitted(self._commit_written)])
 
     def record_commit(self) -> None:
         """Record the commit index even if there is nothing else to write."""
@@ -319,7 +329,7 @@ class Journal(PySyncObjJournal):
     def record_join(self, commit_index: int) -> None:
         """Record `join_index`, before the first entries of a leader."""
         self.join_index = commit_index
-        self._queue_record(HardState(self._term, self._vote, commit_index))
+        self._queue_record(self._hard_state())
 
     def _queue_record(self, record: Record) -> None:
         self._records.append(record)
@@ -361,7 +371,7 @@ class Journal(PySyncObjJournal):
         if (term, votedForNodeId) != (self._term, self._vote):
             assert term >= self._term, "terms never decrease"
             self._term, self._vote = term, votedForNodeId
-            self._queue_record(HardState(term, votedForNodeId, self.join_index))
+            self._queue_record(self._hard_state())
 
     def getCurrentTerm(self) -> int:
         return self._term
