@@ -12,7 +12,7 @@ from minik8s.kit.time.clock import SystemClock
 from minik8s.store.backups.restore_member_data import write_member_data
 from minik8s.store.raft.disk import FileRaftStorage
 from minik8s.store.raft.errors import LearnerNotReady, MemberDataLost, QuorumAtRisk, TransferFailed
-from minik8s.store.raft.messages import AppendEntries, MembershipChange, ProposeBatch, ReadRequest
+from minik8s.store.raft.messages import AppendEntries, MembershipChange, ProposeBatch, ReadReply, ReadRequest
 from minik8s.store.raft.node import RaftNode
 from tests.factories import scenario
 from tests.ports import free_port
@@ -236,3 +236,16 @@ async def test_one_outdated_peer_does_not_end_a_joining_member(tmp_path):
         with pytest.raises(ExceptionGroup) as raised:
             await cluster.tasks["a"]
         assert raised.group_contains(MemberDataLost, match="according to c")
+
+
+@scenario
+async def test_reply_that_arrives_after_its_request_was_repeated_answers_only_the_earlier_reads(tmp_path):
+    async with follower(configs(tmp_path, "ab", read_retry_s=0.01, **QUICK)["a"]) as (node, network):
+        earlier = node._reads.register_read()
+        await until(lambda: ReadRequest in network.sent)
+        later = node._reads.register_read()
+        network.sent.clear()
+        await until(lambda: ReadRequest in network.sent)
+        node.on_message("b", ReadReply(network.numbers[ReadRequest], 1))
+        assert (earlier.done(), later.done()) == (True, False)
+        later.cancel()

@@ -144,10 +144,14 @@ class ReadIndex:
         view = self.view()
         while self._until_applied and self._until_applied[0][0] <= view.applied_index:
             _complete_read(heapq.heappop(self._until_applied)[2])
-        if self._question and (view.leader != self._question.leader or self._is_overdue(self._question)):
+        if self._question and view.leader != self._question.leader:
             # Repeating the request is harmless, whichever member responds.
             self._waiting = self._question.reads + self._waiting
             self._question = None
+        elif self._question and self._is_overdue(self._question):
+            # With another number, no reply would ever count on a network that is slower than the retries.
+            self._question.sent_s = self.clock.monotonic_s()
+            self.send(self._question.leader, ReadRequest(self._question.number))
         if not view.is_leader or (self._round and self._round.term != view.term):
             self._stop_leading()
         if self._waiting and view.is_leader:
