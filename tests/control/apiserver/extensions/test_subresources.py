@@ -64,3 +64,17 @@ async def test_without_a_status_subresource_status_changes_count_as_spec_changes
         place = {"namespace": "default", "name": "g"}
         done = await call(handler, "patch", GADGETS, **place, document=patch, content_type=MERGE_PATCH)
         assert (made["metadata"]["generation"], done["metadata"]["generation"]) == (1, 2)
+
+
+@scenario
+async def test_a_patch_of_the_scale_must_name_replicas_that_the_object_lacks():
+    scale = {"specReplicasPath": ".spec.count", "statusReplicasPath": ".status.replicas"}
+    async with local_api() as api:
+        handler = api.as_user(ADMIN)
+        await define(handler, definition(version(subresources={"scale": scale})))
+        await call(handler, "create", GADGETS, namespace="default", document=gadget("g"))
+        place = {"namespace": "default", "name": "g", "subresource": "scale", "content_type": MERGE_PATCH}
+        error = await refused(handler, "patch", GADGETS, **place, document={})
+        assert (error.code, error.message) == (400, 'the spec replicas field ".spec.count" cannot be empty')
+        for patch in ({"spec": {"replicas": 2}}, {}):
+            assert (await call(handler, "patch", GADGETS, **place, document=patch))["spec"] == {"replicas": 2}

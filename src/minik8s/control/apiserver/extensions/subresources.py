@@ -16,6 +16,7 @@ from minik8s.control.apiserver.resources.scale import SCALES, build_scale
 from minik8s.kit.data.json_tree import deep_copy
 
 _INT32_MAX = 2**31 - 1
+_UNSET = -(2**31)  # As upstream: the replicas that a patch sees if the object has none.
 _CONDITIONS = ("uid", "resourceVersion")  # They make a write conditional.
 
 
@@ -51,7 +52,7 @@ def scale_view(paths: Document) -> SubresourceView:
         selector = _value_at_path(document, paths.get("labelSelectorPath") or "")
         return build_scale(
             document,
-            desired=desired if _is_integer(desired) else 0,
+            desired=desired if _is_integer(desired) else _UNSET if desired is None else 0,
             there=there if _is_integer(there) else 0,
             selector=selector if isinstance(selector, str) else "",
         )
@@ -63,6 +64,8 @@ def scale_view(paths: Document) -> SubresourceView:
 
     def write(document: Document, scale: Document) -> Document:
         replicas = scale.get("spec", {}).get("replicas", 0)  # validated with the object
+        if replicas == _UNSET:
+            raise errors.bad_request(f'the spec replicas field "{paths["specReplicasPath"]}" cannot be empty')
         new = deep_copy(document)
         *parents, last = _split_field_path(paths["specReplicasPath"]) or ["spec", "replicas"]
         node = new
