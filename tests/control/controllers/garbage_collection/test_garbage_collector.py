@@ -150,6 +150,25 @@ async def test_an_object_stays_if_its_owner_reference_names_a_kind_that_does_not
         assert await names() == {"wrong-kind", "wrong-group"}
 
 
+@scenario
+async def test_an_object_stays_if_its_absent_owner_is_named_by_a_version_that_is_not_served():
+    async with local_api() as api, controllers(api, GarbageCollector):
+        client = Client(api.as_user(ADMIN), field_manager="test")
+
+        async def names():
+            return {each.metadata.name for each in (await client.list(SECRETS)).items}
+
+        async def is_collected():
+            return "v1" not in await names()
+
+        for version in ("v1", "v1beta2", "v1", "v1"):
+            owner = {"apiVersion": f"apps/{version}", "kind": "Deployment", "name": "old", "uid": "1"}
+            meta = {"name": version, "ownerReferences": [owner]}
+            await client.create(SECRETS, {"metadata": meta}, namespace="default")
+            await until(is_collected)
+        assert await names() == {"v1beta2"}
+
+
 def test_a_missing_owner_is_read_once_for_all_its_dependents() -> None:
     reads: list[str] = []
 

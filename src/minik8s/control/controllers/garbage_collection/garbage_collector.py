@@ -11,13 +11,13 @@ Each object is checked in two roles:
 
 An owner must have the UID in the reference, and be in the dependent's namespace or cluster-scoped. As upstream, a
 reference to an object in another namespace counts as a reference to a missing owner. An object whose reference
-names a kind that does not exist is never deleted.
+names a kind or version that is not served stays, unless the collector has seen the deletion of that owner.
 
 `dependent_action` and `is_deletion_blocked` are pure.
 """
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 import msgspec
@@ -106,7 +106,7 @@ class GarbageCollector:
             self._add_indexes(plural)
         self._context = context
         self._gone: BoundedCache[str, Kind[Any]] = BoundedCache(_GONE_MAX)  # the latest deleted objects, by UID
-        self._absent: dict[tuple[str, str, str, str], float] = {}  # owners that the server did not have → until when
+        self._absent: dict[tuple[str, ...], float] = {}  # owners that the server did not have → until when
         definitions = context.informer(DEFINITIONS)
         definitions.add_handler(self._on_definition_change)
 
@@ -222,17 +222,26 @@ class GarbageCollector:
             for plural, owner_object in self._objects_with_uid(owner.uid):
                 if _names_kind(owner, self._kinds[plural]) and _is_deleting_dependents(owner_object):
                     return WAITING
-            gone = self._gone.get(owner.uid)  # Assume that it exists, unless its deletion was seen.
-            return ABSENT if gone and _names_kind(owner, gone) else SOLID
+            return self._unreadable_owner_state(owner)
         kind = self._kinds[place]
         namespace = dependent.metadata.namespace if kind.namespaced else ""
         key = f"{namespace}/{owner.name}" if namespace else owner.name
         owner_object = self._informers[place].get(key)
         if owner_object is None or owner_object.metadata.uid != owner.uid:
-            owner_object = await self._read_owner(kind, owner, namespace)
+            try:
+                owner_object = await self._read_owner(kind, owner, namespace)
+            except StatusError as error:
+                if error.code != 404:
+                    raise
+                return self._unreadable_owner_state(owner)
             if owner_object is None:
                 return ABSENT
         return WAITING if _is_deleting_dependents(owner_object) else SOLID
+
+    def _unreadable_owner_state(self, owner: OwnerReference) -> str:
+        """An owner whose kind or version is not served counts as existing, unless its deletion was seen."""
+        gone = self._gone.get(owner.uid)
+        return ABSENT if gone and _names_kind(owner, gone) else SOLID
 
     def _is_namespaced(self, owner: OwnerReference) -> bool:
         place = self._places.get((_owner_api_group(owner), owner.kind))
@@ -250,11 +259,12 @@ class GarbageCollector:
                 self._context.events.event(obj, WARNING, "OwnerRefInvalidNamespace", message, component=_COMPONENT)
 
     async def _read_owner(self, kind: Kind[Any], owner: OwnerReference, namespace: str) -> PartialObject | None:
-        """Reads an owner from the server; None if it is gone.
+        """Reads an owner from the server; None if it is gone. Raises StatusError 404 if its version is not served.
 
         A missing owner is not read again for `_ABSENT_S`: it may have had thousands of dependents.
         """
-        place, now_s = (kind.plural, namespace, owner.name, owner.uid), self._context.clock.monotonic_s()
+        place = (owner.apiVersion, owner.kind, namespace, owner.name, owner.uid)
+        now_s = self._context.clock.monotonic_s()
         if now_s < self._absent.get(place, 0.0):
             return None
         owner_object = await self._request_owner(kind, owner, namespace)
@@ -264,10 +274,11 @@ class GarbageCollector:
         return owner_object
 
     async def _request_owner(self, kind: Kind[Any], owner: OwnerReference, namespace: str) -> PartialObject | None:
+        named_kind = replace(metadata_kind(kind), version=owner.apiVersion.rpartition("/")[2])
         try:
-            owner_object = await self._client.get(metadata_kind(kind), owner.name, namespace=namespace)
+            owner_object = await self._client.get(named_kind, owner.name, namespace=namespace)
         except StatusError as error:
-            if error.reason != "NotFound":
+            if error.reason != "NotFound" or not error.name:  # Without a name, the error is about the path.
                 raise
             return None
         return owner_object if owner_object.metadata.uid == owner.uid else None
