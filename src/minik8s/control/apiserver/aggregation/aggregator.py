@@ -24,6 +24,7 @@ from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resource_registry import version_sort_key
 from minik8s.control.apiserver.resources.apiservice import APISERVICES, find_available_condition
 from minik8s.control.apiserver.streams.forwarded_headers import UNSAID, forwarded_request_headers
+from minik8s.control.apiserver.webhooks.same_subject import reconnect_middleware
 from minik8s.control.apiserver.webhooks.webhook_client import (
     PodsNotRunning,
     ServiceReader,
@@ -217,7 +218,9 @@ class Aggregator:
     def _ensure_http_session(self) -> aiohttp.ClientSession:
         if self._session is None:
             connector = aiohttp.TCPConnector(limit=0)  # No limit, because watches keep their connections open.
-            self._session = open_session(connector, auto_decompress=False, middlewares=(no_write_retry_middleware,))
+            self._session = open_session(
+                connector, auto_decompress=False, middlewares=(no_write_retry_middleware, reconnect_middleware)
+            )
         return self._session
 
 

@@ -21,6 +21,7 @@ from yarl import URL
 
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.clusterips import endpoints_in_primary_ip_family
+from minik8s.control.apiserver.webhooks.same_subject import SameSubjectConnection, reconnect_middleware
 from minik8s.control.apiserver.webhooks.webhook_credentials import Credential, credential_for
 from minik8s.kit.crypto.pem import use_in_memory_certificate
 from minik8s.kit.crypto.tls import context_trusting_ca
@@ -114,7 +115,7 @@ class WebhookClient:
             # This comes before the check of the caBundle, which the webhook's program often writes itself.
             await self._refuse_simulated_pods(config["service"])
         if self._session is None:
-            self._session = open_session(aiohttp.TCPConnector(limit=CALLS_MAX))
+            self._session = open_session(aiohttp.TCPConnector(limit=CALLS_MAX), middlewares=(reconnect_middleware,))
         own = credential_for(credentials, url.host or "", url.port or 443)
         context = _build_tls_context(config.get("caBundle") or "", own.pem)
         target, name = url, None
@@ -216,10 +217,12 @@ def tls_context_for_bundle(ca_bundle: str) -> ssl.SSLContext:
     if not ca_bundle:
         return context_trusting_ca()
     try:
-        return context_trusting_ca(cadata=base64.b64decode(ca_bundle, validate=True).decode("ascii"))
+        context = context_trusting_ca(cadata=base64.b64decode(ca_bundle, validate=True).decode("ascii"))
     except (binascii.Error, UnicodeDecodeError, ssl.SSLError, ValueError):
         why = "unable to load root certificates: unable to parse bytes as PEM block"
         raise WebhookFailed(why) from None
+    context.sslobject_class = SameSubjectConnection
+    return context
 
 
 @lru_cache(maxsize=64)
