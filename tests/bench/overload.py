@@ -9,6 +9,7 @@ load balancer, nodes, controllers or a scheduler.
 A node becomes NotReady only after 50 s without a heartbeat, so use --seconds 60 to put that to the test.
 
     scripts/bench overload
+    scripts/bench overload --batch 10000 --connections 1000
     scripts/bench overload --reference DIR --json
 """
 
@@ -280,6 +281,29 @@ async def _measure_flood(
     }
 
 
+async def measure_batch(system: System, count: int, connections: int) -> Figures:
+    """Returns the figures of an administrator's batch, in which each connection waits for its response."""
+    leaders, nodes, caller = await system.leaders(), await system.readiness(), system.administrator
+    request, remaining = caller.request("POST", f"{_NAMESPACE}/configmaps", _CONFIGMAP), iter(range(count))
+    statuses: Counter[int] = Counter()
+
+    async def create() -> None:
+        connection = await caller.connect()
+        with contextlib.closing(connection.transport):
+            for _ in remaining:
+                status, _ = await connection.ask(request)
+                statuses[status] += 1
+
+    began_s = time.monotonic()
+    await asyncio.gather(*(create() for _ in range(connections)))
+    return {
+        "statuses": statuses,
+        "seconds": round(time.monotonic() - began_s, 1),
+        "nodes_changed": _changed(nodes, await system.readiness()) if nodes else "no nodes",
+        "leaders_changed": _changed(leaders, await system.leaders()),
+    }
+
+
 async def _creation_s(caller: Caller) -> float:
     """Returns how long a creation takes on a new connection; the client's limit if it fails."""
     began_s = time.monotonic()
@@ -330,6 +354,9 @@ async def run(arguments: argparse.Namespace) -> dict[str, dict[str, Figures]]:
     for name, start in systems.items():
         with tempfile.TemporaryDirectory(prefix="minik8s-bench-overload-") as directory:
             async with start(Path(directory)) as system:
+                if arguments.batch:
+                    results[name] = {"batch": await measure_batch(system, arguments.batch, arguments.connections)}
+                    continue
                 results[name] = await measure(
                     system,
                     arguments.only,
@@ -353,6 +380,7 @@ def main() -> None:
     )
     parser.add_argument("--only", type=lambda text: text.split(","), default=USERS, help=f"of {','.join(USERS)} (both)")
     parser.add_argument("--connections", type=int, default=2000, help="of the load generator (2000)")
+    parser.add_argument("--batch", type=int, metavar="N", help="instead of floods, an administrator creates N objects")
     parser.add_argument("--reference", type=Path, metavar="DIR", help="a folder with kube-apiserver, for comparison")
     parser.add_argument("--json", action="store_true", help="print the figures as JSON, with more details")
     arguments = parser.parse_args()
@@ -362,7 +390,7 @@ def main() -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
         results = runner.run(run(arguments))
-    if arguments.json:
+    if arguments.json or arguments.batch:
         print(json.dumps(results))
 
 

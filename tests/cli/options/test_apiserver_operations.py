@@ -10,6 +10,7 @@ from click.testing import CliRunner
 
 from minik8s.cli.options.apiserver_operations import operations_flags, server_config_from_flags
 from minik8s.control.apiserver.audit.policy import AuditLevel
+from minik8s.control.apiserver.fairness.dispatcher import ExemptLimits
 from minik8s.control.apiserver.request.authorization import Attributes
 from minik8s.control.apiserver.request.users import ADMIN
 
@@ -41,6 +42,12 @@ def test_audit_encryption_inflight_and_timeout_flags_have_upstream_defaults():
 def test_detection_of_floods_can_be_turned_off():
     assert parsed()["calls"].overload_s == 2
     assert parsed("--max-overload-duration=0")["calls"].overload_s == 0
+
+
+def test_floods_of_administrators_are_rejected_only_on_request():
+    assert parsed()["calls"].exempt == ExemptLimits(rejects_floods=False)
+    flags = ("--reject-exempt-overload=true", "--max-exempt-requests-inflight=5")
+    assert parsed(*flags)["calls"].exempt == ExemptLimits(rejects_floods=True, in_flight_max=5)
 
 
 def test_documented_audit_policy_hides_secret_content(tmp_path):

@@ -6,6 +6,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from minik8s.kit.rpc import frames
+from minik8s.kit.rpc.limits import RpcLimits
 from tests.kit.rpc.peer import PING, SMALL, Peer, run, serving
 from tests.waiting import until
 
@@ -18,6 +19,19 @@ def test_unary_call_gets_headers_message_and_ok_trailers():
         assert (await peer.fields(1))["grpc-status"] == "0"
 
     run(scenario)
+
+
+def test_further_calls_wait_while_the_running_ones_take_too_much_memory():
+    async def scenario(peer, methods):
+        peer.send(peer.headers(1, "Wait"), peer.message(1, bytes(10_000)))
+        await until(lambda: methods.begun)
+        peer.send(peer.headers(3), peer.message(3))
+        assert (await peer.read(frames.PING, frames.HEADERS)).kind == frames.PING, "it shows that it is alive"
+        assert not methods.echoed
+        methods.release.set()
+        assert (await peer.fields(3))[":status"] == "200"
+
+    run(scenario, RpcLimits(running_bytes_max=20_000))
 
 
 def test_client_disconnect_cancels_all_its_calls():

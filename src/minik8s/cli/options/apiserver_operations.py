@@ -12,6 +12,7 @@ import click
 from minik8s.api.encoding import config_files
 from minik8s.cli.options.authorization import read_webhook_kubeconfig
 from minik8s.cli.options.option_types import DURATION, FILE, POSITIVE_DURATION, option_group
+from minik8s.control.apiserver.fairness.dispatcher import ExemptLimits
 from minik8s.control.apiserver.fairness.max_in_flight import MaxInFlightConfig
 from minik8s.control.apiserver.request_lifecycle import RequestLimitsConfig
 
@@ -51,8 +52,23 @@ operations_flags = option_group(
         default="2s",
         show_default=True,
         help="How long a client may keep sending requests faster than they are served. After that, the excess requests "
-        "fail at once with 429, also for users in the group system:masters. 0 is no limit. It has no effect with "
-        "--enable-priority-and-fairness=false.",
+        "fail at once with 429. 0 is no limit. It has no effect with --enable-priority-and-fairness=false.",
+    ),
+    click.option(
+        "--reject-exempt-overload",
+        type=bool,
+        default=False,
+        show_default=True,
+        help="Apply --max-overload-duration also to the priority level exempt, which has the users in the group "
+        "system:masters. With false, their requests wait.",
+    ),
+    click.option(
+        "--max-exempt-requests-inflight",
+        type=click.IntRange(min=0),
+        default=20_000,
+        show_default=True,
+        help="The largest number of requests of the priority level exempt that run or wait. This bounds their memory. "
+        "Further ones fail with 429 instead of waiting. 0 is no limit.",
     ),
     click.option(
         "--request-timeout",
@@ -158,6 +174,7 @@ def server_config_from_flags(flags: dict[str, Any]) -> dict[str, Any]:
             request_timeout_s=flags["request_timeout"],
             has_fairness=flags["enable_priority_and_fairness"],
             overload_s=flags["max_overload_duration"],
+            exempt=ExemptLimits(flags["reject_exempt_overload"], flags["max_exempt_requests_inflight"]),
         ),
         "shutdown_delay_s": flags["shutdown_delay_duration"],
         "faults_dir": flags["faults_dir"],

@@ -72,6 +72,7 @@ _CODES = {
 }
 _LIMITS = RpcLimits(
     message_bytes_max=3 * 1024 * 1024 + 64 * 1024,
+    running_bytes_max=32 << 20,  # about 2,000 small requests
     # Our clients ping every few seconds to notice a dead server; we ping to notice dead watchers.
     ping_interval_min_s=1.0,
     keepalive_s=30.0,

@@ -20,7 +20,13 @@ from minik8s.api.syntax.duration import parse_duration_s
 from minik8s.control.apiserver.audit.event import RequestOrigin
 from minik8s.control.apiserver.audit.log import AuditLog, RequestAudit
 from minik8s.control.apiserver.fairness import flood_detector
-from minik8s.control.apiserver.fairness.max_in_flight import MaxInFlightConfig, MaxInFlightLimiter, too_many_requests
+from minik8s.control.apiserver.fairness.dispatcher import DEFAULT_EXEMPT_LIMITS, ExemptLimits
+from minik8s.control.apiserver.fairness.max_in_flight import (
+    MaxInFlightConfig,
+    MaxInFlightLimiter,
+    request_timed_out,
+    too_many_requests,
+)
 from minik8s.control.apiserver.fairness.priority_and_fairness import FairQueueing
 from minik8s.control.apiserver.fairness.priority_level import Flow, QueuedRequest
 from minik8s.control.apiserver.metrics import Metrics
@@ -36,13 +42,14 @@ LONG_SUBRESOURCES = frozenset({"log", "exec", "attach", "portforward", "proxy"})
 class RequestLimitsConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     """The limits on requests in flight and their time, and whether priority and fairness applies.
 
-    The defaults are kube-apiserver's, except for `overload_s`, which it does not have.
+    The defaults are kube-apiserver's, except for `overload_s` and `exempt`, which it does not have.
     """
 
     in_flight: MaxInFlightConfig = msgspec.field(default_factory=MaxInFlightConfig)
     request_timeout_s: float = 60.0
     has_fairness: bool = False  # API Priority and Fairness: divides the sum of the limits by FlowSchemas
     overload_s: float = flood_detector.TOLERATED_S  # how long a client may overload the server; 0: without limit
+    exempt: ExemptLimits = DEFAULT_EXEMPT_LIMITS
 
 
 class RequestContext:
@@ -149,6 +156,7 @@ class RequestLifecycle:
         """
         if flow and self.fairness and not ticket and (retry_after_s := self.fairness.reject_if_flood(flow)):
             self.metrics.record_rejection(request)
+            await self.fairness.wait_for_rejection_turn()
             raise too_many_requests(retry_after_s)
         trail = None
         if self._audit:
@@ -261,8 +269,7 @@ class RequestLifecycle:
 
     def _timeout_error(self, request: Request | None) -> StatusError:
         self.metrics.record_termination(request, 504)
-        why = "request did not complete within requested timeout - context deadline exceeded"
-        return errors.timeout(f"Timeout: {why}", retry_after_s=0)
+        return request_timed_out()
 
 
 def is_long_running(request: Request | None) -> bool:

@@ -194,6 +194,7 @@ class ApiServer:
             seats=seats,
             timeout_s=calls.request_timeout_s,
             overload_s=calls.overload_s,
+            exempt=calls.exempt,
             clock=self._clock,
         )
         self.registry.register(FairnessMetrics(gate.dispatcher))

@@ -21,3 +21,5 @@ class RpcLimits(msgspec.Struct, frozen=True):
     ping_interval_min_s: float = 5.0
     keepalive_s: float = 7200.0  # without data from the peer, then a ping is sent
     keepalive_timeout_s: float = 20.0  # for the response to this ping
+    # of the unary calls in progress; with more, a server reads no further data until some have ended. 0 is no limit
+    running_bytes_max: int = 0

@@ -24,6 +24,8 @@ from minik8s.kit.rpc.write_buffer import BufferedConnection, WriteBuffer
 log = get_logger(__name__)
 
 _CREDIT_BYTES = 1 << 30
+_SIGN_OF_LIFE_S = 0.5
+_CALL_BYTES = 16 << 10  # about the memory of a call in progress, besides its request
 
 
 class ServerConnection(BufferedConnection):
@@ -56,6 +58,8 @@ class ServerConnection(BufferedConnection):
         self._last_stream_id = 0
         self._credit = 0
         self._held_bytes = 0
+        self._running_bytes = 0
+        self._is_sign_of_life_due = False
         self._running: set[asyncio.Task[None]] = set()
         self._is_going_away = False
 
@@ -69,7 +73,7 @@ class ServerConnection(BufferedConnection):
         self.peer_host = str(peer[0]) if isinstance(peer, tuple) else ""  # empty for unix sockets
         self._connections.add(self)
         self.write_buffer = WriteBuffer(self._transport, self.limits.unsent_bytes_max)
-        self._keepalive = KeepAlive(self.limits, self.write_buffer, self.abort)
+        self._keepalive = KeepAlive(self.limits, self.write_buffer, self.abort, self._is_reading)
 
     def connection_lost(self, error: Exception | None) -> None:
         self._connections.discard(self)
@@ -200,6 +204,37 @@ class ServerConnection(BufferedConnection):
                 call.end(error)
                 return
             self._start_call_task(call, unary(message))
+            if self.limits.running_bytes_max and call.task:
+                size_bytes = len(message) + _CALL_BYTES
+                self._count_running_bytes(size_bytes)
+                call.task.add_done_callback(lambda _: self._count_running_bytes(-size_bytes))
+
+    def _count_running_bytes(self, change: int) -> None:
+        """Leaves further requests with the client while the calls in progress take too much memory."""
+        was_reading = self._is_reading()
+        self._running_bytes += change
+        if self._is_reading() == was_reading or self.closed.is_set() or self._transport.is_closing():
+            return
+        if was_reading:
+            self._transport.pause_reading()
+            self._schedule_sign_of_life()
+        else:
+            self._transport.resume_reading()
+
+    def _schedule_sign_of_life(self) -> None:
+        if not self._is_sign_of_life_due:
+            self._is_sign_of_life_due = True
+            self._loop.call_later(_SIGN_OF_LIFE_S, self._send_sign_of_life)
+
+    def _send_sign_of_life(self) -> None:
+        """Pings a client whose own pings are not read, as it would otherwise take the server for dead."""
+        self._is_sign_of_life_due = False
+        if not self._is_reading() and not self.closed.is_set():
+            self.write_buffer.send(frames.encode_frame(frames.PING, 0, 0, bytes(8)))
+            self._schedule_sign_of_life()
+
+    def _is_reading(self) -> bool:
+        return self._running_bytes <= self.limits.running_bytes_max
 
     def _on_control_frame(self, kind: int, stream_id: int, flags: int, payload: bytes) -> None:
         match kind:

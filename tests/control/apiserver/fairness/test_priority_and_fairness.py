@@ -10,6 +10,7 @@ from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.control.apiserver.audit.event import RequestOrigin
 from minik8s.control.apiserver.fairness import defaults
+from minik8s.control.apiserver.fairness.dispatcher import ExemptLimits
 from minik8s.control.apiserver.fairness.event_loop_load import EventLoopLoadMeter
 from minik8s.control.apiserver.fairness.flow_schema import matcher_from_document
 from minik8s.control.apiserver.fairness.metrics import FairnessMetrics
@@ -31,11 +32,19 @@ BOB, NODE = User("bob", ("system:authenticated",)), User("system:node:n", ("syst
 class World:
     """Calls of a server whose API has no FlowSchemas yet: the first ones hold."""
 
-    def __init__(self, *, seats=600, timeout_s=60.0, pace=None, clock=None):
+    def __init__(self, *, seats=600, timeout_s=60.0, pace=None, clock=None, **exempt):
         self.registry = CollectorRegistry()
         clock = clock or SystemClock()
         cache = WatchCache(None, STORED, rng=None)
-        self.gate = FairQueueing(cache, ServedResources(ALL), seats=seats, timeout_s=timeout_s, clock=clock, pace=pace)
+        self.gate = FairQueueing(
+            cache,
+            ServedResources(ALL),
+            seats=seats,
+            timeout_s=timeout_s,
+            clock=clock,
+            pace=pace,
+            exempt=ExemptLimits(**exempt),
+        )
         self.gate.flow_for_request(
             attributes_from_request(BOB, Request("get", "", "v1", "pods"))
         )  # Read what the API has.
@@ -238,9 +247,39 @@ async def test_burst_of_an_administrator_is_served_and_lets_a_node_go_first():
 
 
 @scenario
-async def test_flood_of_an_administrator_gets_429_but_its_other_requests_are_served():
+async def test_flood_of_an_administrator_waits_up_to_the_limit_of_requests_in_flight():
     clock = HandClock()
-    world = World(clock=clock)
+    world = World(clock=clock, in_flight_max=1900)
+    tickets = flood(world, clock)
+    assert len(tickets) == 1900 and not any(ticket.refusal for ticket in tickets)
+    assert world.gate.reject_timed_out(tickets[-1]).code == 504
+    for verb, user in [("update", ADMIN), ("get", NODE), ("get", BOB)]:
+        async with world.serving(verb, user):
+            assert world.gate.queued_count > 1800
+
+
+@scenario
+async def test_rejections_of_parsed_requests_leave_time_for_other_work():
+    clock = HandClock()
+    world = World(clock=clock, rejects_floods=True)
+    flood(world, clock)
+
+    async def ask():
+        with pytest.raises(StatusError, match="Too many requests"):
+            async with world.serving(user=ADMIN):
+                pass
+
+    calls = [asyncio.create_task(ask()) for _ in range(200)]
+    async with world.serving(user=NODE):
+        await asyncio.sleep(0)
+        assert sum(call.done() for call in calls) < 150
+    await asyncio.gather(*calls)
+
+
+@scenario
+async def test_flood_of_an_administrator_can_be_rejected_while_its_other_requests_are_served():
+    clock = HandClock()
+    world = World(clock=clock, rejects_floods=True)
     flood(world, clock)
     for _ in range(3):
         with pytest.raises(StatusError) as caught:

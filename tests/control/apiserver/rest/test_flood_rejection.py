@@ -24,7 +24,7 @@ HARMLESS = http1.request("GET", "/version", token="one")
 async def flooded(may_respond=None):
     """Yields a connection of the administrator, who floods the server with reads of pods, and the served paths."""
     clock, served = HandClock(), []
-    world = World(clock=clock)
+    world = World(clock=clock, rejects_floods=True)
 
     async def serve(http):
         deferred = deferred_protocol_of_request(http)

@@ -11,6 +11,7 @@ already runs many requests is queued as well.
 
 import hashlib
 from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
 from typing import Any
 
 from minik8s.control.apiserver.fairness import defaults, flood_detector, seat_shares
@@ -34,19 +35,38 @@ _EXEMPT_AT_ONCE = 64  # running requests of an exempt flow, up to which a new on
 _EXEMPT_QUEUES = 1024
 
 
+@dataclass(frozen=True, slots=True)
+class ExemptLimits:
+    """When requests of an exempt level, such as those of administrators, are rejected instead of queued."""
+
+    rejects_floods: bool = False
+    in_flight_max: int = 20_000  # queued and running ones, which bounds their memory; 0 is no limit
+
+
+DEFAULT_EXEMPT_LIMITS = ExemptLimits()
+
+
 class Dispatcher:
     """Queues and dispatches the requests of one API server with `seats` in all its priority levels.
 
     `overload_s` is how long a flow may overload the server before it is limited; 0 is no limit.
     """
 
-    def __init__(self, seats: int, now_s: float, *, overload_s: float = flood_detector.TOLERATED_S) -> None:
+    def __init__(
+        self,
+        seats: int,
+        now_s: float,
+        *,
+        overload_s: float = flood_detector.TOLERATED_S,
+        exempt: ExemptLimits = DEFAULT_EXEMPT_LIMITS,
+    ) -> None:
         self.levels: dict[str, PriorityLevel] = {}
         self.configured: frozenset[str] = frozenset()  # names of levels; removed levels stay until they are empty
         self.tallies: dict[tuple[str, str], FlowCounters] = {}  # by level and schema
         self.running = self.waiting = 0  # requests
         self._seats = seats
         self._overload_s = overload_s
+        self._exempt = exempt
         self._schemas: list[FlowSchemaMatcher] = []
         self._specs: Mapping[str, Document] = {}
         self._named_users: frozenset[str] = frozenset()  # that a FlowSchema has as a subject
@@ -116,7 +136,7 @@ class Dispatcher:
             flow.load.record_arrival()
             self._occupy_seats(ticket)
             return ticket
-        if not level.queues and not level.is_exempt:
+        if not self._can_queue(level):
             self.record_rejection(flow, now_s)
             return None
         if not flow.hand:
@@ -180,6 +200,11 @@ class Dispatcher:
             self._record_end_of_queue_wait(ticket, now_s, ran=False)
         ticket.seats = 0
 
+    def _can_queue(self, level: PriorityLevel) -> bool:
+        if level.is_exempt:
+            return not 0 < self._exempt.in_flight_max <= level.waiting + level.in_use
+        return level.queues > 0
+
     def _occupy_seats(self, ticket: QueuedRequest) -> None:
         ticket.runs = True
         self.running += 1
@@ -204,7 +229,8 @@ class Dispatcher:
     def _new_flow(self, schema: FlowSchemaMatcher, distinguisher: str) -> Flow:
         tally = self.tallies.setdefault((schema.level, schema.name), FlowCounters())
         level = self.levels[schema.level]
-        is_unlimited = is_component(schema, distinguisher) or (level.is_exempt and not distinguisher)
+        is_spared = level.is_exempt and not (distinguisher and self._exempt.rejects_floods)
+        is_unlimited = is_spared or is_component(schema, distinguisher)
         return Flow(schema, level, tally, distinguisher, FloodDetector(0 if is_unlimited else self._overload_s))
 
     def _rebalance_seats(self, now_s: float) -> None:

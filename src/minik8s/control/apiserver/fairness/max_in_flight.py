@@ -7,7 +7,7 @@ as upstream.
 
 import msgspec
 
-from minik8s.api.errors import StatusError
+from minik8s.api.errors import StatusError, timeout
 from minik8s.control.apiserver.request.users import User
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 
@@ -56,3 +56,9 @@ class MaxInFlightLimiter:
 def too_many_requests(retry_after_s: int = RETRY_AFTER_S) -> StatusError:
     """The 429 error with upstream's message."""
     return StatusError("TooManyRequests", "Too many requests, please try again later.", retry_after_s=retry_after_s)
+
+
+def request_timed_out() -> StatusError:
+    """The 504 error with upstream's message."""
+    why = "request did not complete within requested timeout - context deadline exceeded"
+    return timeout(f"Timeout: {why}", retry_after_s=0)

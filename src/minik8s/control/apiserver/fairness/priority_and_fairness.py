@@ -27,10 +27,10 @@ from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.control.apiserver.authz.cache_changes import CacheChangeNotifier
 from minik8s.control.apiserver.fairness import debug_pages, defaults, flood_detector, work_estimate
-from minik8s.control.apiserver.fairness.dispatcher import Dispatcher, is_component
+from minik8s.control.apiserver.fairness.dispatcher import DEFAULT_EXEMPT_LIMITS, Dispatcher, ExemptLimits, is_component
 from minik8s.control.apiserver.fairness.event_loop_load import EventLoopLoadMeter
 from minik8s.control.apiserver.fairness.flow_schema import EXEMPT, FlowSchemaMatcher, matcher_from_document
-from minik8s.control.apiserver.fairness.max_in_flight import too_many_requests
+from minik8s.control.apiserver.fairness.max_in_flight import request_timed_out, too_many_requests
 from minik8s.control.apiserver.fairness.priority_level import Flow, QueuedRequest
 from minik8s.control.apiserver.fairness.rejection_pacer import RejectionPacer
 from minik8s.control.apiserver.reads.watch_cache import WatchCache
@@ -69,8 +69,9 @@ class FairQueueing:
         clock: Clock,
         pace: EventLoopLoadMeter | None = None,
         overload_s: float = flood_detector.TOLERATED_S,
+        exempt: ExemptLimits = DEFAULT_EXEMPT_LIMITS,
     ) -> None:
-        self.dispatcher = Dispatcher(seats, clock.monotonic_s(), overload_s=overload_s)
+        self.dispatcher = Dispatcher(seats, clock.monotonic_s(), overload_s=overload_s, exempt=exempt)
         self.wait_s = min(timeout_s / 4, _WAIT_S_MAX)
         """How long a request may be queued, unless its priority level is exempt."""
         self.rejections = RejectionPacer(clock)
@@ -130,6 +131,12 @@ class FairQueueing:
         self.dispatcher.record_rejection(flow, now_s)
         self._limit_if_flood(flow, now_s)
         return self._retry_after_s(flow, now_s)
+
+    async def wait_for_rejection_turn(self) -> None:
+        """Returns when the response to a request that `reject_if_flood` has rejected may be sent."""
+        turn = asyncio.get_running_loop().create_future()
+        self.rejections.add(partial(_wake_waiter, turn))
+        await turn
 
     def wait_limit_s(self, flow: Flow, timeout_s: float) -> float:
         """Returns how long a request may be queued. `timeout_s` is the client's time limit, or 0."""
@@ -191,7 +198,7 @@ class FairQueueing:
         return ticket
 
     async def wait_for_dispatch(self, ticket: QueuedRequest, intent: Attributes, timeout_s: float = 0.0) -> None:
-        """Returns when a queued request may run. Raises StatusError TooManyRequests.
+        """Returns when a queued request may run. Raises StatusError TooManyRequests, Timeout.
 
         `timeout_s` is the client's time limit, or 0.
         """
@@ -213,7 +220,8 @@ class FairQueueing:
         """Removes a request that was queued for too long. Returns the error for its client."""
         now_s = self._clock.monotonic_s()
         self.release_seats(ticket, now_s)
-        ticket.refusal = self._too_many_requests_error(ticket.flow, now_s)
+        is_spared = ticket.flow.level.is_exempt and not ticket.flow.load.is_flood
+        ticket.refusal = request_timed_out() if is_spared else self._too_many_requests_error(ticket.flow, now_s)
         return ticket.refusal
 
     def cancel_queued(self, ticket: QueuedRequest) -> None:

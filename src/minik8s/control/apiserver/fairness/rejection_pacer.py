@@ -16,7 +16,7 @@ _OVERDUE_PER_ITERATION = 32
 
 
 class RejectionPacer:
-    """Sends rejections in the order of their arrival. Each connection has at most one that waits."""
+    """Sends rejections in the order of their arrival. The limits of each connection bound how many wait."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
