@@ -22,6 +22,7 @@ LONG = (
     # Every command of kubectl and etcdctl, every kind of workload, and forks of clusters.
     "tests/conformance/kubectl/test_commands.py",
     "tests/conformance/etcd/test_etcdctl.py",
+    "tests/conformance/schemas/",
     "tests/e2e/test_workloads.py",
     "tests/testing/test_snapshots.py",
     # Several machines, and clusters that run images.

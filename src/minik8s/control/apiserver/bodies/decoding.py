@@ -12,8 +12,8 @@ import msgspec
 
 from minik8s.api import kinds
 from minik8s.api.encoding import json_text
-from minik8s.api.errors import StatusError, bad_request
-from minik8s.control.apiserver.bodies import null_handling
+from minik8s.api.errors import StatusError, bad_request, invalid
+from minik8s.control.apiserver.bodies import null_handling, validation_causes
 from minik8s.control.apiserver.bodies.normalization import canonicalize
 from minik8s.control.apiserver.bodies.strict_decoding import (
     StrictDecodingErrors,
@@ -193,6 +193,9 @@ _CONTAINERS = (dict, list)
 
 def _check_kind(tree: Document, resource: Resource, refuse: Refusal) -> None:
     """Checks that apiVersion and kind, if they are given, match the resource. Raises StatusError."""
+    if resource.custom and tree.get("kind", resource.kind) in ("", None):
+        body = msgspec.json.encode(tree)
+        raise _unrecognized_object_error(body, resource.kind, f"Object 'Kind' is missing in '{body.decode()}'")
     api_version, kind = tree.get("apiVersion") or resource.api_version, tree.get("kind") or resource.kind
     if (api_version, kind) == (resource.api_version, resource.kind):
         return
@@ -202,6 +205,10 @@ def _check_kind(tree: Document, resource: Resource, refuse: Refusal) -> None:
                 f"json: cannot unmarshal {json_text.json_type_name(value)} into Go struct field .{name} of type string"
             )
             raise _unrecognized_object_error(msgspec.json.encode(tree), resource.kind, f"{_PARSE_FAILED}: {why}")
+    if resource.custom and api_version == resource.api_version:
+        metadata = tree.get("metadata")
+        name = str(metadata.get("name", "")) if isinstance(metadata, dict) else ""
+        raise invalid(kind, resource.group, name, [validation_causes.invalid("kind", kind, f"must be {resource.kind}")])
     body_kind = kinds.ALL.get((api_version, kind))
     if body_kind is None:
         raise refuse(

@@ -17,7 +17,7 @@ from minik8s.control.apiserver.extensions.custom_object_decoding import Conversi
 from minik8s.control.apiserver.extensions.custom_validation import CustomObjectValidator, finalizer_warnings
 from minik8s.control.apiserver.resource import CustomKindDetails, Document, Resource
 from minik8s.control.apiserver.resource_registry import version_sort_key
-from minik8s.control.apiserver.schemas import pruning, structural
+from minik8s.control.apiserver.schemas import embedded_objects, pruning, structural
 from minik8s.control.apiserver.schemas.custom_object import CustomObject
 from minik8s.control.apiserver.schemas.structural import SchemaNode
 
@@ -77,12 +77,12 @@ def _build_version_resource(
         warn=finalizer_warnings,
         custom=CustomKindDetails(
             schema=node.schema,
-            prune=lambda document, problems: pruning.prune(document, node, problems),
+            prune=lambda document, problems: _prune_request(document, node, problems),
             read=reading.decode_documents,
             show=reading.convert_bodies,
             write=_storage_version_converter(stored_api_version, nodes[stored_api_version], converter),
             stored_api_version=stored_api_version,
-            validate=CustomObjectValidator(node, subresources.get("scale")).validation_errors,
+            validate=CustomObjectValidator(node, subresources.get("scale"), has_status=has_status).validation_errors,
             fields=lambda document: {path: _selectable_field_value(document, path) for path in selectable},
             scale=subresources.get("scale"),
             list_kind=names.get("listKind", ""),
@@ -134,6 +134,12 @@ def _storage_version_converter(
         return pruning.prune(converted, node, [])
 
     return write
+
+
+def _prune_request(document: Document, node: SchemaNode, problems: list[str]) -> Document:
+    pruned = pruning.prune(document, node, problems)
+    embedded_objects.check_decodable(pruned, node)
+    return pruned
 
 
 def _make_create_hook(definition: Document, *, has_status: bool) -> Callable[[Document], None]:

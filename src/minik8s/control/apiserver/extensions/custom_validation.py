@@ -8,23 +8,21 @@ values that it does not change (ratcheting).
 import json
 from collections.abc import Sequence
 from functools import partial
-from typing import Any
 
 import msgspec
 
 from minik8s.api.errors import Cause
-from minik8s.api.syntax.names import dns_1035_label_errors, label_key_errors, parse_api_group
+from minik8s.api.syntax.names import label_key_errors
 from minik8s.control.apiserver.bodies.background_processing import run_in_thread_if_large
-from minik8s.control.apiserver.bodies.validation_causes import invalid, required
 from minik8s.control.apiserver.cel.background_evaluation import evaluate_in_thread_if_slow
 from minik8s.control.apiserver.cel.errors import REQUEST_COST_MAX, CelError, CostBudget
 from minik8s.control.apiserver.extensions.subresources import replicas_errors
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.rules.objectmeta import STANDARD_FINALIZERS, validate_metadata
+from minik8s.control.apiserver.rules.objectmeta import STANDARD_FINALIZERS
 from minik8s.control.apiserver.schemas import cel_rule_evaluation, validation
+from minik8s.control.apiserver.schemas.embedded_objects import embedded_object_errors
 from minik8s.control.apiserver.schemas.structural import SchemaNode
 from minik8s.control.apiserver.schemas.validation import ABSENT
-from minik8s.kit.data.json_tree import is_same_json
 
 _encode = msgspec.json.Encoder().encode
 _BLOCKING = frozenset(
@@ -44,10 +42,11 @@ class CustomObjectValidator:
     CEL rules are compiled on first use, not at startup.
     """
 
-    def __init__(self, node: SchemaNode, scale: Document | None = None) -> None:
+    def __init__(self, node: SchemaNode, scale: Document | None = None, *, has_status: bool = False) -> None:
         """`scale` has the paths of the scale subresource, if there is one."""
         self._node = node
         self._scale = scale
+        self._has_status = has_status
         self._has_rules = any(each.rules for each in node.walk_nodes())
         self._place: cel_rule_evaluation.CompiledRules | None = None
 
@@ -67,7 +66,8 @@ class CustomObjectValidator:
         causes = validation.validate(document, self._node, old=ABSENT if old is None else old)
         if self._scale is not None:
             causes += replicas_errors(document, old, self._scale)
-        causes += _embedded_object_errors(document, self._node, "", old)
+        # As upstream, objects that are written through the status subresource are not checked.
+        causes += embedded_object_errors(document | {"status": None} if self._has_status else document, self._node, old)
         lists = validation.validate_list_item_uniqueness(document, self._node)
         if lists and old is not None and validation.validate_list_item_uniqueness(old, self._node):
             lists = []
@@ -103,51 +103,3 @@ def _finalizer_errors(name: str) -> list[str]:
             f"prefer a domain-qualified {what} to avoid accidental conflicts with other finalizer writers",
         ]
     return errors
-
-
-def _type_meta_errors(value: Document, path: str) -> list[Cause]:
-    causes = [required(f"{path}.{name}") for name in ("apiVersion", "kind") if name not in value]
-    for name, errors in (("apiVersion", _api_version_error), ("kind", _kind_error)):
-        if name not in value:
-            continue
-        if not isinstance(text := value[name], str):
-            causes.append(invalid(f"{path}.{name}", text, "must be a string"))
-        elif why := errors(text) if text else "must not be empty":
-            causes.append(invalid(f"{path}.{name}", text, why))
-    return causes
-
-
-def _api_version_error(api_version: str) -> str:
-    try:
-        parse_api_group(api_version)
-    except ValueError as error:
-        return str(error)
-    return ""
-
-
-def _kind_error(kind: str) -> str:
-    errors = dns_1035_label_errors(kind.lower())
-    return f"may have mixed case, but should otherwise match: {','.join(errors)}" if errors else ""
-
-
-def _embedded_object_errors(value: Any, node: SchemaNode, path: str, old: Any) -> list[Cause]:
-    """Returns errors in embedded objects: each needs apiVersion, kind and valid metadata.
-
-    Unchanged objects are skipped.
-    """
-    causes: list[Cause] = []
-    if not node.holds_resources or (old is not None and is_same_json(value, old)):
-        return causes
-    if isinstance(value, dict):
-        if node.is_resource:
-            causes += _type_meta_errors(value, path)
-            if isinstance(metadata := value.get("metadata"), dict):
-                causes += validate_metadata(metadata, f"{path}.metadata", is_builtin=False)
-        for name, item in value.items():
-            if (child := node.child(name)) is not None:
-                before = old.get(name) if isinstance(old, dict) else None
-                causes += _embedded_object_errors(item, child, f"{path}.{name}" if path else name, before)
-    elif isinstance(value, list) and node.items is not None:
-        for index, item in enumerate(value):
-            causes += _embedded_object_errors(item, node.items, f"{path}[{index}]", None)
-    return causes

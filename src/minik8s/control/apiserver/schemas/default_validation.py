@@ -5,7 +5,9 @@ a default is validated as written, before the defaults of its own fields are app
 """
 
 import copy
+import dataclasses
 from collections.abc import Iterator
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -13,37 +15,58 @@ from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import invalid
 from minik8s.control.apiserver.cel.errors import REQUEST_COST_MAX, CelError, CostBudget
 from minik8s.control.apiserver.schemas import cel_rule_evaluation, pruning, validation
+from minik8s.control.apiserver.schemas.embedded_objects import embedded_object_errors
 from minik8s.control.apiserver.schemas.structural import OBJECT_META, SchemaNode
+
+# The path of a value from the apiVersion, kind or metadata that it is in; empty elsewhere. None stands for an item.
+_MetaPath = tuple[str | None, ...]
+_ANY_OBJECT = SchemaNode({}, is_resource=True, holds_resources=True)
 
 
 def check_defaults(node: SchemaNode, path: str) -> list[Cause]:
     """Returns the errors in the defaults of a schema, whose path is `path`."""
-    return _check_node_defaults(node, path, is_resource=True, budget=CostBudget(REQUEST_COST_MAX))
+    root = dataclasses.replace(node, is_resource=True, holds_resources=True)
+    return _check_node_defaults(root, path, (), CostBudget(REQUEST_COST_MAX))
 
 
-def _check_node_defaults(node: SchemaNode, path: str, *, is_resource: bool, budget: CostBudget) -> list[Cause]:
-    """As upstream, skips the values of maps, and apiVersion, kind and metadata."""
+def _check_node_defaults(node: SchemaNode, path: str, meta_path: _MetaPath, budget: CostBudget) -> list[Cause]:
+    """As upstream, skips the values of maps."""
     causes: list[Cause] = []
     if node.has_default:
-        causes += _check_default_value(node, f"{path}.default", budget)
+        causes += _check_default_value(node, f"{path}.default", meta_path, budget)
     if node.items is not None:
-        causes += _check_node_defaults(node.items, f"{path}.items", is_resource=node.items.is_resource, budget=budget)
+        causes += _check_node_defaults(node.items, f"{path}.items", (*meta_path, None) if meta_path else (), budget)
     for name, child in node.properties.items():
-        if not (is_resource and name in OBJECT_META):
-            here = f"{path}.properties[{name}]"
-            causes += _check_node_defaults(child, here, is_resource=child.is_resource, budget=budget)
+        is_meta = meta_path or (node.is_resource and name in OBJECT_META)
+        here = f"{path}.properties[{name}]"
+        causes += _check_node_defaults(child, here, (*meta_path, name) if is_meta else (), budget)
     return causes
 
 
-def _check_default_value(node: SchemaNode, path: str, budget: CostBudget) -> list[Cause]:
+def _check_default_value(node: SchemaNode, path: str, meta_path: _MetaPath, budget: CostBudget) -> list[Cause]:
     value = copy.deepcopy(node.default_value)
+    if meta_path and (why := _metadata_error(value, meta_path)):
+        return [invalid(path, value, f"must result in valid metadata: {why}")]
+    faults: list[str] = []
     try:
-        pruned = pruning.prune_value(value, node)
+        pruned = pruning.prune_value(value, node, faults)
     except ValueError as error:
         return [invalid(path, value, str(error))]
-    causes = [] if pruned == value else [invalid(path, value, "must not have unknown fields")]
-    wrong = [_prefix_error_path(cause, path) for cause in validation.validate(value, node)]
+    causes = [invalid(path, value, "must not have unknown fields")] if faults and not meta_path else []
+    errors = embedded_object_errors(pruned, node) or validation.validate(value, node)
+    wrong = [_prefix_error_path(cause, path) for cause in errors]
     return causes + (wrong or list(_violated_rule_errors(node, value, path, budget)))
+
+
+def _metadata_error(value: Any, meta_path: _MetaPath) -> str:
+    """Returns why an object with this value in its apiVersion, kind or metadata is invalid; empty if it is valid."""
+    for name in reversed(meta_path):
+        value = [value] if name is None else {name: value}
+    try:
+        document = pruning.prune_value({"apiVersion": "validation/v1", "kind": "Validation"} | value, _ANY_OBJECT)
+    except ValueError as error:
+        return str(error)
+    return ", ".join(f"{cause.field}: {cause.message}" for cause in embedded_object_errors(document, _ANY_OBJECT))
 
 
 def _prefix_error_path(cause: Cause, path: str) -> Cause:

@@ -22,6 +22,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.schemas import field_paths
 from minik8s.control.apiserver.schemas.rule_validation import RuleCostContext, check_rules
+from minik8s.control.apiserver.schemas.schema_encoding import has_keyword
 from minik8s.control.apiserver.schemas.structural import OBJECT_META
 from minik8s.control.apiserver.schemas.structural_validation import junctor_schemas
 
@@ -112,7 +113,9 @@ def _standard_keyword_errors(schema: Document, path: str, inside: _SchemaNesting
         causes.append(not_supported(f"{path}.type", type_, _TYPES))
     if inside.no_defaults and schema.get("default") is not None:
         causes.append(forbidden(f"{path}.default", f"must not be set {inside.no_defaults}"))
-    causes += [forbidden(f"{path}.{name}", f"{name} is not supported") for name in _UNSUPPORTED if schema.get(name)]
+    causes += [
+        forbidden(f"{path}.{name}", f"{name} is not supported") for name in _UNSUPPORTED if has_keyword(schema, name)
+    ]
     if type_ == "null":
         causes.append(forbidden(f"{path}.type", "type cannot be set to null, use nullable as an alternative"))
     if isinstance(schema.get("items"), list):

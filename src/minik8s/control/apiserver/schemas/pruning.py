@@ -39,9 +39,9 @@ def _strict_decoding_error_sort_key(error: str) -> tuple[int, str]:
     return (1 if error.startswith('unknown field "metadata.') else 2), error
 
 
-def prune_value(value: Any, node: SchemaNode) -> Any:
+def prune_value(value: Any, node: SchemaNode, faults: list[str] | None = None) -> Any:
     """Does the same for a value inside an object. Raises ValueError for embedded metadata of wrong types."""
-    return _prune_nested_value(value, node, None, [])
+    return _prune_nested_value(value, node, None, [] if faults is None else faults)
 
 
 # The path of a value as (parent path, name or index). It is formatted only for messages.
@@ -76,13 +76,17 @@ def _prune_object(
     kept: Document = {}
     properties, additional = node.properties, node.additional
     for name, item in value.items():
-        if is_resource and name in OBJECT_META:
-            kept[name] = _prune_metadata(item, _format_path((place, name)), errors) if name == "metadata" else item
-            continue
         child = properties.get(name) or additional
-        if child is not None:
-            if item is None and not child.is_nullable and not child.has_default:
-                continue  # As Go's clients write what they leave empty.
+        if item is None and child is not None and not child.is_nullable and not child.has_default:
+            continue  # As Go's clients write what they leave empty.
+        if is_resource and name == "metadata":
+            metadata = _prune_metadata(item, _format_path((place, name)), errors)
+            # As Go encodes ObjectMeta. The write pipeline handles the other fields of the object's own metadata.
+            omitted = ("generateName",) if place is None else metadata
+            kept[name] = {key: each for key, each in metadata.items() if key not in omitted or each not in ("", [], {})}
+        elif is_resource and name in OBJECT_META:
+            kept[name] = item
+        elif child is not None:
             kept[name] = item if type(item) in _PLAIN else _prune_nested_value(item, child, (place, name), errors)
         elif node.is_map:
             kept[name] = _prune_nested_value(item, None, (place, name), errors)

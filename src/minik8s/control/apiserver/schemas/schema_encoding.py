@@ -18,10 +18,15 @@ _OMITTED = frozenset(
 
 def canonicalize(schema: Document) -> None:
     """Normalizes a schema and its nested schemas in place."""
-    for keyword in [name for name, value in schema.items() if value is None or (name in _OMITTED and not value)]:
+    for keyword in [name for name in schema if not has_keyword(schema, name)]:
         del schema[keyword]
     for each in _nested_schemas(schema):
         canonicalize(each)
+
+
+def has_keyword(schema: Document, name: str) -> bool:
+    """Whether a keyword is set. For some, such as `additionalItems`, `false` and 0 count."""
+    return bool(schema.get(name)) if name in _OMITTED else schema.get(name) is not None
 
 
 def unknown_formats(definition: Document) -> list[str]:

@@ -15,6 +15,7 @@ from minik8s.control.apiserver.schemas.default_validation import check_defaults
 from minik8s.control.apiserver.schemas.internal_version import schema_for_error_message
 from minik8s.control.apiserver.schemas.keyword_validation import check_keywords
 from minik8s.control.apiserver.schemas.rule_validation import RuleCost, RuleCostContext
+from minik8s.control.apiserver.schemas.schema_encoding import has_keyword
 from minik8s.control.apiserver.schemas.structural_validation import check_structure, unsupported_keyword_error
 
 DEPTH_MAX = 60  # of schemas in schemas; real ones have about a dozen levels
@@ -70,7 +71,7 @@ def _root_keyword_errors(schema: Document, path: str) -> list[Cause]:
     if (type_ := schema.get("type")) not in (None, "", "object"):
         why = 'only "object" is allowed as the type at the root of the schema if the status subresource is enabled'
         return [invalid(f"{path}.type", type_, why)]
-    if any(keyword not in _ROOT_WITH_STATUS for keyword, value in schema.items() if value not in (None, False, [], {})):
+    if any(keyword not in _ROOT_WITH_STATUS for keyword in schema if has_keyword(schema, keyword)):
         where = "at the root of the schema if the status subresource is enabled"
         why = f"only [{' '.join(_ROOT_WITH_STATUS.values())}] fields are allowed {where}"
         return [invalid(path, schema_for_error_message(schema), why)]

@@ -10,6 +10,7 @@ from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, required
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.schemas.patterns import compile_pattern
+from minik8s.control.apiserver.schemas.schema_encoding import has_keyword
 
 _JUNCTORS = ("anyOf", "allOf", "oneOf")
 _UNSUPPORTED = ("id", "$schema", "$ref", "patternProperties", "dependencies", "additionalItems", "definitions")
@@ -41,7 +42,7 @@ _EMPTY_TYPE = {
 def unsupported_keyword_error(schema: Document) -> str:
     """Returns the error for a keyword that structural schemas cannot have at all; empty if there is none."""
     for keyword in _UNSUPPORTED:
-        if schema.get(keyword):
+        if has_keyword(schema, keyword):
             return f"OpenAPIV3Schema '{_SPELT.get(keyword, keyword)}' is not supported"
     if schema.get("x-kubernetes-preserve-unknown-fields") is False:
         return "internal error: 'x-kubernetes-preserve-unknown-fields' must be true or undefined"
@@ -128,7 +129,7 @@ def _type_and_metadata_errors(schema: Document, path: str, level: str) -> list[C
 
 def _restricts_only_metadata_names(metadata: Document) -> bool:
     """Whether the schema of metadata restricts only name and generateName."""
-    restrictions = {name for name, value in metadata.items() if value not in (None, False, [], {}, "")}
+    restrictions = {name for name in metadata if has_keyword(metadata, name)} - {"example", "externalDocs"}
     return restrictions <= {"type", "default", "properties"} and set(metadata.get("properties") or ()) <= {
         "name",
         "generateName",

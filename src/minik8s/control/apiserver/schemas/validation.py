@@ -232,6 +232,8 @@ def _validate_object(value: Document, schema: Document, path: str, old: Any, ver
         schema_of_it = properties.get(name, additional)
         if isinstance(schema_of_it, dict):
             _validate_value(item, schema_of_it, _join_path(path, name), before.get(name, ABSENT), verdict)
+        elif schema_of_it is False:
+            verdict.add_invalid_value(path, name, f"{path}.{name} in body is a forbidden property")
     for name in schema.get("required") or ():
         if name not in value:
             verdict.add(f"{path}.{name} is required", required(_join_path(path, name)))

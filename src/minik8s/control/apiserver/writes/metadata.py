@@ -120,10 +120,10 @@ def keep_immutable_metadata(resource: Resource, new: Document, old: Document, *,
     if new_metadata.get("deletionTimestamp") and "deletionTimestamp" not in kept:
         raise _immutable_field_error(resource, kept["name"], "deletionTimestamp", new_metadata["deletionTimestamp"])
     new_metadata.pop("selfLink", None)
-    for name in (*_SERVER_OWNED, "resourceVersion", "generateName"):
+    for name in (*_SERVER_OWNED, "resourceVersion"):
         if name in kept:
             new_metadata[name] = kept[name]
-        elif name != "generateName":
+        else:
             new_metadata.pop(name, None)
 
 

@@ -306,6 +306,8 @@ class WritePipeline:
             resource.default(new)
             resource.prepare_update(new, old)
         elif call.request.subresource == "status":
+            if resource.custom:
+                resource.default(new)
             resource.prepare_status(new, old)
         if call.request.subresource in ("status", "approval"):
             resource.stamp_status(new, old, timestamp(self._clock))
