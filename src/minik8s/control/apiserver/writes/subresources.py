@@ -100,6 +100,7 @@ class BindingMetadata(msgspec.Struct):
     uid: str = ""
     labels: dict[str, str] | None = None
     annotations: dict[str, str] | None = None
+    resourceVersion: str | None = None
 
 
 class PodBinding(msgspec.Struct):
@@ -121,9 +122,13 @@ def bind_pod_to_node(pod: Document, binding: PodBinding, now: str) -> Document:
         messages = [f"{each.field}: {each.message}" for each in causes]
         # As upstream: 500, without a reason.
         raise errors.StatusError("", messages[0] if len(messages) == 1 else f"[{', '.join(messages)}]", code=500)
-    if binding.metadata.uid and binding.metadata.uid != pod["metadata"]["uid"]:
-        why = f"Precondition failed: UID in precondition: {binding.metadata.uid}, UID in object meta: "
-        raise errors.conflict("pods/binding", "", name, why + pod["metadata"]["uid"])
+    for title, expected, actual in (
+        ("UID", binding.metadata.uid, pod["metadata"].get("uid")),
+        ("ResourceVersion", binding.metadata.resourceVersion, pod["metadata"].get("resourceVersion")),
+    ):
+        if expected and expected != actual:
+            why = f"Precondition failed: {title} in precondition: {expected}, {title} in object meta: {actual}"
+            raise errors.conflict("pods/binding", "", name, why)
     if "deletionTimestamp" in pod["metadata"]:
         raise errors.conflict("pods/binding", "", name, f"pod {name} is being deleted, cannot be assigned to a host")
     if pod.get("spec", {}).get("schedulingGates"):
