@@ -182,7 +182,7 @@ class ApiServerCore:
         self.api.answers["", "bindings"] = BindingHandler(self.api.pipeline).bind_pod
         self.api.answers["", "componentstatuses"] = ComponentStatusHandler(self._store, looks, self.clock).get_or_list
         self.api.answers["", "pods/eviction"] = EvictionHandler(
-            self.api.pipeline, self._gate, self.registry, looks, clock=self.clock
+            self.api.pipeline, self._gate, self.registry, clock=self.clock
         ).evict_pod
 
     def _custom_resource_converter(self, definition: Document) -> Converter:

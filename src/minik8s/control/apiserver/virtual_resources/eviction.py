@@ -23,13 +23,12 @@ from minik8s.api.request import Request, Response
 from minik8s.api.syntax.selectors import label_selector_matches
 from minik8s.control.apiserver.admission.node_restriction import check_eviction
 from minik8s.control.apiserver.bodies import decoding
-from minik8s.control.apiserver.request.admission import AdmissionReader
 from minik8s.control.apiserver.request.delete_options import DeleteOptions, Preconditions
 from minik8s.control.apiserver.request.write_call import WriteCall
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.poddisruptionbudget import PODDISRUPTIONBUDGETS
 from minik8s.control.apiserver.storage.registry import ObjectChangedSinceRead, Registry
-from minik8s.control.apiserver.storage.stored_object import StoredObject, object_key
+from minik8s.control.apiserver.storage.stored_object import StoredObject, key_prefix, object_key
 from minik8s.control.apiserver.writes import deletion
 from minik8s.control.apiserver.writes.admission_pipeline import AdmissionPipeline
 from minik8s.control.apiserver.writes.pipeline import WritePipeline, success_status
@@ -65,14 +64,12 @@ class EvictionHandler:
         pipeline: WritePipeline,
         gate: AdmissionPipeline,
         registry: Registry,
-        reader: AdmissionReader,
         *,
         clock: Clock,
     ) -> None:
         self._pipeline = pipeline
         self._gate = gate
         self._registry = registry
-        self._reader = reader
         self._clock = clock
 
     async def evict_pod(self, call: WriteCall) -> Response:
@@ -119,7 +116,9 @@ class EvictionHandler:
         here = str(stored.revision)
         if phase == "Pending":
             return here
-        budgets = await self._reader.list("poddisruptionbudgets", call.request.namespace)
+        # As upstream, not from the cache, which may lack a new budget.
+        page = await self._registry.list_page(key_prefix(PODDISRUPTIONBUDGETS, call.request.namespace))
+        budgets = [stored_budget.document() for stored_budget in page.items]
         labels = pod["metadata"].get("labels", {})
         names = [
             budget["metadata"]["name"]
