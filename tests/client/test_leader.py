@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import random
+from types import SimpleNamespace
 
 import pytest
 
@@ -10,7 +11,7 @@ from minik8s.api.coordination_v1 import LEASES, Lease, LeaseSpec
 from minik8s.client.client import Client
 from minik8s.client.leader import LeaderElection, LeaderElectionTiming, LeaseObservation, may_take
 from minik8s.kit.time.clock import LoopClock
-from tests.control.apiserver.harness import ADMIN, local_api
+from tests.control.apiserver.harness import ADMIN, local_api, running
 from tests.sim.control.faulty import CALM, Faults, FaultyTransport
 from tests.sim.store.virtual_loop import run
 from tests.waiting import until
@@ -124,5 +125,29 @@ def test_lost_requests_and_responses_never_cause_two_leaders(seed):
                 assert not any(one.task.done() for one in candidates)
             for one in candidates:
                 await one.stop()
+
+    run(main())
+
+
+@pytest.mark.parametrize("answered", [1, 2], ids=["acquisition", "renewal"])
+def test_a_slow_response_does_not_extend_the_time_as_leader(answered):
+    async def main():
+        async with local_api(clock=LoopClock()) as api:
+            clock, written_s = LoopClock(), []
+
+            async def call(request):
+                if len(written_s) == answered:
+                    await asyncio.Event().wait()
+                response = await api.as_user(ADMIN).call(request)
+                written_s.append(clock.monotonic_s())
+                await asyncio.sleep(1.5)
+                return response
+
+            client, timing = Client(SimpleNamespace(call=call), field_manager="t"), LeaderElectionTiming(9, 8, 2)
+            election = LeaderElection(client, "x", identity="a", clock=clock, rng=random.Random(1), timing=timing)
+            async with running(election.run(asyncio.Event().wait)):
+                await until(lambda: election.is_leader)
+                await until(lambda: not election.is_leader)
+                assert clock.monotonic_s() < written_s[answered - 1] + timing.lease_duration_s
 
     run(main())

@@ -117,29 +117,31 @@ class LeaderElection:
         """Call `lead` while this candidate is the leader, and cancel it when it is not. An exception of `lead` ends the
         election."""
         while True:
-            while not await self._try_acquire_or_renew(self._timing.attempt_s):
+            deadline_s = self._timer.monotonic_s() + self._timing.renew_deadline_s
+            # The answer is worthless after the deadline, as when the process was frozen in between.
+            if not await self._try_acquire_or_renew(self._timing.attempt_s) or self._timer.monotonic_s() >= deadline_s:
                 await self._sleep_retry_period()
+                continue
             log.info("became leader", lease=self._name, identity=self._identity)
             self.is_leader = True
             try:
-                await self._lead_until_lost(lead)
+                await self._lead_until_lost(lead, deadline_s)
             finally:
                 self.is_leader = False
                 await self._release_lease()
             log.warning("lost leadership", lease=self._name, identity=self._identity)
 
-    async def _lead_until_lost(self, lead: Callable[[], Awaitable[None]]) -> None:
+    async def _lead_until_lost(self, lead: Callable[[], Awaitable[None]], deadline_s: float) -> None:
         async def work() -> None:
             await lead()
             raise AssertionError("lead() ended by itself")
 
         async with asyncio.TaskGroup() as tasks:
             task = tasks.create_task(work())
-            await self._renew_until_lost()
+            await self._renew_until_lost(deadline_s)
             task.cancel()
 
-    async def _renew_until_lost(self) -> None:
-        deadline_s = self._timer.monotonic_s() + self._timing.renew_deadline_s
+    async def _renew_until_lost(self, deadline_s: float) -> None:
         # Leaders on the same machine renew at the same moment, so that the store writes their Leases together.
         pause_s = seconds_until_next_tick(self._timer.monotonic_s(), self._timing.renewal_s)
         while (left_s := deadline_s - self._timer.monotonic_s()) > 0:
