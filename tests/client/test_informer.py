@@ -214,3 +214,18 @@ def test_an_informer_lists_again_after_a_failed_watch_only_on_request(relists, l
     requests = []
     run(main())
     assert (requests.count("list"), requests.count("watch")) == (lists, 2)
+
+
+def test_waiting_for_a_revision_does_not_bury_a_slow_watch_in_bookmarks():
+    async def main():
+        async with local_api(clock=LoopClock()) as api:
+            transport = FaultyTransport(api.as_user(ADMIN), random.Random(1), Faults(0, 0, 0, 0, lag_s=1))
+            client = Client(transport, field_manager="t")
+            informer = Informer(client, SERVICES, clock=LoopClock(), rng=random.Random(1))
+            async with running(informer.run()):
+                await informer.synced.wait()
+                for number in range(30):
+                    created = await client.create(CONFIGMAPS, {"metadata": {"name": f"c{number}"}}, namespace="default")
+                    await informer.reach(int(created.metadata.resourceVersion))
+
+    run(main())

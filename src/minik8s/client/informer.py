@@ -248,14 +248,16 @@ class Informer(Generic[T]):
         async with asyncio.timeout(timeout_s):
             if not expects_event and self._stream is not None:
                 await self._stream.request_progress()
+            delay_s = _PROGRESS_DELAY_S
             while self.revision < revision:
                 moved = self._moved
                 try:
-                    async with asyncio.timeout(_PROGRESS_DELAY_S):
+                    async with asyncio.timeout(delay_s):
                         await moved.wait()
                 except TimeoutError:
                     # There may be no event at that revision (another kind, or filtered out): request a bookmark.
                     if self._stream is not None:
+                        delay_s = min(4 * delay_s, 1.0)  # Each further bookmark delays a watch that is already slow.
                         await self._stream.request_progress()
 
     async def run(self) -> None:
