@@ -99,6 +99,7 @@ class KubernetesApi:
         """
         if "." in group and self.served.find(group, version, plural) is None:
             # Another API server may have just accepted its CustomResourceDefinition.
+            await self.reader.wait_until_started()
             await self.reader.wait_until_current()
         return self.find_resource(group, version, plural)
 
@@ -158,6 +159,7 @@ class UserRequestHandler:
         call = WriteCall(
             self._user, version_conversion.stored_version(resource), replace(request, verb="connect"), resource
         )
+        await self._api.reader.wait_until_started()
         return await self._api.pipeline.admit_connect(call, options)
 
     async def close(self) -> None:
@@ -186,6 +188,7 @@ class UserRequestHandler:
         return replace(response, body=_encode((view.get or view.read)(msgspec.json.decode(response.body))))
 
     async def _serve_write(self, resource: Resource, request: Request) -> Response:
+        await self._api.reader.wait_until_started()  # Admission reads its rules from the cache.
         stored = version_conversion.stored_version(resource)
         if self._user is SERVER and not request.user_agent:
             request = replace(request, user_agent="kube-apiserver")

@@ -75,6 +75,11 @@ class Reader:
         """Waits briefly until the cache has a write, so that decisions based on the cache take it into account."""
         await self._cache.wait_for_revision(revision, _SETTLE_S)
 
+    async def wait_until_started(self) -> None:
+        """Waits until the cache has been filled for the first time. Raises StatusError ServiceUnavailable."""
+        if not self._cache.revision:
+            await self._wait_until_cache_filled()
+
     async def get(self, resource: Resource, request: Request) -> Response:
         """Returns one object, as stored. Raises StatusError NotFound."""
         # Reading the store's revision (shared by concurrent requests) costs less than reading the object.

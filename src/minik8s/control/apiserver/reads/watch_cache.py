@@ -179,7 +179,8 @@ class WatchCache:
                 kv.key[len(prefix) :].decode(): insert_resource_version(kv.value, kv.mod_revision) for kv in objects.kvs
             }
             self._definer.reset(bodies)
-            self._reset(0)
+            # The old objects stay until the new ones are complete: without them, admission would know of no rules.
+            self._sync_kind_caches(0)
         entries: list[tuple[KindCache, str, CachedObject]] = []
         unreadable: list[tuple[KindCache, str]] = []
         while True:

@@ -175,6 +175,8 @@ class _RestHandlers:
             )
             raise
         intent = _authorization_attributes(user, http, request)
+        if http.path.startswith(("/apis", "/openapi")):  # Otherwise custom and aggregated APIs would seem not to exist.
+            await self._parts.api.reader.wait_until_started()
         remote = self._find_extension_server(http.path)
         is_stream = remote is not None and upgrade_protocol(http.headers) != ""
         calls = self._parts.calls
