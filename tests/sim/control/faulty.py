@@ -2,7 +2,7 @@
 
 import asyncio
 import random
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
 
 from minik8s.api import errors
@@ -35,12 +35,31 @@ class FaultyTransport:
         self.faults = faults
         self._is_cut = False
         self._ghosts: set[asyncio.Task[None]] = set()
+        self._held: list[Request] | None = None  # the writes of a frozen process
+        self._thawed = asyncio.Event()
+        self.on_write: Callable[[Request], None] = lambda request: None
+
+    async def freeze(self, duration_s: float) -> int:
+        """Holds back all writes, and then delivers them, although their callers have given up. Returns how many."""
+        self._held = held = []
+        self._thawed.clear()
+        await asyncio.sleep(duration_s)
+        self._held = None
+        self._thawed.set()
+        await asyncio.gather(*map(self._arrive_late, held))
+        return len(held)
 
     def cut(self) -> None:
         """Let nothing through any more, as when the process was killed."""
         self._is_cut = True
 
     async def call(self, request: Request) -> Response:
+        if request.verb not in ("get", "list"):
+            self.on_write(request)
+            if self._held is not None:
+                self._held.append(request)
+                await self._thawed.wait()
+                raise errors.timeout("frozen")
         await asyncio.sleep(self._rng.uniform(0, self.faults.call_s))
         if self._is_cut:
             await asyncio.Event().wait()

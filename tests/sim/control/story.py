@@ -1,77 +1,31 @@
-"""A life of two Deployments that a seed decides: rollouts, changes of size, killed components, all under faults."""
+"""Runs the stories of the control plane in virtual time. The same seed gives the same run."""
 
-import asyncio
-import random
+from collections import Counter
+from collections.abc import Iterable
 from contextlib import nullcontext
 
-from minik8s.api.apps_v1 import DEPLOYMENTS
-from minik8s.control.controllers.workloads import rollout
 from tests.cached_objects import mutation_detector
 from tests.large_clusters import paths_of_large_clusters
-from tests.sim.control.faulty import Faults
-from tests.sim.control.world import World, deployment, world
+from tests.sim.control import leaders_story, rollouts_story, servers_story
 from tests.sim.store.virtual_loop import run
 
+STORIES = {"servers": servers_story.tell, "leaders": leaders_story.tell, "rollouts": rollouts_story.tell}
 
-def simulate(seed: int, *, chapters: int = 6, faults: Faults | None = None) -> World:
-    """The world at the end of the story. Raises AssertionError, with the seed, when a promise was broken.
+
+def simulate(seed: int, *, chapters: int = 6, stories: Iterable[str] = STORIES) -> Counter[str]:
+    """Returns how often each situation was reached. Raises AssertionError if a promise was broken.
 
     Even seeds take the paths of large clusters.
     """
-    try:
-        with mutation_detector(), nullcontext() if seed % 2 else paths_of_large_clusters():
-            return run(_tell(seed, chapters, faults or Faults()))
-    except BaseException as error:
-        error.add_note(f"seed {seed}: simulate({seed}, chapters={chapters})")
-        raise
+    reached: Counter[str] = Counter()
+    for story in stories:
+        try:
+            with mutation_detector(), nullcontext() if seed % 2 else paths_of_large_clusters():
+                reached.update(run(STORIES[story](seed, chapters)))
+        except Exception as error:
+            raise AssertionError(f"{story}, seed {seed}, {chapters} chapters: {_first_cause(error)!r}") from error
+    return reached
 
 
-async def _tell(seed: int, chapters: int, faults: Faults) -> World:
-    rng = random.Random(seed)
-    async with world(seed) as made:
-        sizes = {"web": 4, "api": 3}
-        await made.client.create(DEPLOYMENTS, deployment("web", 4))
-        surge = {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}, "type": "RollingUpdate"}
-        await made.client.create(DEPLOYMENTS, deployment("api", 3, strategy=surge))
-        await made.settle(*sizes)
-        for chapter in range(chapters):
-            made.set_faults(faults)
-            event = rng.choice(["rollout", "rollout", "resize", "both", "undo"])
-            for name in sizes:
-                await _change(made, rng, name, event, chapter, sizes)
-            for _ in range(rng.randrange(3)):
-                victim = rng.choice(["scheduler", "controllers"])
-                await _pause(rng)
-                await made.kill(victim)
-                made.start(victim)
-            await asyncio.sleep(rng.uniform(0, 30))
-            await made.settle(*sizes, within_s=300)
-            made.max_pods.clear()
-            made.min_available.clear()
-        assert made.violations == [], made.violations[:3]
-        assert made.surplus == 0
-        assert [loop.faults for manager in made.managers for loop in manager.loops if loop.faults] == []
-        return made
-
-
-async def _change(made: World, rng: random.Random, name: str, event: str, chapter: int, sizes: dict[str, int]) -> None:
-    """Change one Deployment, and say what must hold from now until all is calm."""
-    before = made.deployments.get(f"default/{name}")
-    old = rollout.rollout_bounds(before)
-    if event in ("resize", "both"):
-        sizes[name] = rng.randint(1, 8)
-    image = "v1" if event == "undo" else f"v{chapter + 2}" if event != "resize" else None
-    spec: dict = {"replicas": sizes[name]}
-    if image:
-        spec["template"] = {"spec": {"containers": [{"name": "c", "image": image}]}}
-    wanted = max(sizes[name], old.replicas)
-    # The bound of a change of size is the larger one's; old pods go as soon as they may.
-    surge = 1 if name == "api" else -(-wanted // 4)
-    made.max_pods[name] = wanted + surge
-    smaller = min(sizes[name], old.replicas)
-    made.min_available[name] = smaller - (0 if name == "api" else smaller // 4)
-    await made.client.patch(DEPLOYMENTS, name, {"spec": spec}, namespace="default")
-
-
-async def _pause(rng: random.Random) -> None:
-    await asyncio.sleep(rng.uniform(0, 5))
+def _first_cause(error: Exception) -> Exception:
+    return _first_cause(error.exceptions[0]) if isinstance(error, ExceptionGroup) else error

@@ -1,14 +1,11 @@
-"""Scheduler and controllers against a true apiserver, over lagging watches and lost replies, killed at any moment.
-
-Every event is checked: no pod bound twice, no node overfull, no pod more than its ReplicaSet asked for, no Deployment
-above replicas + maxSurge or below replicas - maxUnavailable; and after calm all is as the specs say. `scripts/sim
-control` runs more of it.
-"""
+"""A few seeds of each story. `scripts/sim control` runs more."""
 
 import pytest
 
+from tests.sim.control import rollouts_story
 from tests.sim.control.faulty import CALM
 from tests.sim.control.story import simulate
+from tests.sim.store.virtual_loop import run
 
 pytestmark = pytest.mark.slow
 
@@ -16,17 +13,31 @@ pytestmark = pytest.mark.slow
 FOUND = [
     27,  # a deletion given up arrived late, after another pod had been chosen in its place: one too many went
 ]
+SITUATIONS = (
+    "requests to a server without a cache",
+    "lists",
+    "watch events",
+    "bindings",
+    "evictions",
+    "late writes",
+    "takeovers",
+)
 
 
 @pytest.mark.parametrize("seed", [1, 2, *FOUND])
 def test_simulation_with_faults_keeps_every_invariant(seed):
-    simulate(seed, chapters=8 if seed in FOUND else 4)
+    simulate(seed, chapters=8 if seed in FOUND else 4, stories=["rollouts"])
 
 
 def test_simulation_without_faults_keeps_every_invariant():
-    simulate(1, faults=CALM)
+    run(rollouts_story.tell(1, 6, CALM))
 
 
 @pytest.mark.parametrize("seed", (10, 11))
 def test_many_simulations_with_faults_keep_every_invariant(seed):
-    simulate(seed, chapters=8)
+    reached = simulate(seed, chapters=8)
+    assert all(reached[situation] for situation in SITUATIONS), reached
+
+
+def test_the_same_seed_gives_the_same_run():
+    assert simulate(3, chapters=2) == simulate(3, chapters=2)

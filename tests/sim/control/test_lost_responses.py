@@ -2,15 +2,12 @@
 
 import asyncio
 import contextlib
-import copy
 import json
 import random
 
 import pytest
 
 from minik8s.api.errors import StatusError
-from minik8s.control.apiserver.storage.fenced_writes import FENCE_KEY
-from minik8s.control.apiserver.storage.store import StoreError
 from minik8s.kit.time.clock import LoopClock
 from minik8s.store.verify import history as h
 from minik8s.store.verify.report import verify
@@ -18,6 +15,7 @@ from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.chaos.api_history import of_store
 from tests.control.apiserver.harness import local_core, local_store, running
 from tests.control.apiserver.writes.client import Client
+from tests.sim.control.unreliable_store import UnreliableStore
 from tests.sim.store.virtual_loop import run
 from tests.thorough import seeds
 
@@ -25,42 +23,6 @@ PREFIX = b"/registry/configmaps/default/"
 KEYS = ("a", "b", "c")
 ALL = ("\0", "\0")
 REQUESTS = 50  # of each client
-
-
-class UnreliableStore:
-    """A store whose transactions take a while. Some fail, and are executed before that, much later, or never."""
-
-    def __init__(self, store, rng, late):
-        self._store, self._rng, self._late = store, rng, late
-        self.failure_rate = 0.0
-
-    async def txn(self, request):
-        request = copy.deepcopy(request)
-        await asyncio.sleep(self._rng.uniform(0, 0.01))
-        fate = self._rng.choice(("lost", "late", "executed")) if self._rng.random() < self.failure_rate else ""
-        if fate == "late":
-            self._late.create_task(self._execute(request, after_s=self._rng.expovariate(5)))
-        response = await self._execute(request) if fate in ("", "executed") else None
-        await asyncio.sleep(self._rng.uniform(0, 0.1 if fate else 0.01))
-        if fate:
-            raise StoreError("UNAVAILABLE", "connection reset")
-        return response
-
-    async def _execute(self, request, after_s=0.0):
-        await asyncio.sleep(after_s)
-        return await self._store.txn(request)
-
-    def __getattr__(self, name):
-        return getattr(self._store, name)
-
-
-class UnfencedStore(UnreliableStore):
-    """A planted bug: late transactions pass the fence."""
-
-    async def _execute(self, request, after_s=0.0):
-        if after_s and len(request.compare) > 1 and request.compare[-1].key == FENCE_KEY:
-            request.compare.pop()
-        return await super()._execute(request, after_s)
 
 
 async def _use(client, number, rng, calls):
@@ -109,14 +71,14 @@ async def _follow(store, replies):
             replies.append(h.WatchResponse(now_s, kv.mod_revision, (h.Event("put" if is_put else "delete", seen),)))
 
 
-async def _simulate(seed, store_class):
+async def _simulate(seed):
     """Returns the acknowledged requests, and all changes in the store."""
     rng, clock, calls, replies = random.Random(seed), LoopClock(), [], []
     async with contextlib.AsyncExitStack() as stack:
         store = await stack.enter_async_context(local_store(clock=clock))
         await stack.enter_async_context(running(_follow(store, replies)))
         async with asyncio.TaskGroup() as tasks:
-            stores = [store_class(store, rng, tasks) for _ in range(2)]
+            stores = [UnreliableStore(store, rng, tasks) for _ in range(2)]
             cores = [
                 await stack.enter_async_context(local_core(clock=clock, seed=rng.getrandbits(32), store=each))
                 for each in stores
@@ -130,19 +92,10 @@ async def _simulate(seed, store_class):
     return calls, h.RecordedWatch(0, "api", *ALL, start_revision=1, replies=tuple(replies))
 
 
-def _unacknowledged(calls, watch):
-    """Returns the revisions of changes for which no client got success."""
-    return {reply.revision for reply in watch.replies} - {call.answer.revision for call in calls}
-
-
 @pytest.mark.parametrize("seed", seeds(2))
 def test_each_store_write_is_applied_exactly_once_despite_lost_responses(seed):
-    calls, watch = run(_simulate(seed, UnreliableStore))
+    calls, watch = run(_simulate(seed))
     assert sorted(call.answer.revision for call in calls) == [reply.revision for reply in watch.replies]
     assert {type(call.request.success[0]) for call in calls} == {h.Put, h.Delete}
     report = verify(of_store([*calls, watch]))
     assert report.has_passed, report.violations
-
-
-def test_simulation_detects_unacknowledged_writes_when_fencing_is_disabled():
-    assert any(_unacknowledged(*run(_simulate(seed, UnfencedStore))) for seed in range(5))

@@ -67,11 +67,17 @@ class World:
         self.min_available: dict[str, int] = {}
         self.failing = 0.2  # ratio of pods that end and fail
         self.surplus = 0
+        self._running: set[str] = set()  # UIDs of pods whose containers a kubelet has started and not stopped
         self.violations: list[str] = []
         self.managers: list[Manager] = []
         self.directories = Directories()
         self.pods.add_handler(self._check)
         self.replicasets.add_handler(self._note_size)
+
+    @property
+    def transports(self) -> dict[str, FaultyTransport]:
+        """The transports of the components that run, by name."""
+        return {name: transport for name, (_, transport) in self._tasks.items()}
 
     def start(self, name: str) -> None:
         """Start a component: `scheduler…` or `controllers…`."""
@@ -180,6 +186,8 @@ class World:
         if name in self.min_available and available < self.min_available[name]:
             self.violations.append(f"{now_s:.2f}: {available} of {name} available, not {self.min_available[name]}")
         owner = controller_of(new)
+        if type_ == "DELETED" and owner and owner.kind == "StatefulSet" and new.metadata.uid in self._running:
+            self.violations.append(f"{now_s:.2f}: {new.metadata.name} can be replaced while its containers run")
         if type_ == "ADDED" and owner is not None:
             siblings = [pod for pod in active if controller_of(pod).uid == owner.uid]
             allowed = max((size for until, size in self._sizes.get(owner.uid, []) if until >= now_s), default=0)
@@ -217,10 +225,12 @@ class World:
     async def _sync(self, pod: Pod) -> None:
         meta = pod.metadata
         if meta.deletionTimestamp is not None:
+            self._running.discard(meta.uid)
             await self.client.delete(PODS, meta.name, namespace=meta.namespace, uid=meta.uid, grace_period_s=0)
         elif pod_rules.phase(pod) in ("Succeeded", "Failed"):
             return
         elif not pod_rules.is_ready(pod) and "broken" not in pod.spec.containers[0].image:
+            self._running.add(meta.uid)
             number = 2 + int(meta.uid[:4], 16) % 250
             status = {"phase": "Running", "podIP": f"10.0.0.{number}", "conditions": [self._ready_condition()]}
             await self._tell(pod, status)
