@@ -7,7 +7,11 @@ default. An absent object is not created only because its fields have defaults.
 import copy
 from typing import Any
 
+from lightkube.models.meta_v1 import ObjectMeta
+
 from minik8s.control.apiserver.schemas.structural import SchemaNode
+
+_METADATA_FIELDS = frozenset(ObjectMeta.__annotations__)  # Defaults cannot add others.
 
 
 def apply_defaults(document: Any, node: SchemaNode) -> None:
@@ -20,6 +24,8 @@ def apply_defaults(document: Any, node: SchemaNode) -> None:
                 document[name] = copy.deepcopy(child.default_value)
         for name in document:
             _default_entry(document, name, node.child(name))
+        if node.is_resource and isinstance(metadata := document.get("metadata"), dict):
+            document["metadata"] = {name: each for name, each in metadata.items() if name in _METADATA_FIELDS}
     elif isinstance(document, list):
         for index in range(len(document)):
             _default_entry(document, index, node.items)
