@@ -7,6 +7,7 @@ from tests.control.apiserver.extensions.samples import definition
 from tests.sim.control.contention import CONTAINERS
 from tests.sim.control.servers import UNAVAILABLE, UNKNOWN, ServerPair, named
 from tests.sim.control.store_record import Document
+from tests.waiting import until
 
 ANN, BOB, EVE = (User(name, ("system:authenticated",)) for name in ("ann", "bob", "eve"))
 _BINDINGS = "clusterrolebindings.rbac.authorization.k8s.io"
@@ -33,8 +34,11 @@ async def set_rules(pair: ServerPair) -> None:
         ("customresourcedefinitions.apiextensions.k8s.io", definition()),
     ):
         await pair.insist("create", path, document)
-    while (await pair.call("list", "gadgets.example.com")).code != 200:
-        await asyncio.sleep(0.1)
+
+    async def is_established() -> bool:
+        return (await pair.call("list", "gadgets.example.com")).code == 200
+
+    await until(is_established)
     await pair.catch_up()
 
 

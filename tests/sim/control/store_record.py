@@ -1,12 +1,12 @@
 """Every change in the store, read without an API server. The responses of API servers are judged by it."""
 
-import asyncio
 import json
 from collections import defaultdict
 from typing import Any, NamedTuple
 
 from minik8s.control.apiserver.storage.store import Store
 from minik8s.wire.etcd import rpc_pb2 as rpc
+from tests.waiting import until
 
 Document = dict[str, Any]
 
@@ -43,8 +43,7 @@ class StoreRecord:
     async def newest(self) -> int:
         """Returns the store's revision, once it is recorded."""
         revision = (await self._store.range(rpc.RangeRequest(key=b"/"))).header.revision
-        while self._revision < revision:
-            await asyncio.sleep(0.0001)
+        await until(lambda: self._revision >= revision)
         return revision
 
     def objects_at(self, folder: str, revision: int) -> dict[str, Document]:
