@@ -4,7 +4,11 @@ It shares no code with the store, so that it does not repeat the store's bugs. A
 search for an order of calls stores and compares many states.
 """
 
+from collections.abc import Callable, Iterator
+from operator import attrgetter
 from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from minik8s.store.verify.history import (
     CallResponse,
@@ -17,19 +21,25 @@ from minik8s.store.verify.history import (
     LeaseGrant,
     LeaseRevoke,
     Operation,
+    OperationResult,
     Put,
     PutResult,
     Range,
     RangeResult,
     Request,
     Txn,
+    TxnResult,
     in_range,
 )
 
+KEY_NOT_FOUND = "etcdserver: key not found"
 LEASE_NOT_FOUND = "etcdserver: requested lease not found"
 LEASE_EXISTS = "etcdserver: lease already exists"
 COMPACTED = "etcdserver: mvcc: required revision has been compacted"
 FUTURE = "etcdserver: mvcc: required revision is a future revision"
+
+PastRange = Callable[[int, str, str], tuple[KeyValue, ...]]
+"""Returns the keys at a revision, from a key to an end."""
 
 
 class ModelState(NamedTuple):
@@ -55,11 +65,9 @@ class RequestEffect(NamedTuple):
     events: tuple[Event, ...] = ()
 
 
-def execute_request(state: ModelState, request: Request) -> RequestEffect:
+def execute_request(state: ModelState, request: Request, past: PastRange | None = None) -> RequestEffect:
     """Execute a request. Errors of the client are responses, not exceptions."""
     match request:
-        case Txn():
-            return _execute_txn(state, request)
         case Compact(revision):
             if revision <= state.compact_revision:
                 return _failed_request_effect(state, COMPACTED)
@@ -81,8 +89,10 @@ def execute_request(state: ModelState, request: Request) -> RequestEffect:
             return RequestEffect(
                 after._replace(leases=after.leases - {lease}), CallResponse(after.revision), tuple(writer.events)
             )
+        case Put(lease=lease) if lease and lease not in state.leases:  # In a transaction, the key is checked first.
+            return _failed_request_effect(state, LEASE_NOT_FOUND)
         case _:
-            return _execute_operations(state, (request,), succeeded=None)
+            return _execute_atomically(state, request, past)
 
 
 def responses_agree(expected: CallResponse, actual: CallResponse) -> bool:
@@ -91,10 +101,30 @@ def responses_agree(expected: CallResponse, actual: CallResponse) -> bool:
         return True
     if (expected.revision, expected.succeeded, expected.error) != (actual.revision, actual.succeeded, actual.error):
         return False
-    return len(expected.results) == len(actual.results) and all(
-        left == right or (left == RangeResult(None) and isinstance(right, RangeResult))
-        for left, right in zip(expected.results, actual.results, strict=True)
-    )
+    return len(expected.results) == len(actual.results) and all(map(_results_agree, expected.results, actual.results))
+
+
+def range_result(request: Range, selected: tuple[KeyValue, ...]) -> RangeResult:
+    """Filter, sort and limit the keys in the range of a request."""
+    if request.only == "count":
+        return RangeResult((), len(selected))
+    kvs = [kv for kv in selected if _is_within(kv.mod_revision, *request.mod_revisions)]
+    kvs = [kv for kv in kvs if _is_within(kv.create_revision, *request.create_revisions)]
+    kvs.sort(key=attrgetter(request.sort_by), reverse=request.descending)
+    shown = kvs[: request.limit] if request.limit > 0 else kvs
+    if request.only == "keys":
+        shown = [replace(kv, value="") for kv in shown]
+    return RangeResult(tuple(shown), len(selected) - len(shown), more=len(shown) < len(kvs))
+
+
+def _is_within(revision: int, lowest: int, highest: int) -> bool:
+    return lowest <= revision <= (highest or revision)
+
+
+def _results_agree(expected: OperationResult, actual: OperationResult) -> bool:
+    if isinstance(expected, TxnResult) and isinstance(actual, TxnResult):
+        return responses_agree(*(CallResponse(0, txn.results, txn.succeeded) for txn in (expected, actual)))
+    return expected == actual or (expected == RangeResult(None) and isinstance(actual, RangeResult))
 
 
 class _PendingChanges:
@@ -109,7 +139,9 @@ class _PendingChanges:
     def put(self, request: Put) -> None:
         old = self._keys.get(request.key)
         created, version = (old.create_revision, old.version + 1) if old else (self._revision, 1)
-        kv = KeyValue(request.key, request.value, created, self._revision, version, request.lease)
+        value = old.value if old and request.ignore_value else request.value
+        lease = old.lease if old and request.ignore_lease else request.lease
+        kv = KeyValue(request.key, value, created, self._revision, version, lease)
         self._keys[request.key] = kv
         self.events.append(Event("put", kv, old))
 
@@ -125,44 +157,70 @@ class _PendingChanges:
         return self._state._replace(revision=self._revision, keys=keys)
 
 
-def _execute_txn(state: ModelState, request: Txn) -> RequestEffect:
-    succeeded = all(_compare_holds(state, compare) for compare in request.compare)
-    return _execute_operations(state, request.success if succeeded else request.failure, succeeded=succeeded)
-
-
-def _execute_operations(
-    state: ModelState, operations: tuple[Operation, ...], *, succeeded: bool | None
-) -> RequestEffect:
-    # As in etcd, everything that can fail is checked before the first write.
-    for operation in operations:
-        if isinstance(operation, Put) and operation.lease and operation.lease not in state.leases:
-            return _failed_request_effect(state, LEASE_NOT_FOUND)
-        if isinstance(operation, Range) and operation.revision > state.revision:
-            return _failed_request_effect(state, FUTURE)
-        if isinstance(operation, Range) and 0 < operation.revision < state.compact_revision:
-            return _failed_request_effect(state, COMPACTED)
+def _execute_atomically(state: ModelState, request: Operation, past: PastRange | None) -> RequestEffect:
+    if error := next(_errors(state, list(_chosen_operations(state, request))), None):
+        return _failed_request_effect(state, error)
     writer = _PendingChanges(state)
-    results: list[RangeResult | DeleteResult | PutResult] = []
-    for operation in operations:
-        now = writer.resulting_state() if len(operations) > 1 else state
-        match operation:
-            case Put():
-                writer.put(operation)
-                results.append(PutResult())
-            case Delete(key, end):
-                selected = now.select_range(key, end)
-                for kv in selected:
-                    writer.delete(kv)
-                results.append(DeleteResult(len(selected)))
-            case Range(key, end, revision):
-                is_past = 0 < revision < state.revision
-                results.append(RangeResult(None if is_past else now.select_range(key, end)))
+    result = _execute_operation(state, writer, request, past)
+    results, succeeded = (result.results, result.succeeded) if isinstance(result, TxnResult) else ((result,), None)
     after = writer.resulting_state()
-    return RequestEffect(after, CallResponse(after.revision, tuple(results), succeeded), tuple(writer.events))
+    return RequestEffect(after, CallResponse(after.revision, results, succeeded), tuple(writer.events))
 
 
-def _compare_holds(state: ModelState, compare: Compare) -> bool:
-    kv = state.get(compare.key)
+def _chosen_operations(state: ModelState, request: Operation) -> Iterator[Operation]:
+    if isinstance(request, Txn):
+        for operation in request.success if _succeeds(state, request) else request.failure:
+            yield from _chosen_operations(state, operation)
+    else:
+        yield request
+
+
+def _errors(state: ModelState, operations: list[Operation]) -> Iterator[str]:
+    """As in etcd, everything that can fail is checked before the first write: the puts, and then the reads."""
+    for put in (operation for operation in operations if isinstance(operation, Put)):
+        if (put.ignore_value or put.ignore_lease) and not state.get(put.key):
+            yield KEY_NOT_FOUND
+        if put.lease and put.lease not in state.leases:
+            yield LEASE_NOT_FOUND
+    for read in (operation for operation in operations if isinstance(operation, Range)):
+        if read.revision > state.revision:
+            yield FUTURE
+        if 0 < read.revision < state.compact_revision:
+            yield COMPACTED
+
+
+def _execute_operation(
+    before: ModelState, writer: _PendingChanges, operation: Operation, past: PastRange | None
+) -> OperationResult:
+    match operation:
+        case Put():
+            writer.put(operation)
+            return PutResult(writer.events[-1].previous if operation.has_previous else None)
+        case Delete(key, end):
+            selected = writer.resulting_state().select_range(key, end)
+            for kv in selected:
+                writer.delete(kv)
+            return DeleteResult(len(selected), selected if operation.has_previous else ())
+        case Range(key, end, revision):
+            if 0 < revision < before.revision:
+                return range_result(operation, past(revision, key, end)) if past else RangeResult(None)
+            state = before if revision > 0 else writer.resulting_state()
+            return range_result(operation, state.select_range(key, end))
+        case Txn():
+            # The conditions of nested transactions, too, see the state before the first write.
+            succeeded = _succeeds(before, operation)
+            branch = operation.success if succeeded else operation.failure
+            return TxnResult(succeeded, tuple(_execute_operation(before, writer, nested, past) for nested in branch))
+
+
+def _succeeds(state: ModelState, request: Txn) -> bool:
+    for compare in request.compare:
+        if not all(_compare_holds(kv, compare) for kv in state.select_range(compare.key, compare.end) or (None,)):
+            return False
+    return True
+
+
+def _compare_holds(kv: KeyValue | None, compare: Compare) -> bool:
     if compare.target == "value":
         if kv is None:
             return False  # a missing value matches no comparison, not even "not equal"

@@ -39,6 +39,12 @@ class Range(_HashableStruct, frozen=True, tag="range"):
     end: str = ""
     revision: int = 0
     serializable: bool = False
+    limit: int = 0
+    sort_by: Literal["key", "version", "create_revision", "mod_revision", "value"] = "key"
+    descending: bool = False
+    only: Literal["", "keys", "count"] = ""
+    mod_revisions: tuple[int, int] = (0, 0)  # the lowest and the highest; 0 is no bound
+    create_revisions: tuple[int, int] = (0, 0)
 
 
 class Put(_HashableStruct, frozen=True, tag="put"):
@@ -47,6 +53,9 @@ class Put(_HashableStruct, frozen=True, tag="put"):
     key: str
     value: str
     lease: int = 0
+    has_previous: bool = False
+    ignore_value: bool = False
+    ignore_lease: bool = False
 
 
 class Delete(_HashableStruct, frozen=True, tag="delete"):
@@ -54,6 +63,7 @@ class Delete(_HashableStruct, frozen=True, tag="delete"):
 
     key: str
     end: str = ""
+    has_previous: bool = False
 
 
 class Compare(_HashableStruct, frozen=True):
@@ -63,17 +73,18 @@ class Compare(_HashableStruct, frozen=True):
     target: Literal["version", "create", "mod", "value", "lease"]
     value: int | str
     result: Literal["equal", "greater", "less", "not_equal"] = "equal"
-
-
-Operation: TypeAlias = Range | Put | Delete
+    end: str = ""  # With an end, the condition must hold for all keys in [key, end).
 
 
 class Txn(_HashableStruct, frozen=True, tag="txn"):
-    """A transaction without nested transactions."""
+    """A transaction. Its operations may be transactions."""
 
     compare: tuple[Compare, ...] = ()
-    success: tuple[Operation, ...] = ()
-    failure: tuple[Operation, ...] = ()
+    success: "tuple[Operation, ...]" = ()
+    failure: "tuple[Operation, ...]" = ()
+
+
+Operation: TypeAlias = Range | Put | Delete | Txn
 
 
 class Compact(_HashableStruct, frozen=True, tag="compact"):
@@ -104,23 +115,38 @@ class RangeResult(_HashableStruct, frozen=True, tag="ranged"):
     """The result of a Range. `kvs` is None only in responses of the model, for past revisions."""
 
     kvs: tuple[KeyValue, ...] | None
+    omitted: int = 0  # the keys that are counted, but not returned
+    more: bool = False
 
 
 class DeleteResult(_HashableStruct, frozen=True, tag="deleted"):
     """The result of a Delete: the number of deleted keys."""
 
     count: int
+    previous: tuple[KeyValue, ...] = ()
 
 
 class PutResult(_HashableStruct, frozen=True, tag="written"):
-    """The result of a Put, which contains nothing."""
+    """The result of a Put."""
+
+    previous: KeyValue | None = None
+
+
+class TxnResult(_HashableStruct, frozen=True, tag="nested"):
+    """The result of a transaction within a transaction."""
+
+    succeeded: bool
+    results: "tuple[OperationResult, ...]" = ()
+
+
+OperationResult: TypeAlias = RangeResult | DeleteResult | PutResult | TxnResult
 
 
 class CallResponse(_HashableStruct, frozen=True):
     """A response: the revision in its header, and a result for each operation; or the text of an expected error."""
 
     revision: int = 0
-    results: tuple[RangeResult | DeleteResult | PutResult, ...] = ()
+    results: tuple[OperationResult, ...] = ()
     succeeded: bool | None = None  # of a transaction
     error: str = ""
 
@@ -190,10 +216,7 @@ class HashKvResponse(msgspec.Struct, frozen=True, tag="hash"):
 
 
 class QuiescentPoint(msgspec.Struct, frozen=True, tag="episode"):
-    """Marks a point in the history at which no call was open, so that each part can be checked separately.
-
-    So each episode can be checked separately.
-    """
+    """Marks a point in the history at which no call was open, so that each part can be checked separately."""
 
     number: int
 

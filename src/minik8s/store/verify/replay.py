@@ -24,9 +24,13 @@ class ReconstructedHistory:
         for call, step in ((placed.call, placed.step) for placed in order):
             if step.events:
                 assert step.state.revision == self.last_revision + 1
-                self._events.append(step.events)
-                self._keys.append(step.state.keys)
-                self._begun_s.append(call.begin_s)
+                self.append(step.events, step.state.keys, call.begin_s)
+
+    def append(self, events: tuple[Event, ...], keys: tuple[KeyValue, ...], begun_s: float) -> None:
+        """Add the next revision."""
+        self._events.append(events)
+        self._keys.append(keys)
+        self._begun_s.append(begun_s)
 
     def events_at(self, revision: int) -> tuple[Event, ...]:
         """Return the changes of `revision`."""

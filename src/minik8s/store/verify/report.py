@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
-from minik8s.store.verify.etcd_model import ModelState, execute_request, responses_agree
+from minik8s.store.verify.etcd_model import ModelState, execute_request, range_result, responses_agree
 from minik8s.store.verify.history import (
     CallResponse,
     Event,
@@ -15,7 +15,6 @@ from minik8s.store.verify.history import (
     Put,
     QuiescentPoint,
     Range,
-    RangeResult,
     Record,
     RecordedCall,
     RecordedWatch,
@@ -164,7 +163,7 @@ def _may_have_happened(call: RecordedCall, shown: frozenset[Change]) -> bool:
 
 
 def _changes_made_by_puts(operations: Iterable[Request]) -> frozenset[Change]:
-    return frozenset(("put", put.key, put.value) for put in operations if isinstance(put, Put))
+    return frozenset(("put", put.key, put.value) for put in operations if isinstance(put, Put) and not put.ignore_value)
 
 
 def _explain_outcome(outcome: LinearizationResult) -> str:
@@ -219,7 +218,7 @@ def _check_read(call: RecordedCall, replay: ReconstructedHistory) -> Iterator[st
     if answer.revision > replay.last_revision or replay.write_started_s(answer.revision) > call.end_s:
         yield f"{where}: revision {answer.revision} did not exist yet"
         return
-    expected = RangeResult(replay.select_range(request.revision or answer.revision, request.key, request.end))
+    expected = range_result(request, replay.select_range(request.revision or answer.revision, request.key, request.end))
     if answer.results != (expected,):
         yield f"{where}: read {answer.results} at revision {answer.revision}, expected {expected}"
 

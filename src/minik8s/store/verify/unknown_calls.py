@@ -43,5 +43,4 @@ def _fails_from_now_on(compare: Compare, state: ModelState) -> bool:
     """Whether a comparison asks for a past revision of a key. A key never gets such a revision back."""
     if compare.target != "mod" or compare.result != "equal" or not 0 < int(compare.value) <= state.revision:
         return False
-    current = state.get(compare.key)
-    return current is None or current.mod_revision != compare.value
+    return all(kv.mod_revision != compare.value for kv in state.select_range(compare.key, compare.end))

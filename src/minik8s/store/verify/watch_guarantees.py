@@ -16,7 +16,7 @@ from minik8s.store.verify.replay import ReconstructedHistory
 def check_watch(watch: RecordedWatch, replay: ReconstructedHistory) -> list[str]:
     """Return the first error of a watch, as later ones follow from it; empty if there is none."""
     name = f"watch {watch.watcher} on {watch.member} from revision {watch.start_revision or 'now'}"
-    check = _WatchChecker(watch, replay)
+    check = WatchChecker(watch, replay)
     for number, reply in enumerate(watch.replies):
         if error := check.response_error(reply):
             return [f"{name}, message {number}: {error}"]
@@ -24,7 +24,7 @@ def check_watch(watch: RecordedWatch, replay: ReconstructedHistory) -> list[str]
 
 
 @dataclass(slots=True)
-class _WatchChecker:
+class WatchChecker:
     """Checks the responses of one watch in order, and knows the next revision that it expects."""
 
     watch: RecordedWatch
@@ -57,7 +57,7 @@ class _WatchChecker:
         self.progress_revision = at
         if at > self.replay.last_revision:
             return f"progress at {at}, but the last revision is {self.replay.last_revision}"
-        missing = next(self._expected_events(self.next_revision, at), None)
+        missing = next(self.expected_events(self.next_revision, at), None)
         if missing:
             return f"progress at {at}, but revision {missing.kv.mod_revision} was not reported before: skipped"
         self.next_revision = max(self.next_revision, at + 1)
@@ -77,7 +77,7 @@ class _WatchChecker:
             return f"the header says {reply.revision}, the newest event {last}"
         if reply.at_s < self.replay.write_started_s(last):
             return f"revision {last} was reported before its write started"
-        expected = list(self._expected_events(self.next_revision, last))
+        expected = list(self.expected_events(self.next_revision, last))
         if [_without_previous_value(event) for event in events] != [
             _without_previous_value(event) for event in expected
         ]:
@@ -91,7 +91,7 @@ class _WatchChecker:
         self.next_revision = last + 1
         return ""
 
-    def _expected_events(self, first: int, last: int) -> Iterator[Event]:
+    def expected_events(self, first: int, last: int) -> Iterator[Event]:
         watch = self.watch
         for revision in range(max(first, 2), last + 1):
             for event in self.replay.events_at(revision):
