@@ -1,276 +1,206 @@
-"""One run of the simulation: clients write and read while the world goes wrong, then it calms down and is looked
-over."""
+"""One run: clients work while faults strike. Then the faults end, and everything must come to a good end."""
 
 import asyncio
-import contextlib
-import random
-from asyncio import sleep
+import functools
 
-from minik8s.store.raft.errors import CommandNotProposed, ProposalTimeout, RaftError
-from minik8s.store.raft.node import RaftNode
-from tests.sim.store.virtual_loop import run
-from tests.sim.store.world import CALM, Faults, Seat, Tally, World
+from minik8s.store.backups import restore_member_data
+from tests.sim.store import administration, clients
+from tests.sim.store.calls import Caller, Client
+from tests.sim.store.faults import FAULTS
+from tests.sim.store.machines import Machine
+from tests.sim.store.messages import key_value_of
+from tests.sim.store.plan import Actor, Plan, draw_plan
+from tests.sim.store.raft_rules import is_majority
+from tests.sim.store.world import World
+
+_TROUBLES = FAULTS | administration.ADMINISTRATION
+_ALL_KEYS = {"key": b"\0", "range_end": b"\0"}
 
 
-class Clients:
-    """Callers on all members, and what they were told."""
+def plan_of(seed: int, *, members: int | None = None, duration_s: float | None = None) -> Plan:
+    kinds = [*clients.CLIENTS, "watch", "act_as_user", "compact"]
+    return draw_plan(seed, kinds, [*_TROUBLES, "isolate", "crash_in_system_call"], members, duration_s)
 
-    def __init__(self, world: World, rng: random.Random) -> None:
-        self._world = world
-        self._rng = rng
-        self._number = 0
-        self._newest = 0
-        self.acknowledged: dict[bytes, int] = {}
-        self.refused: set[bytes] = set()
-        self._last_ack_s = 0.0
-        self.mean_pause_s = 0.05
-        """Between two requests of a client."""
 
-    async def write(self, timeout_s: float = 30, seat: Seat | None = None) -> bool:
-        """Propose a new command somewhere; whether it was acknowledged."""
-        world = self._world
-        seat = seat or self._rng.choice(world.live() or [None])  # type: ignore[list-item]
-        if seat is None or seat.node is None:
-            await sleep(0.05)
-            return False
-        self._number += 1
-        command = b"%d" % self._number
-        try:
-            async with asyncio.timeout(timeout_s):
-                place = await seat.node.propose(command)
-        except CommandNotProposed:
-            self.refused.add(command)
-            world.tally.refused += 1
-            return False
-        except ProposalTimeout:
-            world.tally.unknown += 1
-            return False
-        world.check(world.history[place - 1 : place] == [command], f"{command!r} acknowledged at {place}, not there")
-        self.acknowledged[command] = place
-        self._newest = max(self._newest, place)
-        world.tally.acknowledged += 1
-        now_s = asyncio.get_running_loop().time()
-        world.tally.longest_outage_s = max(world.tally.longest_outage_s, now_s - self._last_ack_s)
-        self._last_ack_s = now_s
+def simulate(plan: Plan) -> World:
+    """Run a plan. The world's scheduler has the violation, if there is one."""
+    world = World(plan.seed, plan.settings)
+    world.run(functools.partial(_tell, plan))
+    return world
+
+
+async def _tell(plan: Plan, world: World) -> None:
+    spawn, root = world.loop.spawn, Client(world, plan.seed)
+    keepers = [spawn(_keep_members_running(Client(world, plan.seed))), spawn(_look_after(Client(world, plan.seed)))]
+    workers = [spawn(_work(world, actor)) for actor in plan.actors if actor.kind in clients.CLIENTS]
+    troubles = [spawn(_strike(world, actor)) for actor in plan.actors if actor.kind in _TROUBLES]
+    await asyncio.sleep(plan.duration_s)
+    world.is_ending = True
+    await asyncio.sleep(0.2)
+    _end_faults(world, troubles)
+    ending = spawn(_come_to_rest(root, workers))
+    while not ending.done():
+        if _has_lost_majority(world):
+            world.scheduler.reach("a majority that is lost for good")
+            return
+        await asyncio.wait([ending], timeout=1)
+    for keeper in keepers:
+        keeper.cancel()
+    if root.rng.random() < 0.15 and not world.history.differing:
+        restoration = spawn(_restore_cluster(root))
+        await world.expect("a restored store works", lambda: not restoration.done() and "it does not answer")
+
+
+async def _work(world: World, actor: Actor) -> None:
+    client = Client(world, actor.seed)
+    client.caller = Caller(needs_leader=client.rng.random() < 0.2)
+    while not world.is_calm:
+        await clients.CLIENTS[actor.kind](client)
+        await client.pause()
+
+
+async def _strike(world: World, actor: Actor) -> None:
+    client = Client(world, actor.seed)
+    await asyncio.sleep(actor.at_s)
+    if actor.moment:
+        machine = await world.next_moment(actor.moment)
+        world.scheduler.tell(f"{machine.name} {actor.moment}")
+        world.scheduler.reach(f"a fault when a member {actor.moment}")
+    else:
+        leader = world.leader()
+        machine = leader.machine if leader and client.rng.random() < 0.4 else client.rng.choice(world.members())
+    if world.machines[machine.name] is machine:
+        await _TROUBLES[actor.kind](client, machine)
+
+
+async def _keep_members_running(root: Client) -> None:
+    """Start what is down. Until the faults end, that includes removed members that do not know it."""
+    world, greeted = root.world, set()
+    while True:
+        await asyncio.sleep(0.05)
+        for machine in list(world.machines.values()):
+            if not (process := machine.process):
+                is_leftover = machine.log.term and not world.is_calm and not machine.is_damaged
+                if machine.down_until_s <= world.loop.time() and (is_leftover or world.may_be_member(machine.name)):
+                    _start(machine)
+            elif world.is_calm and not world.may_be_member(machine.name):
+                machine.kill()
+            elif process.resolve and process not in greeted:
+                greeted.add(process)
+                world.loop.spawn(clients.greet(Client(world, root.rng.getrandbits(32)), process))
+
+
+def _start(machine: Machine) -> None:
+    if machine.joins and not machine.log.term:
+        machine.peers = sorted({machine.name, *machine.world.rules.configurations[-1].members})
+    machine.world.scheduler.tell(f"{machine.name} starts")
+    machine.start()
+
+
+async def _look_after(root: Client) -> None:
+    while True:
+        await asyncio.sleep(1)
+        await administration.disarm_alarms(root)
+        for machine in root.world.members():
+            if _needs_repair(machine) and (root.world.is_calm or root.rng.random() < 0.3):
+                await administration.repair(root, machine)
+
+
+def _needs_repair(machine: Machine) -> bool:
+    if machine.has_forgotten or machine.was_removed:
         return True
-
-    async def read(self, seat: Seat | None = None) -> None:
-        """A linearizable read on any member sees all that was acknowledged before it began."""
-        world = self._world
-        seat = seat or self._rng.choice(world.live() or [None])  # type: ignore[list-item]
-        if seat is None or seat.node is None:
-            await sleep(0.05)
-            return
-        newest, machine = self._newest, seat.machine
-        try:
-            await seat.node.read_index()
-        except RaftError:
-            return
-        assert machine
-        world.check(machine.length >= newest, f"{seat.name} read {machine.length} after {newest} was acknowledged")
-        world.tally.reads += 1
-
-    async def work(self) -> None:
-        while True:
-            await sleep(self._rng.expovariate(1 / self.mean_pause_s))
-            await (self.write() if self._rng.random() < 0.7 else self.read())
-
-
-_TROUBLES = (
-    *("crash", "crash", "crash leader", "cut off", "one way", "break", "all"),
-    *("pause", "pause leader", "stall", "transfer", "transfer"),
-)
-
-
-async def harm(world: World) -> None:
-    """Crash, cut off, break links, one after the other, overlapping."""
-    rng = world.rng
-    async with asyncio.TaskGroup() as group:
-        while True:
-            await sleep(rng.expovariate(1 / world.faults.mean_between_s))
-            one, other = rng.choice(world.names), rng.choice(world.names)
-            match rng.choice(_TROUBLES):
-                case "crash":
-                    group.create_task(_crash(world, [one]))
-                case "crash leader":
-                    leaders = [seat.name for seat in world.live() if seat.node and seat.node.is_leader]
-                    group.create_task(_crash(world, leaders))
-                case "all":
-                    group.create_task(_crash(world, world.names))
-                case "cut off":
-                    sides = {(one, peer) for peer in world.names} | {(peer, one) for peer in world.names}
-                    group.create_task(_cut(world, sides))
-                case "one way":
-                    group.create_task(_cut(world, {(one, other)}))
-                case "break":
-                    world.break_link(one, other)
-                case "pause":
-                    group.create_task(_pause(world, one))
-                case "pause leader" if leader := world.leader():
-                    group.create_task(_pause(world, leader.name))
-                case "stall":
-                    world.seats[one].disk.stalled_until_s = asyncio.get_running_loop().time() + rng.uniform(0.5, 4)
-                case "transfer" if leader := world.leader():
-                    group.create_task(_transfer(world, leader))
-
-
-async def harm_leader(world: World) -> None:
-    """Beside `harm`: a leader that is deaf, mute, delayed or has a slow disk, and a member that loses only it."""
-    rng = random.Random(world.seed + 2)
-    while True:
-        await sleep(rng.expovariate(1 / (3 * world.faults.mean_between_s)))
-        if not (leader := world.leader()):
-            continue
-        outgoing = {(leader.name, peer) for peer in world.names}
-        incoming = {(peer, leader.name) for peer in world.names}
-        follower, disk = rng.choice(world.names), world.seats[leader.name].disk
-        match rng.choice(("deaf", "mute", "lose leader", "delay", "slow disk", "slow disk")):
-            case "deaf":
-                await _cut(world, incoming)
-            case "mute":
-                await _cut(world, outgoing)
-            case "lose leader":
-                await _cut(world, {(follower, leader.name), (leader.name, follower)})
-            case kind:
-                world.tally.slowdowns += 1
-                if kind == "delay":
-                    ways = rng.choice((outgoing, incoming, outgoing | incoming))
-                    world.delays_s = dict.fromkeys(ways, rng.uniform(0.05, 1.5))
-                else:
-                    disk.delay_s = rng.uniform(0.1, 3)
-                try:
-                    await sleep(rng.uniform(0.5, 5))
-                finally:
-                    world.delays_s, disk.delay_s = {}, 0.0
-
-
-async def _crash(world: World, names: list[str]) -> None:
-    for name in names:
-        await world.crash(name)
-    await sleep(world.rng.uniform(0.05, 4))
-
-
-async def _cut(world: World, ways: set[tuple[str, str]]) -> None:
-    world.tally.cuts += 1
-    world.cut |= ways
-    await sleep(world.rng.uniform(0.2, 6))
-    world.cut -= ways
-
-
-async def _pause(world: World, name: str) -> None:
-    if world.seats[name].task is None or world.seats[name].held is not None:
-        return
-    node = world.seats[name].node
-    world.pause(name)
-    await sleep(world.rng.uniform(0.2, 5))
-    if world.seats[name].node is node:
-        world.resume(name)
-
-
-async def _transfer(world: World, leader: RaftNode) -> None:
-    to = world.rng.choice(sorted(leader.configuration))
-    with contextlib.suppress(RaftError):
-        await leader.transfer_leadership(to)
-        world.tally.transfers += 1
-
-
-async def change_members(world: World) -> None:
-    """One after the other: add learners and voters, promote, remove, also the leader; never below two voters or above
-    five members."""
-    rng = world.rng
-    while True:
-        await sleep(rng.expovariate(1 / (2 * world.faults.mean_between_s)))
-        seat = rng.choice(world.live() or [None])  # type: ignore[list-item]
-        if seat is None or seat.node is None or not (leader := world.leader()):
-            continue
-        configuration = leader.configuration
-        names = sorted(configuration)
-        voters = [name for name in names if not configuration[name][1]]
-        learners = [name for name in names if configuration[name][1]]
-        try:
-            if learners and rng.random() < 0.7:
-                await seat.node.promote_learner(learners[0])
-            elif len(names) >= 5 or (len(voters) > 2 and rng.random() < 0.5):
-                name = leader.name if rng.random() < 0.3 else rng.choice(names)
-                await seat.node.remove_member(name)
-            elif len(names) < 5:
-                name = world.new_member({peer: (peer, 1) for peer in names})
-                await seat.node.add_member(name, (name, 1), learner=rng.random() < 0.7)
-                if world.seats[name].task is None:  # `restart` may have been quicker than the answer
-                    world.start(name)
-            world.tally.changes += 1
-        except RaftError:
-            continue
-
-
-async def restart(world: World) -> None:
-    """Whoever is down comes back some time."""
-    while True:
-        await sleep(world.rng.uniform(0.1, 1.0))
-        for seat in world.seats.values():
-            # Who was added without our hearing of it starts, too.
-            if seat.task is None and not seat.is_removed and world.rng.random() < 0.5:
-                world.start(seat.name)
-
-
-async def tell(world: World, duration_s: float) -> None:
-    """The story. Raises AssertionError at the first violation."""
-    clients = Clients(world, random.Random(world.seed + 1))
-    for name in world.names:
-        world.start(name)
-    tasks = [asyncio.ensure_future(clients.work()) for _ in range(8)]
-    troubles = [asyncio.ensure_future(work(world)) for work in (harm, harm_leader, restart, change_members)]
-    done, _ = await asyncio.wait([*tasks, *troubles], timeout=duration_s, return_when=asyncio.FIRST_EXCEPTION)
-    for task in done:
-        task.result()
-    for task in troubles:
-        task.cancel()
-    world.faults, world.cut = CALM, set()
-    for seat in world.seats.values():
-        world.resume(seat.name)
-        if seat.task is None and not seat.is_removed:
-            world.start(seat.name)
-    await sleep(3)
-    clients.mean_pause_s = (
-        1.0  # From here on, only timeouts run out. Requests without faults would be half of the work.
+    return bool(
+        (machine.is_damaged and machine.last_exit) or (machine.process and machine.process.raft.life.facts.damage)
     )
-    await sleep(9)
-    for task in tasks:
-        task.cancel()
-    await asyncio.wait([*tasks, *troubles])
-    world.check(world.violation is None, str(world.violation))
-    leader = world.leader()
-    try:
-        was_written = leader is not None and await clients.write(timeout_s=1, seat=world.seats[leader.name])
-    except TimeoutError:
-        was_written = False
-    world.check(was_written, "no write a while after all faults ended")
-    await sleep(1)
-    _look_over(world, clients)
-    for seat in world.live():
-        await world.crash(seat.name)
 
 
-def _look_over(world: World, clients: Clients) -> None:
-    leader = world.leader()
-    assert leader
-    seats = [world.seats[name] for name in leader.configuration]
-    lengths = {seat.name: seat.machine.length if seat.machine else None for seat in seats}
-    world.check(set(lengths.values()) == {len(world.history)}, f"not all caught up: {lengths}")
-    lost = [command for command, place in clients.acknowledged.items() if world.history[place - 1] != command]
-    world.check(not lost, f"acknowledged but lost: {lost[:5]}")
-    liars = [command for command in clients.refused if command in world.places]
-    world.check(not liars, f"refused but applied: {liars[:5]}")
-    world.tally.leaders = len(world.leaders)
+def _has_lost_majority(world: World) -> bool:
+    sound = [name for name, machine in world.machines.items() if not _needs_repair(machine)]
+    return not all(is_majority(sound, possible.voters) for possible in world.rules.possible_configurations())
 
 
-def simulate(seed: int, *, size: int = 3, duration_s: float = 60, faults: Faults | None = None) -> tuple[str, Tally]:
-    """The trace and tally of one seed. Raises AssertionError at a violation."""
+def _end_faults(world: World, troubles: list[asyncio.Task[None]]) -> None:
+    world.scheduler.tell("the faults end")
+    world.network.is_calm = True
+    for trouble in troubles:
+        trouble.cancel()
+    for machine in world.machines.values():
+        machine.trap, machine.down_until_s, machine.stalled_until_s = None, 0, 0
 
-    async def main() -> tuple[str, Tally]:
-        # With every third seed, a few entries are enough for a member to give up on its disk.
-        world = World(seed, size, faults or Faults(), {} if seed % 3 else {"max_unwritten_bytes": 3000})
-        await tell(world, duration_s)
-        return world.trace, world.tally
 
-    return run(main())
+async def _come_to_rest(root: Client, workers: list[asyncio.Task[None]]) -> None:
+    world = root.world
+
+    def waiters() -> list[str]:
+        return [*map(str, world.open_calls()), *("a client" for worker in workers if not worker.done())]
+
+    await world.expect("every member catches up", lambda: _laggards(world), within_s=25)
+    await world.expect("every waiter gets its answer", waiters, within_s=40)
+    await world.expect("a lease expires", lambda: _short_leases(world))
+    workers.append(world.loop.spawn(_ask_all_members(root)))
+    await world.expect("every member answers", waiters)
+
+
+def _laggards(world: World) -> list[str]:
+    complaints = []
+    for machine in world.members():
+        if not (process := machine.process):
+            complaints.append(f"{machine.name} is down: {machine.last_exit}")
+        elif (why := process.why_not_ready()) or process.applied_index < world.rules.commit_index:
+            complaints.append(
+                f"{machine.name} is at entry {process.applied_index} of {world.rules.commit_index}: {why}"
+            )
+    return complaints
+
+
+def _short_leases(world: World) -> dict[int, int]:
+    return {lease: ttl_s for lease, ttl_s in world.history.state.ttls_s.items() if ttl_s < clients.LONG_TTL_S}
+
+
+async def _ask_all_members(root: Client) -> None:
+    """Let the judge see the whole state of each member."""
+    world = root.world
+    for machine in world.members():
+        await root.insist("Put", at=machine.process, key=b"end")
+    state = world.history.state
+    questions = [
+        *(("Range", {**_ALL_KEYS, "revision": revision}) for revision in (0, max(1, state.kv.compact_revision))),
+        *((method, {}) for method in ("HashKV", "LeaseLeases", "Alarm", "AuthStatus")),
+        *(("LeaseTimeToLive", {"ID": lease, "keys": True}) for lease in state.ttls_s),
+        *(("UserGet", {"name": name}) for name in state.auth.users),
+        *(("RoleGet", {"role": name}) for name in state.auth.roles),
+    ]
+    for machine in world.members():
+        for method, fields in questions:
+            await root.start(method, machine.process, **fields)
+
+
+async def _restore_cluster(root: Client) -> None:
+    """Replace the cluster by one from a backup, or from the files that a power cut has left."""
+    world, old = root.world, root.world.members()
+    position = world.history.position_of_index[min((process.applied_index for process in world.processes()), default=0)]
+    is_rescue = root.rng.random() < 0.5 and not any(machine.is_damaged for machine in old)
+    if not (backup := await administration.take_backup(root)):
+        return
+    for machine in world.machines.values():
+        machine.kill(cuts_power=True)
+    world.is_restored = True
+    world.scheduler.reach("a restored cluster")
+    names = ["r0", "r1", "r2"]
+    world.machines = {name: Machine(world, name, names) for name in names}
+    folders = [world.machines[name].data_dir for name in names[: root.rng.randint(2, 3)]]
+    if is_rescue:
+        restore_member_data.create_from_stopped_members({lost.name: lost.data_dir for lost in old}, folders, ())
+    else:
+        restore_member_data.create_from_backup(backup, folders, ())
+    for machine in world.machines.values():
+        machine.start()
+    await world.expect(
+        "a restored store works", lambda: "".join(process.why_not_ready() for process in world.processes())
+    )
+    for process in world.processes():
+        response = (await root.insist("Range", at=process, **_ALL_KEYS)).response
+        keys = tuple(map(key_value_of, response.kvs))
+        is_whole = any(state.kv.keys == keys for state in world.history.states_since(position))
+        if not is_whole or response.header.revision <= world.history.state.kv.revision:
+            world.scheduler.fail("a restored store works", f"{process.name} has {keys} at {response.header.revision}")

@@ -1,83 +1,55 @@
-"""What callers hear of a change of the members when one of them hangs or messages get lost; in virtual time."""
+"""What callers hear of a change when a member hangs or messages get lost; in virtual time."""
 
 import asyncio
-from dataclasses import dataclass
 
 import pytest
 
+from minik8s.store import errors
 from minik8s.store.raft.errors import ProposalTimeout
-from minik8s.store.raft.messages import MembershipChangeReply, Message, TimeoutNow
-from minik8s.store.raft.node import RaftNode
-from tests.sim.store.virtual_loop import run
-from tests.sim.store.world import CALM, World
-from tests.waiting import until
-
-
-@dataclass
-class Losing(World):
-    """A world without other faults, in which no message of one kind arrives."""
-
-    kind: type[Message] | None = None
-
-    def carry(self, sender: str, receiver: str, connection: int, message: Message) -> None:
-        if self.kind is None or not isinstance(message, self.kind):
-            super().carry(sender, receiver, connection, message)
-
-
-async def started(world: World) -> RaftNode:
-    """The leader, once it has committed something and all members have it."""
-    for name in world.names:
-        world.start(name)
-    leader = await until(world.leader)
-    await leader.propose(b"first")
-    await until(lambda: all(seat.machine.length for seat in world.live()))
-    return leader
-
-
-async def stop(world: World) -> None:
-    for seat in world.live():
-        await world.crash(seat.name)
+from minik8s.store.raft.messages import MembershipChangeReply, TimeoutNow
+from tests.sim.store.calls import Client
+from tests.sim.store.scenes import lose_all, play, run_in, writes
 
 
 @pytest.mark.parametrize("hanging", range(4))
 def test_leader_can_be_removed_whichever_member_hangs(hanging):
-    async def main() -> None:
-        world = World(1, 5, CALM)
-        leader = await started(world)
-        world.pause([name for name in world.names if name != leader.name][hanging])
-        async with asyncio.timeout(30):
-            await leader.remove_member(leader.name)
-        assert leader.name not in leader.configuration
-        await stop(world)
+    async def scene(world, leader, followers):
+        followers[hanging].pause()
+        asked = followers[hanging - 1]
+        await run_in(asked, asked.raft.remove_member(leader.name))
+        assert leader.machine not in world.members()
 
-    run(main())
+    play(scene, members=5)
 
 
 def test_leader_removal_without_a_successor_times_out():
-    async def main() -> None:
-        world = Losing(1, 3, CALM, kind=TimeoutNow)
-        leader = await started(world)
+    async def scene(world, leader, followers):
+        lose_all(world, TimeoutNow)
         with pytest.raises(ProposalTimeout):
-            async with asyncio.timeout(30):
-                await leader.remove_member(leader.name)
-        await leader.propose(b"goes on")
-        await stop(world)
+            await run_in(leader, leader.raft.remove_member(leader.name))
+        assert await writes(leader)
 
-    run(main())
+    play(scene)
 
 
 def test_member_add_with_a_lost_response_times_out_instead_of_failing():
-    async def main() -> None:
-        world = Losing(1, 3, CALM, kind=MembershipChangeReply)
-        leader = await started(world)
-        asked = next(seat.node for seat in world.live() if seat.node and seat.node is not leader)
-        change = asyncio.ensure_future(asked.add_member("m3", ("m3", 1), learner=True))
-        async with asyncio.timeout(30):
-            await until(lambda: "m3" in asked.configuration)
-            for name in set(world.names) - {asked.name}:
-                await world.crash(name)
-            with pytest.raises(ProposalTimeout):
-                await change
-        await stop(world)
+    async def scene(world, leader, followers):
+        lose_all(world, MembershipChangeReply)
+        asked, other = followers
+        change = asyncio.ensure_future(run_in(asked, asked.raft.add_member("m3", ("m3", 1), learner=True)))
+        await world.expect("the change is logged", lambda: "m3" not in asked.raft.configuration)
+        leader.machine.kill()
+        other.machine.kill()
+        with pytest.raises(ProposalTimeout):
+            await change
 
-    run(main())
+    play(scene)
+
+
+def test_a_write_whose_leader_lost_the_majority_has_an_unknown_outcome():
+    async def scene(world, leader, followers):
+        for follower in followers:
+            follower.machine.kill()
+        assert (await Client(world).call("Put", key=b"a")).error == errors.REQUEST_TIMED_OUT.text
+
+    play(scene)

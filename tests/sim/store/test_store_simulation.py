@@ -1,30 +1,45 @@
-"""The store's Raft in a world that fails by seed; `scripts/sim store` runs more of it."""
+"""Whole members in worlds that fail by seed; `scripts/sim store` runs more of them."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
 
 import pytest
 
-from tests.sim.store.story import simulate
+from tests.sim.store.plan import Actor
+from tests.sim.store.report import describe, shrink
+from tests.sim.store.story import plan_of, simulate
 
-# Seeds that once found a fault stay here, with a word on it.
-FOUND: list[tuple[int, int]] = []
 
-
-@pytest.mark.parametrize("seed", [1, 2, 3])
-def test_short_run_of_three_members_keeps_every_invariant(seed):
-    _, tally = simulate(seed, duration_s=12)
-    assert tally.acknowledged > 100
-    assert tally.reads > 40
+@pytest.mark.parametrize("seed", range(1, 41))
+def test_run_violates_no_rule(seed):
+    world = simulate(plan := plan_of(seed))
+    assert not world.scheduler.violation, describe(plan, world)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("size", "seed"), [(3, 11), (3, 12), (5, 15), (2, 16), (1, 17), *FOUND])
-def test_long_run_keeps_every_invariant(size, seed):
-    _, tally = simulate(seed, size=size, duration_s=60)
-    assert tally.acknowledged > 100
-    assert tally.crashes > 5
+def test_seed_gives_the_same_run_in_every_process_and_after_any_other_seed():
+    code = (
+        "import sys; from tests.sim.store.story import plan_of, simulate\n"
+        "for seed in sys.argv[1]: print(simulate(plan_of(int(seed))).fingerprint)"
+    )
+    forwards, backwards = (
+        subprocess.check_output(
+            [sys.executable, "-c", code, seeds],
+            cwd=Path(__file__).parents[3],
+            env={**os.environ, "PYTHONHASHSEED": seeds},
+        ).split()
+        for seeds in ("123456789", "987654321")
+    )
+    assert forwards == backwards[::-1]
+    assert len(set(forwards)) == 9
 
 
-@pytest.mark.slow
-def test_the_same_seed_gives_the_same_trace():
-    first = simulate(5, duration_s=4)
-    assert simulate(5, duration_s=4) == first
-    assert simulate(6, duration_s=4)[0] != first[0]
+def test_violation_is_shrunk_to_the_actors_that_it_needs():
+    plan = plan_of(1, members=3, duration_s=4)
+    plan.settings.service["operations_max"] = 0  # The store then refuses valid transactions.
+    plan = plan._replace(actors=(Actor("watch", 1), Actor("write", 2), Actor("kill", 3, 0.1), Actor("pause", 4, 0.2)))
+    plan, world = shrink(plan, simulate(plan))
+    assert [actor.kind for actor in plan.actors] == ["write"]
+    assert "too many operations" in describe(plan, world)

@@ -20,9 +20,6 @@ from minik8s.store.raft.errors import (
     TooManyProposals,
 )
 from minik8s.store.raft.node import RaftNode
-from tests.sim.store import virtual_loop
-from tests.sim.store.test_changes import started, stop
-from tests.sim.store.world import CALM, World
 from tests.store.raft.members import Ledger, Members, configs
 from tests.waiting import until
 
@@ -131,20 +128,6 @@ def test_without_quorum_writes_fail_with_no_leader_and_reads_time_out(tmp_path):
                 await cluster.nodes["a"].read_index()
 
     run(scenario())
-
-
-def test_a_write_whose_leader_lost_the_majority_has_an_unknown_outcome():
-    async def scenario():
-        world = World(1, 3, CALM)
-        leader = await started(world)
-        for name in [name for name in world.names if name != leader.name]:
-            await world.crash(name)
-        assert leader.is_leader  # In virtual time, it cannot have stepped down yet.
-        with pytest.raises(ProposalTimeout):
-            await leader.propose(b"x")
-        await stop(world)
-
-    virtual_loop.run(scenario())
 
 
 def test_unacceptable_proposal_is_rejected_at_once(tmp_path):

@@ -11,8 +11,28 @@ from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.journal import Journal, RecoveredLogState
 from minik8s.store.raft.snapshotter import RaftSnapshotter
 from tests.sim.store.virtual_loop import run
-from tests.sim.store.world import CALM, Disk, Machine, World
-from tests.store.raft.members import configs
+from tests.store.raft.members import Ledger, configs
+
+
+class Disk:
+    """A storage that takes its time for a snapshot, and only counts it. It is its own draft."""
+
+    snapshots = 0
+
+    def new_snapshot_draft(self, name):
+        return self
+
+    async def write(self, data):
+        await asyncio.sleep(0.01)
+
+    async def make_current(self, header):
+        self.snapshots += 1
+
+    async def drop_entries_before(self, index):
+        pass
+
+    def close(self):
+        pass
 
 
 def test_members_take_snapshots_at_staggered_log_indexes(tmp_path):
@@ -34,18 +54,16 @@ def test_members_take_snapshots_at_staggered_log_indexes(tmp_path):
 
 def test_entries_that_are_applied_during_a_snapshot_do_not_start_another_one():
     async def main():
-        world, journal = World(1, faults=CALM), Journal()
+        disk, journal = Disk(), Journal()
         config = RaftConfig("a", Path("none"), {"a": ("h", 1)}, ("h", 1), snapshot_entries=100)
-        keeper = RaftSnapshotter(
-            config, journal, Disk(world), Machine(world), LoopClock(), snapshot_index=0, sending=lambda: None
-        )
+        keeper = RaftSnapshotter(config, journal, disk, Ledger(), LoopClock(), snapshot_index=0, sending=lambda: None)
         task = asyncio.ensure_future(keeper.run(lambda: journal.last_index))
         for index in range(1, 390):
             journal.add(b"x", index, 1)
             keeper.on_entry_applied(index, 1)
             await asyncio.sleep(0.002)
         task.cancel()
-        return world.tally.snapshots
+        return disk.snapshots
 
     assert run(main()) == 3
 
@@ -53,12 +71,10 @@ def test_entries_that_are_applied_during_a_snapshot_do_not_start_another_one():
 @pytest.mark.parametrize(("entry_bytes", "first_index"), [(1, 50), (100, 90), (2000, 100)])
 def test_entries_that_stay_before_a_snapshot_are_limited_in_number_and_size(entry_bytes, first_index):
     async def main():
-        world, journal = World(1, faults=CALM), Journal()
+        journal = Journal()
         limits = {"snapshot_entries": 100, "keep_entries": 50, "keep_bytes": 1000}
         config = RaftConfig("a", Path("none"), {"a": ("h", 1)}, ("h", 1), **limits)
-        keeper = RaftSnapshotter(
-            config, journal, Disk(world), Machine(world), LoopClock(), snapshot_index=0, sending=lambda: None
-        )
+        keeper = RaftSnapshotter(config, journal, Disk(), Ledger(), LoopClock(), snapshot_index=0, sending=lambda: None)
         task = asyncio.ensure_future(keeper.run(lambda: journal.last_index))
         for index in range(1, 101):
             journal.add(b"x" * entry_bytes, index, 1)
@@ -84,12 +100,12 @@ def test_log_files_that_neither_snapshot_needs_are_deleted_before_the_new_one_is
             return super().new_snapshot_draft(name)
 
     async def main():
-        world, journal = World(1, faults=CALM), Journal()
+        journal = Journal()
         config = RaftConfig(
             "a", Path("none"), {"a": ("h", 1)}, ("h", 1), snapshot_entries=100, keep_entries=keep_entries
         )
         keeper = RaftSnapshotter(
-            config, journal, RecordingDisk(world), Machine(world), LoopClock(), snapshot_index=100, sending=lambda: None
+            config, journal, RecordingDisk(), Ledger(), LoopClock(), snapshot_index=100, sending=lambda: None
         )
         task = asyncio.ensure_future(keeper.run(lambda: journal.last_index))
         for index in range(1, 201):
@@ -106,7 +122,7 @@ def test_log_files_that_neither_snapshot_needs_are_deleted_before_the_new_one_is
 async def snapshot_times_s(state_bytes, name="a", **options):
     """The seconds at which a member takes snapshots in ten minutes, with an entry each second."""
     members = ClusterConfiguration({each: MemberAddress("h", port) for port, each in enumerate("abc")})
-    world, journal, taken = World(1, faults=CALM), Journal(None, members), []
+    journal, taken = Journal(None, members), []
 
     class State:
         def snapshot(self):
@@ -116,7 +132,7 @@ async def snapshot_times_s(state_bytes, name="a", **options):
     keeper = RaftSnapshotter(
         RaftConfig(name, Path("none"), {name: ("h", 1)}, ("h", 1), early_snapshot_bytes=1000, **options),
         journal,
-        Disk(world),
+        Disk(),
         State(),
         LoopClock(),
         snapshot_index=0,

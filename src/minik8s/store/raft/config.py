@@ -15,6 +15,7 @@ release. Version 4 has the messages of version 3, and tells that the member read
 
 ITEM_OVERHEAD_BYTES = 16
 """The most that the encoding adds to a command in an entry, or to an entry in a message."""
+_FRAME_SLACK_BYTES = 64 << 10  # for the other fields of a message and of a batch
 
 
 class RaftConfig(DataclassCompatible, msgspec.Struct, frozen=True):
@@ -163,4 +164,4 @@ class RaftConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     def max_frame_bytes(self) -> int:
         """The largest frame that is accepted. The largest entry is an almost full batch with one more large command.
         Leaders of earlier releases may put another batch in front of it."""
-        return 2 * self.max_batch_bytes + self.max_command_bytes + (64 << 10)
+        return 2 * self.max_batch_bytes + self.max_command_bytes + _FRAME_SLACK_BYTES

@@ -1,0 +1,227 @@
+"""What administrators do, rightly and wrongly: they change the members, damage their files, and restore backups."""
+
+import asyncio
+import io
+from typing import Any
+
+from minik8s.store.backups import restore_member_data
+from minik8s.store.initial_cluster import member_id
+from minik8s.wire.etcd import rpc_pb2 as rpc
+from tests.sim.store.calls import Call, Client
+from tests.sim.store.machines import TOKEN, Machine, peer_url
+from tests.sim.store.world import World
+
+_NAMES = [f"m{number}" for number in range(6)]
+
+
+async def add_member(actor: Client, machine: Machine) -> None:
+    members = actor.world.rules.configurations[-1].members
+    if len(members) < 5 and _are_all_sound(actor.world):
+        names = [name for name in _NAMES if name not in members or actor.rng.random() < 0.1]
+        await _add(actor, actor.rng.choice(names), is_learner=actor.rng.random() < 0.5)
+
+
+async def remove_member(actor: Client, machine: Machine) -> None:
+    if _are_all_sound(actor.world):
+        await _change(actor, "MemberRemove", machine.name, ID=_id_of(machine.name))
+
+
+async def replace_member(actor: Client, machine: Machine) -> None:
+    await remove_member(actor, machine)
+    if machine.was_removed:
+        actor.world.scheduler.reach("a name that is used again")
+        await _add(actor, machine.name, is_learner=actor.rng.random() < 0.7)
+
+
+async def change_twice(actor: Client, machine: Machine) -> None:
+    changes = actor.rng.choices((add_member, remove_member, move_leader), k=2)
+    await asyncio.gather(*(change(actor, actor.rng.choice(actor.world.members())) for change in changes))
+
+
+async def change_while_away(actor: Client, machine: Machine) -> None:
+    """Let a member return to a leader that it has never heard of."""
+    world = actor.world
+    world.scheduler.tell(f"{machine.name} is killed, and is down during a change")
+    machine.kill()
+    machine.down_until_s, before = world.loop.time() + 6, world.members()
+    await add_member(actor, machine)
+    for added in world.members():
+        if added not in before:
+            await move_leader(actor, added)
+    machine.down_until_s = 0
+
+
+async def move_leader(actor: Client, machine: Machine) -> None:
+    actor.world.scheduler.tell(f"an administrator makes {machine.name} the leader")
+    at = actor.world.leader() if actor.rng.random() < 0.9 else None
+    await actor.call("MoveLeader", at=at, targetID=_id_of(machine.name))
+
+
+async def mistype(actor: Client, machine: Machine) -> None:
+    for method, fields in (
+        ("MemberAdd", {"peerURLs": [actor.rng.choice(("m9", peer_url("m9")))]}),
+        ("MemberRemove", {"ID": 7}),
+        ("MemberUpdate", {"ID": _id_of(machine.name), "peerURLs": [peer_url("m9")]}),
+        ("LeaseGrant", {"TTL": 1 << 40}),
+    ):
+        if (call := await actor.call(method, **fields)).response:
+            actor.world.scheduler.fail("an invalid request is refused", f"{call} succeeds")
+    await actor.call("MemberUpdate", ID=_id_of(machine.name), peerURLs=[peer_url(machine.name)])
+    await actor.call("Alarm", action=rpc.AlarmRequest.ACTIVATE, alarm=actor.rng.randint(0, 2), memberID=7)
+
+
+async def disarm_alarms(actor: Client) -> None:
+    for member, kind in sorted(actor.world.history.state.alarms):
+        actor.world.scheduler.reach(f"the alarm {rpc.AlarmType.Name(kind)}")
+        await actor.call("Compact", patience_s=1, revision=actor.world.history.state.kv.revision)
+        await actor.call("Alarm", patience_s=1, action=rpc.AlarmRequest.DEACTIVATE, alarm=kind, memberID=member)
+
+
+async def lose_files(actor: Client, machine: Machine) -> None:
+    if not _may_damage(machine):
+        return
+    folder = machine.data_dir
+    segments = sorted((folder / "wal").glob("*.wal"))
+    path = actor.rng.choice((folder, folder / "wal", folder / "wal", folder / "snap", segments[0], segments[-1]))
+    _damage(machine, f"{path} is deleted", forgets=path in (folder, folder / "wal", segments[-1]))
+    path.unlink()
+    path.parent.node().sync()
+
+
+async def flip_bit(actor: Client, machine: Machine) -> None:
+    if _may_damage(machine):
+        folder = machine.data_dir
+        path = actor.rng.choice([*(folder / "wal").glob("*.wal"), *(folder / "snap").glob("*.snap")])
+        _damage(machine, f"{path} is damaged", forgets=path.name.endswith(".wal"))
+        _spoil(actor, path.node(), machine.log.read_bytes.get(path.node(), len(path.node().data)))
+
+
+async def spoil_snapshot(actor: Client, machine: Machine) -> None:
+    """Damage the leader's snapshot when a follower needs it."""
+    world = actor.world
+    world.scheduler.tell(f"{machine.name} is killed, and falls behind")
+    machine.kill()
+    machine.down_until_s = float("inf")
+    while not world.is_ending:
+        await asyncio.sleep(0.1)
+    if (leader := world.leader()) and _may_damage(leader.machine):
+        for path in (leader.machine.data_dir / "snap").glob("*.snap"):
+            world.scheduler.tell(f"{path} of {leader.name} is damaged")
+            world.scheduler.reach("a damaged snapshot of a leader")
+            leader.machine.is_damaged = True
+            _spoil(actor, path.node(), len(path.node().data))
+
+
+async def damage_state(actor: Client, machine: Machine) -> None:
+    world = actor.world
+    if _may_damage(machine) and not world.history.differing:
+        world.scheduler.tell(f"a bug changes the state of {machine.name}")
+        world.scheduler.reach("a state that differs")
+        world.history.differing.add(machine.name)
+        machine.process.call_soon(machine.process.member.damage_state)
+
+
+async def restore_one_member(actor: Client, machine: Machine) -> None:
+    backup = await take_backup(actor)
+    if backup and _may_damage(machine):
+        _damage(machine, "it alone is restored from a backup", forgets=True)
+        machine.peers, machine.joins = [member.name for member in actor.world.members()], False
+        machine.data_dir.unlink()
+        restore_member_data.create_from_backup(backup, [machine.data_dir], ())
+        machine.disk.root.sync()
+
+
+async def take_backup(actor: Client) -> io.BytesIO | None:
+    pieces = []
+
+    async def on_response(response: Any) -> None:
+        pieces.append(response.blob)
+        await actor.pause(0.1)
+
+    call = await actor.call("Snapshot", on_response=on_response)
+    return None if call.error else io.BytesIO(b"".join(pieces))
+
+
+async def repair(actor: Client, machine: Machine) -> None:
+    """Do what `minik8s store member repair` does."""
+    await _change(actor, "MemberRemove", machine.name, ID=_id_of(machine.name))
+    if machine.was_removed:
+        actor.world.scheduler.reach("a repair")
+        await _add(actor, machine.name, is_learner=True)
+
+
+async def _add(actor: Client, name: str, *, is_learner: bool) -> None:
+    world = actor.world
+    old = world.machines.get(name)
+    if not old or (old.was_removed and not world.may_be_member(name)):
+        if old:
+            old.kill()
+        world.machines[name] = Machine(world, name, [], joins=True)
+    await _change(actor, "MemberAdd", name, peerURLs=[peer_url(f"{name}@{name}")], isLearner=is_learner)
+    for _ in range(actor.rng.choice((0, 5, 5)) if is_learner else 0):
+        await actor.pause()
+        if not _are_all_sound(world) or (await _change(actor, "MemberPromote", name, ID=_id_of(name))).response:
+            return
+
+
+async def _change(actor: Client, method: str, name: str, **fields: Any) -> Call:
+    world = actor.world
+    first = len(world.rules.configurations) - 1
+    call = await actor.start(method, **fields)
+    world.scheduler.tell(f"an administrator calls {method} for {name} at {call.process.name}")
+    await call.done.wait()
+    lists = [change.voters if method == "MemberPromote" else change.members for change in world.rules.configurations]
+    if call.response and not any((name in names) == (method != "MemberRemove") for names in lists[first:]):
+        world.scheduler.fail("an acknowledged write is committed", f"{call} succeeds, but that change is not committed")
+    return call
+
+
+def _id_of(name: str) -> int:
+    return member_id([peer_url(name)], TOKEN)
+
+
+def _are_all_sound(world: World) -> bool:
+    return not world.history.differing and not any(machine.is_damaged for machine in world.members())
+
+
+def _may_damage(machine: Machine) -> bool:
+    """Whether the store promises to survive that: a sound majority is left, and all know that this member has data."""
+    world = machine.world
+    configuration, *pending = world.rules.possible_configurations()
+    is_changing = pending or any(call.method.startswith("Member") for call in world.open_calls())
+    if is_changing or len(configuration.voters) < 3 or machine not in world.members() or not _are_all_sound(world):
+        return False
+    known_from = max(configuration.index, world.history.published_at_index.get(machine.name, 1 << 60))
+    is_known = all(
+        other.log.commit_index >= known_from
+        for other in world.machines.values()
+        if other.log.term or other in world.members()
+    )
+    return is_known and machine.process is not None and machine.log.last_index > machine.process.started_at_index
+
+
+def _damage(machine: Machine, what: str, *, forgets: bool) -> None:
+    machine.world.scheduler.tell(f"{machine.name} is killed, and {what}")
+    machine.world.scheduler.reach("a member with damaged files")
+    machine.kill()
+    machine.is_damaged, machine.has_forgotten = True, forgets
+    for path in (machine.data_dir / "wal").iterdir():
+        path.node().sync()
+        path.parent.node().sync()
+
+
+def _spoil(actor: Client, file: Any, size_bytes: int) -> None:
+    at = actor.rng.randrange(size_bytes)
+    file.data[at] ^= 1 << actor.rng.randrange(8)
+    if actor.rng.random() < 0.3:
+        del file.data[at:]
+    file.sync()
+
+
+ADMINISTRATION = {
+    action.__name__: action
+    for action in (
+        *(add_member, remove_member, replace_member, change_twice, change_while_away, move_leader, mistype),
+        *(lose_files, flip_bit, spoil_snapshot, damage_state, restore_one_member),
+    )
+}

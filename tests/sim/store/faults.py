@@ -1,0 +1,173 @@
+"""The faults of machines, disks and links. Each gets the machine that it aims at, and undoes itself when cancelled."""
+
+import asyncio
+import errno
+from collections.abc import Callable, Iterable
+
+from tests.sim.store.calls import Client
+from tests.sim.store.files import os_error
+from tests.sim.store.machines import Machine
+
+
+async def kill(actor: Client, machine: Machine) -> None:
+    _crash(actor, machine, cuts_power=False)
+
+
+async def cut_power(actor: Client, machine: Machine) -> None:
+    _crash(actor, machine, cuts_power=True)
+
+
+async def crash_all(actor: Client, machine: Machine) -> None:
+    for other in actor.world.machines.values():
+        _crash(actor, other, cuts_power=actor.rng.random() < 0.7)
+
+
+async def crash_in_system_call(actor: Client, machine: Machine) -> None:
+    """Crash within the work on a file, and perhaps again during the recovery."""
+    for _ in range(actor.rng.choice((1, 1, 3))):
+        _set_trap(actor, machine, lambda: _crash(actor, machine, cuts_power=actor.rng.random() < 0.6))
+        while machine.trap:
+            await asyncio.sleep(0.05)
+
+
+async def fail_system_call(actor: Client, machine: Machine) -> None:
+    def fail() -> None:
+        machine.process.had_disk_error = True
+        actor.world.scheduler.tell(f"the disk of {machine.name} reports an error")
+        raise os_error(actor.rng.choice((errno.EIO, errno.ENOSPC)))
+
+    _set_trap(actor, machine, fail)
+
+
+async def stop(actor: Client, machine: Machine) -> None:
+    if machine.process and not machine.process.main.cancelling():
+        machine.down_until_s = actor.world.loop.time() + _lasting(actor, f"{machine.name} is stopped")
+        machine.process.main.cancel()
+
+
+async def pause(actor: Client, machine: Machine) -> None:
+    if (process := machine.process) and process.held is None:
+        process.pause()
+        try:
+            await asyncio.sleep(_lasting(actor, f"{machine.name} is paused"))
+        finally:
+            if machine.process is process:
+                process.resume()
+
+
+async def stall_disk(actor: Client, machine: Machine) -> None:
+    machine.stalled_until_s = actor.world.loop.time() + _lasting(actor, f"the disk of {machine.name} hangs")
+
+
+async def isolate(actor: Client, machine: Machine) -> None:
+    await _partition(actor, [machine.name])
+
+
+async def split(actor: Client, machine: Machine) -> None:
+    await _partition(actor, sorted({machine.name, actor.rng.choice(list(actor.world.machines))}))
+
+
+async def depose_leaders(actor: Client, machine: Machine) -> None:
+    """Cut off one leader after another, each with entries that few others have (figure 8 of Raft's paper)."""
+    world, rng = actor.world, actor.rng
+    async with asyncio.TaskGroup() as group:
+        machine = leader.machine if (leader := world.leader()) else machine
+        for _ in range(rng.randint(2, 4)):
+            for number in range(rng.randint(1, 5)):
+                await actor.start("Put", machine.process, key=b"d", value=b"%d" % number)
+            group.create_task(_partition(actor, [machine.name]))
+            machine = await world.next_moment("becomes leader")
+            if rng.random() < 0.4:
+                await stall_disk(actor, machine)
+            await asyncio.sleep(rng.choice((0, 0.005, 0.03, 0.2)))
+
+
+async def cut_links(actor: Client, machine: Machine) -> None:
+    directions = _some_directions(actor, machine)
+    await _cut(actor, directions, f"nothing gets through {_describe(directions)}")
+
+
+async def delay_links(actor: Client, machine: Machine) -> None:
+    directions, delays_s = _some_directions(actor, machine), actor.world.network.delays_s
+    delays_s.update(dict.fromkeys(directions, delay_s := actor.rng.uniform(0.05, 1)))
+    try:
+        await asyncio.sleep(_lasting(actor, f"{_describe(directions)} takes {delay_s:.2f} s"))
+    finally:
+        for direction in directions:
+            delays_s.pop(direction, None)
+
+
+async def reset_connections(actor: Client, machine: Machine) -> None:
+    await asyncio.sleep(actor.rng.random() * 3 * actor.world.settings.latency_s)
+    actor.world.scheduler.tell(f"connections of {machine.name} are reset")
+    for socket in machine.process.sockets if machine.process else ():
+        for end in actor.rng.sample((socket, socket.peer), actor.rng.randint(1, 2)):
+            end.vanish()
+
+
+def _crash(actor: Client, machine: Machine, *, cuts_power: bool) -> None:
+    what = f"{machine.name} {'loses power' if cuts_power else 'is killed'}"
+    machine.down_until_s = actor.world.loop.time() + _lasting(actor, f"{what}, and is down")
+    machine.kill(cuts_power=cuts_power)
+
+
+def _set_trap(actor: Client, machine: Machine, spring: Callable[[], None]) -> None:
+    """Call `spring` at a system call of some kind, or at one of the next few."""
+    awaited = [actor.rng.choice(("sync", "sync", "create", "rename", "unlink", "truncate"))]
+    awaited += [""] * actor.rng.choice((0, 0, 1, 1, 2, 3, 4, 5))
+
+    def trap(call: str) -> None:
+        if awaited[0] in ("", call):
+            del awaited[0]
+        if not awaited:
+            machine.trap = None
+            actor.world.scheduler.reach(f"a fault at the system call {call}")
+            actor.world.scheduler.tell(f"{machine.name} is about to {call} a file")
+            spring()
+
+    machine.trap = trap
+
+
+def _lasting(actor: Client, what: str) -> float:
+    duration_s = actor.rng.random() * actor.rng.choice((0.1, 1.5, 3, 5))
+    actor.world.scheduler.tell(f"{what} for {duration_s:.2f} s")
+    return duration_s
+
+
+async def _partition(actor: Client, side: list[str]) -> None:
+    world = actor.world
+    outgoing = [(one, other) for one in side for other in world.machines if other not in side]
+    if actor.rng.random() < 0.4:  # The others notice at once.
+        for process in world.processes():
+            for socket in process.sockets:
+                if (socket.peer.loop.name, process.name) in outgoing:
+                    socket.vanish()
+    await _cut(actor, [*outgoing, *(pair[::-1] for pair in outgoing)], f"{' with '.join(side)} is cut off")
+
+
+async def _cut(actor: Client, directions: list[tuple[str, str]], what: str) -> None:
+    actor.world.network.cuts.update(directions)
+    try:
+        await asyncio.sleep(_lasting(actor, what))
+    finally:
+        actor.world.network.cuts.subtract(directions)
+
+
+def _some_directions(actor: Client, machine: Machine) -> list[tuple[str, str]]:
+    outgoing = [(machine.name, other) for other in actor.world.machines if other != machine.name]
+    outgoing = actor.rng.sample(outgoing, len(outgoing))[: actor.rng.choice((1, None))]
+    incoming = [(other, one) for one, other in outgoing]
+    return actor.rng.choice((outgoing, incoming, outgoing + incoming))
+
+
+def _describe(directions: Iterable[tuple[str, str]]) -> str:
+    return ", ".join(f"{one}→{other}" for one, other in directions)
+
+
+FAULTS = {
+    fault.__name__: fault
+    for fault in (
+        *(kill, cut_power, crash_all, crash_in_system_call, fail_system_call, stop, pause, stall_disk),
+        *(isolate, split, depose_leaders, cut_links, delay_links, reset_connections),
+    )
+}

@@ -1,0 +1,145 @@
+"""Judges each response when it is sent, against the states that the committed log has had during its call."""
+
+from typing import TYPE_CHECKING, Any
+
+from minik8s.store import errors
+from minik8s.store.verify import history as h
+from tests.sim.store import store_model
+from tests.sim.store.committed_history import CHECKED_BEFORE_THE_LOG, CommittedHistory
+from tests.sim.store.messages import KEY_METHODS, operation_of
+from tests.sim.store.plan import Settings
+from tests.sim.store.processes import Scheduler
+from tests.sim.store.store_model import Outcome, State
+
+if TYPE_CHECKING:
+    from tests.sim.store.calls import Call
+    from tests.sim.store.machines import MemberProcess
+
+_WRITES = ("Compact", "LeaseGrant", "LeaseRevoke", "LeaseKeepAlive", *store_model.AUTH_CHANGES)
+_LOCAL_READS = ("Hash", "HashKV", "Defragment")
+# Their clients judge these calls, but for the permission.
+_UNMODELLED = ("Lock", "Campaign", "MemberAdd", "MemberRemove", "MemberPromote", "MemberUpdate", "MoveLeader")
+_UNJUDGED = ("Unlock", "Proclaim", "Resign", "Status")
+
+
+class Judge:
+    """Compares members and their responses with the model."""
+
+    def __init__(self, scheduler: Scheduler, history: CommittedHistory, settings: Settings) -> None:
+        self._scheduler, self._history, self._settings = scheduler, history, settings
+        self._hashes: dict[tuple[int, int], int] = {}
+
+    def check_applied(self, process: "MemberProcess", index: int) -> None:
+        if not process.applied_index <= index < len(self._history.position_of_index):
+            self._scheduler.fail(
+                "state machine safety", f"{process.name} applies {index} after {process.applied_index}"
+            )
+            return
+        revision, expected = process.member.service.mvcc.revision, self._history.at_index(index).kv.revision
+        if revision != expected:
+            what = f"after entry {index}, {process.name} has revision {revision}, and the model {expected}"
+            self._scheduler.fail("state machine safety", what)
+
+    def check_call(self, call: "Call") -> None:
+        if call.is_refused and call.outcome:
+            self._fail("a refused write does not happen", call, "its outcome")
+        if call.is_unavailable or (call.method in _UNJUDGED and not call.expected_error):
+            return
+        if self._history.differing and call.method in ("LeaseLeases", "Alarm"):
+            return  # They show the difference.
+        if call.expected_error:
+            if call.error != call.expected_error:
+                self._fail("an invalid request is refused", call, call.expected_error)
+        elif call.method in _UNMODELLED:
+            self._check_permission(call, call.position)
+        elif (kind := _kind_of(call)) == "write":
+            self._check_write(call)
+        elif kind == "current read":
+            self._check_read(call, call.position)
+        elif not call.process.machine.has_forgotten:
+            self._check_read(call, call.local_position)
+            self._check_permission(call, call.known_position)
+
+    def _check_write(self, call: "Call") -> None:
+        history = self._history
+        is_too_large = call.size_bytes >= self._settings.flags.get("request_bytes_max", 1 << 20)
+        if is_too_large and call.error == errors.REQUEST_TOO_LARGE.text:
+            self._scheduler.reach("a request that is too large")
+        elif call.outcome:
+            if is_too_large or not _agrees(call, call.outcome):
+                self._fail("a write has the model's result", call, call.outcome.errors or call.outcome.answer)
+        elif call.error:
+            is_overtaken = call.error == errors.USER_EMPTY.text and self._saw_auth_disabled(call)
+            if not is_overtaken:
+                self._check_read(call, call.local_position)
+        # The member makes its own request for a lease, without the number of the call.
+        elif call.method != "LeaseGrant" or not any(_agrees(call, done) for done in history.outcomes[call.position :]):
+            self._fail("an acknowledged write is committed", call, "no response yet")
+        elif (call.request.ID or call.response.ID, max(call.request.TTL, 2)) != (call.response.ID, call.response.TTL):
+            self._fail("a write has the model's result", call, "the requested lease")
+        if call.method in CHECKED_BEFORE_THE_LOG:
+            self._check_permission(call, call.position)
+        self._check_token(call, call.local_position)
+
+    def _check_read(self, call: "Call", position: int) -> None:
+        history = self._history
+        for state in history.states_since(position):
+            outcome = store_model.execute(
+                state, call.caller.user, call.method, call.request, history.revisions.select_range
+            )
+            if _agrees(call, outcome):
+                break
+        else:
+            self._fail("a response shows a state during its call", call, outcome.errors or outcome.answer)
+        self._check_token(call, position)
+        if call.method == "HashKV" and (response := call.response):
+            known = self._hashes.setdefault((response.hash_revision, response.compact_revision), response.hash)
+            if known != response.hash:
+                self._fail("members have equal hashes", call, known)
+
+    def _check_permission(self, call: "Call", position: int) -> None:
+        request = operation_of(call.request) if call.method in KEY_METHODS else call.request
+        if not call.error and not self.was_permitted(call.caller.user, call.method, request, position):
+            self._fail("permissions", call, "a denial")
+
+    def was_permitted(self, user: str, method: str, request: Any, position: int) -> bool:
+        states = self._history.states_since(position)
+        return any(not store_model.denials(state, user, method, request) for state in states)
+
+    def _check_token(self, call: "Call", position: int) -> None:
+        caller = call.caller
+        if not caller.token or call.error or call.method == "Authenticate" or self._saw_auth_disabled(call):
+            return
+        self._scheduler.reach("a call with a token")
+        if caller.logins.isdisjoint(login_of(state, caller.user) for state in self._history.states_since(position)):
+            self._fail("permissions", call, errors.INVALID_AUTH_TOKEN.text)
+
+    def _saw_auth_disabled(self, call: "Call") -> bool:
+        return not all(state.auth.is_enabled for state in self._history.states_since(call.local_position))
+
+    def _fail(self, rule: str, call: "Call", expected: object) -> None:
+        got = call.error or store_model.comparable(call.method, call.response)
+        self._scheduler.fail(rule, f"{call}\n  gets     {str(got)[:600]}\n  expected {str(expected)[:600]}")
+
+
+def login_of(state: State, user: str) -> int | None:
+    return state.auth.users[user].login if user in state.auth.users else None
+
+
+def _agrees(call: "Call", outcome: Outcome) -> bool:
+    if call.error or outcome.errors:
+        return call.error in outcome.errors
+    return store_model.comparable(call.method, call.response) == outcome.answer
+
+
+def _kind_of(call: "Call") -> str:
+    method, request = call.method, call.request
+    if method in KEY_METHODS:
+        parts = [part for part in store_model.leaves(operation_of(request)) if not isinstance(part, h.Compare)]
+        if not all(isinstance(part, h.Range) for part in parts):
+            return "write"
+        return "local read" if all(part.serializable for part in parts) else "current read"
+    if method in _WRITES or (method == "Alarm" and request.action != request.GET):
+        return "write"
+    is_local = method in _LOCAL_READS or (method == "MemberList" and not request.linearizable)
+    return "local read" if is_local else "current read"

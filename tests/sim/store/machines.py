@@ -1,0 +1,217 @@
+"""The machine of a member, which keeps its disk through crashes, and the process that runs `store.member.Member`."""
+
+import asyncio
+import random
+import zlib
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Any
+
+from msgspec.msgpack import decode
+
+from minik8s.kit.process.run import StartError
+from minik8s.store.initial_cluster import InitialCluster
+from minik8s.store.member import Config, Member
+from minik8s.store.raft.errors import MemberDataLost, MemberRemoved
+from tests.sim.store import raft_rules
+from tests.sim.store.durable_log import DurableLog
+from tests.sim.store.files import Directory, Disk, DiskPath, File
+from tests.sim.store.network import NetworkedLoop
+from tests.sim.store.seams import Halted, Thread
+
+if TYPE_CHECKING:
+    from tests.sim.store.calls import Call
+    from tests.sim.store.world import World
+
+TOKEN = "simulated"
+_MOMENTS = {
+    raft_rules.APPEND_REPLY: "acknowledges entries",
+    raft_rules.REQUEST_VOTE: "asks for votes",
+    raft_rules.VOTE: "votes",
+    raft_rules.PROPOSAL: "forwards a write",
+    raft_rules.READ_REQUEST: "asks for a read index",
+    raft_rules.TIMEOUT_NOW: "hands over",
+    raft_rules.SNAPSHOT_CHUNK: "sends a snapshot",
+}
+
+
+def peer_url(name: str) -> str:
+    return f"http://{name}:2380"
+
+
+class Machine:
+    """A member from its first start with an empty disk. A member that is added again gets a new machine."""
+
+    def __init__(self, world: "World", name: str, peers: list[str], *, joins: bool = False) -> None:
+        self.world, self.name, self.peers, self.joins = world, name, peers, joins
+        self.created_at_index = world.rules.commit_index if joins else 0
+        self.disk = Disk()
+        self.disk.before_call, self.disk.on_sync = self._before_call, self._on_sync
+        self.disk.write_bytes_max = world.settings.write_bytes_max
+        self.data_dir = DiskPath(self.disk) / "data"
+        self.log = DurableLog(self.disk)
+        self.process: MemberProcess | None = None
+        self.down_until_s = self.stalled_until_s = self.disk_delay_s = 0.0
+        self.trap: Callable[[str], None] | None = None
+        """Is called before each system call of a thread."""
+        self.is_damaged = False
+        """Whether it has a reason to refuse to work."""
+        self.has_forgotten = False
+        """Whether it has lost votes or entries."""
+        self.known_index = self.created_at_index
+        """No older state than this may permit a call."""
+        self.last_exit = ""
+        self._rng = random.Random(f"{world.seed} {name} {self.created_at_index}")
+
+    @property
+    def was_removed(self) -> bool:
+        later = [change for change in self.world.rules.configurations if change.index >= self.created_at_index]
+        presence = [self.name in change.members for change in later]
+        return True in presence and False in presence[presence.index(True) :]
+
+    def start(self) -> None:
+        self.world.network.powerless.discard(self.name)
+        self.process = MemberProcess(self, random.Random(self._rng.random()))
+
+    def kill(self, *, cuts_power: bool = False) -> None:
+        process, self.process, self.trap = self.process, None, None
+        if process:
+            process.die(is_silent=cuts_power)
+        if cuts_power:
+            self.world.network.powerless.add(self.name)
+            if self.disk.root.lose_power(self._rng):
+                self.world.scheduler.reach("a power cut that loses unsynced data")
+            self._on_sync(self.disk.root)
+        if process:
+            # A member applies entries before its own disk has them.
+            kept = [index for index, term in self.log.terms.items() if self.world.rules.is_committed(index, term)]
+            self.known_index = max(self.known_index, min(process.applied_index, max(kept, default=0)))
+
+    def _before_call(self, call: str) -> None:
+        if self.trap and self.process and self.process.is_in_thread:
+            self.trap(call)
+            if not self.process:
+                raise Halted
+
+    def _on_sync(self, synced: File | Directory) -> None:
+        if not self.has_forgotten and self.world.checks_rules:
+            self.world.rules.on_sync(self, synced)
+
+
+class MemberProcess(NetworkedLoop):
+    """One run of a member. It is also the member's clock."""
+
+    def __init__(self, machine: Machine, rng: random.Random) -> None:
+        self.machine, self.world = machine, machine.world
+        super().__init__(self.world.scheduler, self.world.network, machine.name, rng)
+        self.resolve: Any = None
+        """Finds a gRPC method, while the member accepts clients."""
+        self.calls: dict[Call, None] = {}
+        self.is_in_thread = self.had_disk_error = False
+        self.applied_index = 0
+        self.started_at_index = machine.log.last_index
+        self._booted_s = rng.uniform(-1000, 0)
+        self._claims: tuple[Any, ...] = (0, False, 0, 0, 0)
+        self._voters: frozenset[str] = frozenset()
+        cluster = InitialCluster(TOKEN, {name: (peer_url(name),) for name in machine.peers})
+        urls = [f"http://{self.name}:2379"]
+        flags = {"joins": machine.joins, **self.world.settings.flags}
+        config = Config(self.name, machine.data_dir, cluster, urls, urls, peer_url(self.name), **flags)
+        self.member = Member(config, clock=self, rng=random.Random(rng.random()))
+        self.raft = self.member.service.consensus
+        self.main = self.create_task(self.member.run())
+        self.main.add_done_callback(self._on_exit)
+
+    def now_s(self) -> float:
+        return 1_700_000_000 + self.scheduler.now_s
+
+    def monotonic_s(self) -> float:
+        return self.scheduler.now_s - self._booted_s
+
+    def run_in_executor(self, thread: Thread | None, function: Any, *arguments: Any) -> asyncio.Future[Any]:
+        return (thread or Thread()).call(function, *arguments)
+
+    def disk_delay_s(self) -> float:
+        settings, machine = self.world.settings, self.machine
+        is_slow = self.rng.random() < settings.slow_syncs and not self.network.is_calm
+        delay_s = self.rng.random() * (0.5 if is_slow else settings.sync_s) + machine.disk_delay_s
+        return max(delay_s, machine.stalled_until_s - self.time())
+
+    def voters(self) -> frozenset[str]:
+        return frozenset(name for name, (_, is_learner) in self.raft.configuration.items() if not is_learner)
+
+    def why_not_ready(self) -> str:
+        return "; ".join(filter(None, (check() for check in self.member.checks().values())))
+
+    def die(self, *, is_silent: bool) -> None:
+        self.pause()
+        self.resolve = None
+        self.network.listeners.pop(self.name, None)
+        for socket in self.sockets:
+            (socket.vanish if is_silent else socket.close)()
+        for call in list(self.calls):
+            call.lose_connection()
+
+    def on_sent(self, receiver: "MemberProcess", data: bytes) -> None:
+        world = self.world
+        world.fingerprint = zlib.crc32(data, world.fingerprint)
+        while data and world.checks_rules:
+            end = 4 + int.from_bytes(data[:4], "little")
+            message, data = decode(data[4:end]), data[end:]
+            world.rules.on_message(self, receiver, message)
+            if message[0] in _MOMENTS:
+                world.on_moment(_MOMENTS[message[0]], self.machine)
+            if message[0] == raft_rules.SNAPSHOT_CHUNK:
+                world.on_moment("receives a snapshot", receiver.machine)
+
+    def after_step(self) -> None:
+        raft, world, before = self.raft, self.world, self._claims
+        claims = self._claims = (raft.term, raft.is_leader, raft.commit_index, raft.applied_index, raft.last_index)
+        if claims == before or self.machine.has_forgotten or not world.checks_rules:
+            return
+        term, is_leader, commit_index, applied_index, _ = claims
+        if is_leader:
+            world.rules.on_leading(self, term)
+            old, self._voters = self._voters, self.voters()
+            if claims[:2] != before[:2]:
+                world.on_moment("becomes leader", self.machine)
+            elif old != self._voters:
+                world.rules.on_voters_changed(self, old, self._voters)
+                world.on_moment("changes the voters", self.machine)
+            else:
+                world.on_moment("commits" if commit_index > before[2] else "appends an entry", self.machine)
+        world.rules.on_commit_index(self, term, commit_index)
+        if applied_index != self.applied_index and world.checks_rules:
+            world.judge.check_applied(self, applied_index)
+            if world.history.at_index(applied_index).auth is not world.history.at_index(self.applied_index).auth:
+                world.on_moment("changes permissions", self.machine)
+            self.applied_index = applied_index
+
+    def _on_exit(self, main: asyncio.Task[None]) -> None:
+        if self.scheduler.is_over:
+            return
+        for error in () if main.cancelled() else _leaves(main.exception()):
+            self.machine.last_exit = f"{type(error).__name__}: {error}"
+            self.scheduler.tell(f"{self.name} exits with {type(error).__name__}")
+            self.scheduler.reach(f"an exit with {type(error).__name__}")
+            self.machine.down_until_s = self.time() + 1
+            if not isinstance(error, StartError | OSError):
+                self.scheduler.fail_with(error)
+            elif not self._may_exit_with(error):
+                self.scheduler.fail("a sound member runs", f"{self.name} exits with {self.machine.last_exit}")
+        self.machine.kill()
+
+    def _may_exit_with(self, error: BaseException) -> bool:
+        machine = self.machine
+        if isinstance(error, MemberRemoved):
+            return machine.was_removed
+        # Peers that are behind take a new member for the earlier one of its name.
+        is_mistaken = isinstance(error, MemberDataLost) and machine.joins and not machine.log.term
+        return machine.is_damaged or self.had_disk_error or is_mistaken
+
+
+def _leaves(error: Any) -> Iterator[BaseException]:
+    if isinstance(error, BaseExceptionGroup):
+        for part in error.exceptions:
+            yield from _leaves(part)
+    else:
+        yield error

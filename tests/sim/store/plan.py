@@ -1,0 +1,137 @@
+"""The plan of a run: its settings, clients and faults. It is plain data, so that a violation can be shrunk."""
+
+import random
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+from minik8s.store.services.autocompaction import Retention
+
+MOMENTS = (
+    *("asks for votes", "votes", "becomes leader", "becomes leader", "hands over", "changes the voters"),
+    *("appends an entry", "acknowledges entries", "commits", "forwards a write", "asks for a read index"),
+    *("sends a snapshot", "receives a snapshot", "changes permissions"),
+)
+# Each world takes one of the values for each limit. None keeps the store's own.
+_FLAGS = {
+    "heartbeat_s": (0.1, 0.2, 0.2),
+    "request_bytes_max": (2000,),
+    "operations_max": (12,),
+    "quota_bytes": (None, None, None, None, -1, 6000),
+    "snapshot_entries": (8, 20, 20, 50, None),
+    "retention": (None, None, None, Retention("periodic", 1), Retention("revision", 5)),
+    "progress_interval_s": (0.4, None),
+    "token_ttl_s": (1, None),
+    "corrupt_check_interval_s": (0, 2, None),
+}
+_RAFT = {
+    "max_batch_bytes": (1, 300, 2500, 2500, None),
+    "max_pending_commands": (4, None, None, None),
+    "batches_in_flight": (1, 4, None, None),
+    "linger_above": (2, None),
+    "segment_bytes": (400, 3000, 3000, None),
+    "snapshot_retry_s": (1,),
+    "keep_entries": (0, 2, 10),
+    "keep_bytes": (300, None),
+    "install_chunk_bytes": (400, 2000),
+    "install_chunks_ahead": (2, None),
+    "dial_reverse_s": (0.3, None),
+    "busy_entries_per_s": (2, None),
+    "busy_round_s": (0.03, None),
+    "early_snapshot_s": (0.5,),
+    "early_snapshot_bytes": (500, None),
+    "max_unwritten_bytes": (3000, None, None),
+}
+_SERVICE = {"pending_max": (3, None, None, None)}
+_CONSTANTS = {
+    "member._LOG_ENTRY_SLACK_BYTES": (100,),
+    "raft.config._FRAME_SLACK_BYTES": (200,),
+    "raft.snapshots._SYNC_BYTES": (1000, None),
+    "raft.snapshots._READ_BYTES": (300, None),
+    "raft.wal._ZEROS": (bytes(2048),),
+    "raft.wal._SMALL_FRAME_BYTES": (256, 2048),
+    "services.autocompaction._REVISION_INTERVAL_S": (1,),
+    "services.concurrency._SESSION_TTL_S": (2,),
+    "services.watch_stream._REPLIES_MAX": (2, None),
+    "services.watch_stream._REVISIONS_PER_RESPONSE": (1, 3, None),
+    "services.watch_stream._REVISIONS_PER_TURN": (2, None),
+    "services.watch_stream._RESPONSE_BYTES": (200, None),
+    "services.watch_stream._TAKE_BYTES": (100, None),
+    "state.digest._ITEMS_PER_STEP": (10, None),
+    "state.lease.CHECKPOINT_INTERVAL_S": (1,),
+    "state.lease._SHORT_TTL_MAX_S": (2, None),
+    "state.mvcc._SWEPT_AT_ONCE": (2, None),
+    "state.mvcc._COUNTS_MAX": (2, None),
+    "state.snapshot._RECORDS_PER_CHUNK": (5, 20, None),
+}
+
+
+@dataclass(frozen=True)
+class Settings:
+    """The machines and the limits of a world. By default, nothing is slow, and the limits are the store's own."""
+
+    members: int = 3
+    latency_s: float = 0.002
+    slow_packets: float = 0.0  # a share, as are the next two
+    slow_syncs: float = 0.0
+    large_values: float = 0.0
+    sync_s: float = 0.003
+    socket_bytes: int = 1 << 20
+    write_bytes_max: int = 1 << 30
+    pause_s: float = 0.2  # between two calls of a client
+    flags: Mapping[str, Any] = field(default_factory=dict)
+    raft: Mapping[str, Any] = field(default_factory=dict)
+    service: Mapping[str, Any] = field(default_factory=dict)
+    constants: Mapping[str, Any] = field(default_factory=dict)
+
+
+class Actor(NamedTuple):
+    """A client or a fault. It has its own random numbers, so that it does the same when others are left out."""
+
+    kind: str
+    seed: int
+    at_s: float = 0.0
+    moment: str = ""  # A fault waits for the next member that does this.
+
+
+class Plan(NamedTuple):
+    """All that decides a run."""
+
+    seed: int
+    settings: Settings
+    duration_s: float
+    actors: tuple[Actor, ...]
+
+
+def draw_plan(
+    seed: int, clients: Sequence[str], faults: Sequence[str], members: int | None, duration_s: float | None
+) -> Plan:
+    """Draw a world. It has only some kinds of clients and faults, as each kind hides the effects of others."""
+    rng = random.Random(seed)
+    settings = Settings(
+        members=members or rng.choice((1, 2, 3, 3, 3, 3, 3, 4, 5)),
+        latency_s=rng.choice((0.0005, 0.002, 0.015)),
+        slow_packets=rng.choice((0, 0, 0.01, 0.04)),
+        slow_syncs=rng.choice((0, 0, 0.02, 0.1)),
+        large_values=rng.choice((0, 0, 0.05, 0.6)),
+        sync_s=rng.choice((0.0005, 0.003, 0.02)),
+        socket_bytes=rng.choice((2000, 1 << 20)),
+        write_bytes_max=rng.choice((1024, 1 << 30, 1 << 30)),
+        pause_s=rng.choice((0.1, 0.2, 0.5)),
+        flags=_draw_limits(rng, _FLAGS),
+        raft=_draw_limits(rng, _RAFT),
+        service=_draw_limits(rng, _SERVICE),
+        constants=_draw_limits(rng, _CONSTANTS),
+    )
+    duration_s = duration_s or rng.choice((4, 8, 12))
+    kinds = [clients[0], *rng.choices(rng.sample(clients, 4), k=rng.randint(2, 6))]
+    actors = [Actor(kind, rng.getrandbits(32)) for kind in kinds]
+    mix, moments = rng.sample(faults, rng.randint(2, 7)), ["", "", *rng.sample(MOMENTS, 3)]
+    for at_s in sorted(rng.uniform(0, duration_s) for _ in range(int(duration_s * rng.choice((0.5, 1, 2))))):
+        actors.append(Actor(rng.choice(mix), rng.getrandbits(32), at_s, rng.choice(moments)))
+    return Plan(seed, settings, duration_s, tuple(actors))
+
+
+def _draw_limits(rng: random.Random, table: Mapping[str, Sequence[Any]]) -> dict[str, Any]:
+    drawn = {name: rng.choice(values) for name, values in table.items()}
+    return {name: value for name, value in drawn.items() if value is not None}
