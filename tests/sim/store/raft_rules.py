@@ -47,7 +47,8 @@ class RaftRules:
         self._ballots: dict[tuple[int, durable_log.DurableLog], str] = {}
         self._candidates: dict[tuple[int, str], tuple[int, int]] = {}  # the position of the log
         self._commits: dict[int, int] = {}  # the highest index that the leader of each term has committed
-        self._reads: dict[tuple[str, MemberProcess, int], tuple[MemberProcess, int]] = {}
+        self._askers: dict[tuple[str, MemberProcess, int], MemberProcess] = {}  # of unanswered requests for an index
+        self._reads: dict[tuple[MemberProcess, int], int] = {}  # the commit index when each was first sent
 
     @property
     def commit_index(self) -> int:
@@ -158,12 +159,12 @@ class RaftRules:
             if self._ballots.get((message[1], log)) != candidate:
                 self._fail(_DURABILITY, f"the vote of {name} for {candidate} in term {message[1]} is not on disk")
         elif kind == READ_REQUEST:
-            asker, _ = self._reads.setdefault((name, receiver, message[1]), (sender, self.commit_index))
-            if asker is not sender:
+            self._reads.setdefault((sender, message[1]), self.commit_index)
+            if self._askers.setdefault((name, receiver, message[1]), sender) is not sender:
                 self._fail("a reply fits one request", f"two processes of {name} await read index {message[1]}")
         elif kind == READ_REPLY:
-            _, committed = self._reads.pop((receiver.name, sender, message[1]), (None, 0))
-            if message[2] < committed:
+            self._askers.pop((receiver.name, sender, message[1]), None)
+            if message[2] < (committed := self._reads.get((receiver, message[1]), 0)):
                 self._fail("no stale read", f"{name} gives the read index {message[2]} after {committed} was committed")
 
     def _matches_leader(self, log: durable_log.DurableLog, index: int, term: int) -> bool:

@@ -68,8 +68,9 @@ def test_leader_stays_while_the_other_members_are_as_slow_as_it(trouble, seed):
 
 @pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("delay_s", [0.25, 0.5])
-def test_leader_whose_messages_are_delayed_is_replaced(delay_s, seed):
+def test_idle_leader_whose_messages_are_delayed_is_replaced(delay_s, seed):
     async def scene(world, leader, followers):
+        await asyncio.sleep(0.05)  # A late acknowledgement of the last write would pass for that of a heartbeat.
         world.network.delays_s = dict.fromkeys(links([leader], followers) + links(followers, [leader]), delay_s)
         await asyncio.sleep(1.7)
         successor, term = world.leader(), world.leader().raft.term
