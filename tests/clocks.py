@@ -1,5 +1,7 @@
 """The clock of tests: it goes on when they say so."""
 
+import asyncio
+
 
 class HandClock:
     """Both times are `at_s`, which a test moves."""
@@ -12,3 +14,16 @@ class HandClock:
 
     def monotonic_s(self) -> float:
         return self.at_s
+
+
+class BootedClock:
+    """The time of an event loop, on a machine whose monotonic clock had run for `uptime_s` before."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop, uptime_s: float) -> None:
+        self._time, self._uptime_s = loop.time, uptime_s
+
+    def now_s(self) -> float:
+        return 1_700_000_000 + self._time()
+
+    def monotonic_s(self) -> float:
+        return self._uptime_s + self._time()

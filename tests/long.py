@@ -18,6 +18,7 @@ LONG = (
     "tests/cluster/faults/test_split_processes.py",
     "tests/conformance/clients/test_kopf.py",
     "tests/sim/control/test_control_simulation.py",
+    "tests/mutants/test_quick.py",
     "tests/sim/store/test_store_simulation.py",
     # Every command of kubectl and etcdctl, every kind of workload, and forks of clusters.
     "tests/conformance/kubectl/test_commands.py",

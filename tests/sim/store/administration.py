@@ -2,6 +2,7 @@
 
 import asyncio
 import io
+import math
 from typing import Any
 
 from minik8s.store.backups import restore_member_data
@@ -10,6 +11,7 @@ from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.sim.store.calls import Call, Client
 from tests.sim.store.machines import TOKEN, Machine, peer_url
 from tests.sim.store.world import World
+from tests.waiting import until
 
 _NAMES = [f"m{number}" for number in range(6)]
 
@@ -101,9 +103,8 @@ async def spoil_snapshot(actor: Client, machine: Machine) -> None:
     world = actor.world
     world.scheduler.tell(f"{machine.name} is killed, and falls behind")
     machine.kill()
-    machine.down_until_s = float("inf")
-    while not world.is_ending:
-        await asyncio.sleep(0.1)
+    machine.down_until_s = math.inf
+    await until(lambda: world.is_ending, within_s=math.inf)
     if (leader := world.leader()) and _may_damage(leader.machine):
         for path in (leader.machine.data_dir / "snap").glob("*.snap"):
             world.scheduler.tell(f"{path} of {leader.name} is damaged")

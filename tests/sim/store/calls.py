@@ -3,6 +3,7 @@
 import asyncio
 import datetime
 import functools
+import math
 import random
 import zlib
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -19,6 +20,7 @@ from tests.sim.store.auth_model import ROOT
 from tests.sim.store.machines import MemberProcess
 from tests.sim.store.messages import METHODS
 from tests.sim.store.world import World
+from tests.waiting import until
 
 _LOST = "the connection is lost"
 _UNKNOWN_OUTCOME = (_LOST, errors.REQUEST_TIMED_OUT.text)
@@ -128,9 +130,10 @@ class Client:
         await asyncio.sleep(self.rng.expovariate(1 / (factor * self.world.settings.pause_s)))
 
     async def connect(self) -> MemberProcess:
-        while not (listening := [process for process in self.world.processes() if process.resolve]):
-            await asyncio.sleep(0.05)
-        return self.rng.choice(listening)
+        def listening() -> list[MemberProcess]:
+            return [process for process in self.world.processes() if process.resolve]
+
+        return self.rng.choice(listening() or await until(listening, within_s=math.inf))
 
     async def start(self, method: str, at: MemberProcess | None = None, on_response: Any = None, **fields: Any) -> Call:
         process = at if at and at.resolve else await self.connect()
@@ -145,7 +148,7 @@ class Client:
     async def insist(self, method: str, **fields: Any) -> Call:
         """Repeat a call until a member decides it."""
         while (call := await self.call(method, patience_s=1, **fields)).is_unavailable or not call.done.is_set():
-            await asyncio.sleep(0.2)
+            await self.pause()
         return call
 
 

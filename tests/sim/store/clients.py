@@ -117,7 +117,7 @@ async def _open_session(client: Client, ttl_s: int) -> int:
 
 async def _close_session(client: Client, lease: int) -> None:
     while (await client.insist("LeaseRevoke", ID=lease)).error == errors.CORRUPT.text:
-        await asyncio.sleep(0.5)
+        await client.pause()
 
 
 async def _hold(client: Client) -> None:

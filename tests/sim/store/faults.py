@@ -2,11 +2,13 @@
 
 import asyncio
 import errno
+import math
 from collections.abc import Callable, Iterable
 
 from tests.sim.store.calls import Client
 from tests.sim.store.files import os_error
 from tests.sim.store.machines import Machine
+from tests.waiting import until
 
 
 async def kill(actor: Client, machine: Machine) -> None:
@@ -26,8 +28,7 @@ async def crash_in_system_call(actor: Client, machine: Machine) -> None:
     """Crash within the work on a file, and perhaps again during the recovery."""
     for _ in range(actor.rng.choice((1, 1, 3))):
         _set_trap(actor, machine, lambda: _crash(actor, machine, cuts_power=actor.rng.random() < 0.6))
-        while machine.trap:
-            await asyncio.sleep(0.05)
+        await until(lambda: not machine.trap, within_s=math.inf)
 
 
 async def fail_system_call(actor: Client, machine: Machine) -> None:

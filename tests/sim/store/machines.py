@@ -12,6 +12,7 @@ from minik8s.kit.process.run import StartError
 from minik8s.store.initial_cluster import InitialCluster
 from minik8s.store.member import Config, Member
 from minik8s.store.raft.errors import MemberDataLost, MemberRemoved
+from tests.clocks import BootedClock
 from tests.sim.store import raft_rules
 from tests.sim.store.durable_log import DurableLog
 from tests.sim.store.files import Directory, Disk, DiskPath, File
@@ -98,7 +99,7 @@ class Machine:
 
 
 class MemberProcess(NetworkedLoop):
-    """One run of a member. It is also the member's clock."""
+    """One run of a member."""
 
     def __init__(self, machine: Machine, rng: random.Random) -> None:
         self.machine, self.world = machine, machine.world
@@ -109,23 +110,16 @@ class MemberProcess(NetworkedLoop):
         self.is_in_thread = self.had_disk_error = False
         self.applied_index = 0
         self.started_at_index = machine.log.last_index
-        self._booted_s = rng.uniform(-1000, 0)
         self._claims: tuple[Any, ...] = (0, False, 0, 0, 0)
         self._voters: frozenset[str] = frozenset()
         cluster = InitialCluster(TOKEN, {name: (peer_url(name),) for name in machine.peers})
         urls = [f"http://{self.name}:2379"]
         flags = {"joins": machine.joins, **self.world.settings.flags}
         config = Config(self.name, machine.data_dir, cluster, urls, urls, peer_url(self.name), **flags)
-        self.member = Member(config, clock=self, rng=random.Random(rng.random()))
+        self.member = Member(config, clock=BootedClock(self, rng.uniform(0, 1000)), rng=random.Random(rng.random()))
         self.raft = self.member.service.consensus
         self.main = self.create_task(self.member.run())
         self.main.add_done_callback(self._on_exit)
-
-    def now_s(self) -> float:
-        return 1_700_000_000 + self.scheduler.now_s
-
-    def monotonic_s(self) -> float:
-        return self.scheduler.now_s - self._booted_s
 
     def run_in_executor(self, thread: Thread | None, function: Any, *arguments: Any) -> asyncio.Future[Any]:
         return (thread or Thread()).call(function, *arguments)
