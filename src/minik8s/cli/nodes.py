@@ -435,8 +435,10 @@ def _resource_slice_specs(devices: str, file: Path | None) -> list[dict[str, Any
         return specs
     import yaml
 
+    from minik8s.kit.data.settings_yaml import parse_document
+
     try:
-        more = yaml.safe_load(file.read_text())
+        more = parse_document(file.read_bytes())
     except (OSError, ValueError, yaml.YAMLError) as error:
         raise click.UsageError(f"--device-slices {file}: {error}") from error
     if not isinstance(more, list) or not all(isinstance(spec, dict) and spec.get("driver") for spec in more):

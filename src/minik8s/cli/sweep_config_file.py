@@ -11,6 +11,7 @@ import click
 import yaml
 from click.core import ParameterSource
 
+from minik8s.kit.data.settings_yaml import parse_document
 from minik8s.kit.data.text_encoding import as_utf8
 from minik8s.kubectl.connection.yaml_text import load_yaml
 
@@ -61,7 +62,7 @@ class SweepConfigFile:
         try:
             text = as_utf8(self.path.read_bytes())
             load_yaml(text)  # It words errors as for manifests, but would read a program's argument `y` as true.
-            document = yaml.safe_load(text) or {}
+            document = parse_document(text) or {}
         except (OSError, ValueError, RecursionError, yaml.YAMLError) as error:
             raise self._file_error(str(error)) from error
         if not isinstance(document, dict):

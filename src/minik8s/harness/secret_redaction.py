@@ -11,6 +11,7 @@ import yaml
 
 from minik8s.harness.finding_ids import redactions_to_wildcards
 from minik8s.install.manifest_lookup import Document
+from minik8s.kit.data.settings_yaml import parse_documents
 from minik8s.timeline.secret_collection import new_redactor
 
 
@@ -120,5 +121,5 @@ def secrets_in(manifests: Iterable[Path]) -> SharedSecretRedactor:
             if file == path or file.suffix in (".yaml", ".yml", ".json"):
                 with suppress(OSError, ValueError, TypeError, AttributeError, yaml.YAMLError):  # kubectl reports these.
                     text = file.read_text()
-                    secrets.add(filter(None, yaml.safe_load_all(text) if "Secret" in text else ()))
+                    secrets.add(filter(None, parse_documents(text.encode()) if "Secret" in text else ()))
     return secrets

@@ -6,6 +6,7 @@ recursion a nested body can drive into a crash. Aliases are expanded into copies
 values than it has bytes, so that a few lines cannot fill the memory.
 """
 
+import base64
 import re
 from collections.abc import Callable, Sequence
 from typing import Any
@@ -24,6 +25,12 @@ _NULLS = frozenset(("", "~", "null", "Null", "NULL"))
 _INTEGER = re.compile(r"[-+]?(0b[01_]+|0o?[0-7_]+|0x[0-9a-fA-F_]+|[0-9][0-9_]*)")
 _FLOAT = re.compile(r"[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?")
 _BINARY_TAG = "tag:yaml.org,2002:binary"
+_TYPES_OF_TAGS: dict[str, tuple[type, ...]] = {
+    "tag:yaml.org,2002:int": (int,),
+    "tag:yaml.org,2002:float": (float, int),
+    "tag:yaml.org,2002:bool": (bool,),
+    "tag:yaml.org,2002:null": (type(None),),
+}
 
 
 def decode_yaml(body: bytes, *, is_first: bool = False) -> Any:
@@ -148,10 +155,27 @@ def _merge_key_entries(value: Any) -> dict[str, Any]:
 def _parse_scalar(event: yaml.ScalarEvent) -> Any:
     text: str = event.value
     if event.tag == _BINARY_TAG:
-        return re.sub(r"\s", "", text)
+        return _decode_binary(text)
+    if event.tag in _TYPES_OF_TAGS:
+        value = _parse_plain_scalar(text)
+        if type(value) not in _TYPES_OF_TAGS[event.tag]:
+            tag = event.tag.rpartition(":")[2]
+            raise ValueError(f"yaml: cannot decode a value as a !!{tag}")
+        return value
     is_plain = event.implicit[0]
-    if not is_plain:
-        return text
+    return _parse_plain_scalar(text) if is_plain else text
+
+
+def _decode_binary(text: str) -> str:
+    """As in Go, the bytes become a string, in which JSON replaces each byte that is not UTF-8."""
+    try:
+        data = base64.b64decode(re.sub(r"[\r\n]", "", text), validate=True)
+    except ValueError:
+        raise ValueError("yaml: !!binary value contains invalid base64 data") from None
+    return re.sub(r"[\udc80-\udcff]", "\ufffd", data.decode(errors="surrogateescape"))
+
+
+def _parse_plain_scalar(text: str) -> Any:
     if text in _BOOLEANS:
         return _BOOLEANS[text]
     if text in _NULLS:

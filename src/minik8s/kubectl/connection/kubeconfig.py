@@ -15,7 +15,7 @@ from typing import Any
 import yaml
 
 from minik8s.kit.crypto.tls import Identity, reencode_key, write_private_file
-from minik8s.kit.data.text_encoding import as_utf8
+from minik8s.kit.data.settings_yaml import parse_documents
 from minik8s.kit.time.clock import SystemClock
 
 _LOCK_WAIT_S = 5.0
@@ -147,7 +147,7 @@ def read_file(path: Path, *, is_for_editing: bool = False) -> Document:
     As with kubectl, only the first YAML document counts. A file with content after it cannot be edited without a loss.
     """
     try:
-        documents = _parse_documents(path.read_bytes())
+        documents = parse_documents(path.read_bytes())
         document = next(documents, None) or {}
         if is_for_editing and any(documents):
             raise KubeconfigError(f"{path} has several YAML documents, and is left as it is: give --kubeconfig FILE")
@@ -177,12 +177,3 @@ def _lock_file(path: Path) -> Iterator[None]:
         yield
     finally:
         lock.unlink(missing_ok=True)
-
-
-def _parse_documents(text: bytes) -> Iterator[Any]:
-    loader = yaml.CSafeLoader(as_utf8(text))
-    try:
-        while loader.check_data():
-            yield loader.get_data()
-    finally:
-        loader.dispose()

@@ -14,6 +14,7 @@ from typing import Any
 import msgspec
 import yaml
 
+from minik8s.kit.data.settings_yaml import parse_document
 from minik8s.kit.process.log import get_logger
 from minik8s.node.runtime.errors import CriCallError
 from minik8s.wire.cri import api_pb2 as cri
@@ -75,7 +76,7 @@ def read_specs(directories: Iterable[Path] = DIRECTORIES) -> Specs:
             if path.suffix not in (".json", ".yaml"):
                 continue
             try:
-                spec = (json.loads if path.suffix == ".json" else yaml.safe_load)(path.read_text())
+                spec = (json.loads if path.suffix == ".json" else parse_document)(path.read_bytes())
                 common = spec.get("containerEdits") or {}
                 own: Specs = {
                     f"{spec['kind']}={device['name']}": [common, device.get("containerEdits") or {}]
