@@ -103,6 +103,8 @@ class SourceConnection:
     def _new_client(self) -> RestClient:
         client = RestClient(self._access, self._limits.request_timeout_s)
         client.headers["User-Agent"] = USER_AGENT
+        if not self._access.cluster.get("disable-compression"):
+            client.headers["Accept-Encoding"] = "gzip"
         return client
 
 

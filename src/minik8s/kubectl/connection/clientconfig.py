@@ -70,6 +70,9 @@ def load_merged_config(explicit: str = "") -> Document:
 
 def _with_absolute_paths(body: Document, directory: Path) -> Document:
     """Returns `body` with absolute paths in place of those relative to the kubeconfig's directory."""
+    plugin = body.get("exec")
+    if isinstance(plugin, dict) and "/" in (command := str(plugin.get("command"))):  # A bare name is found in $PATH.
+        body = body | {"exec": plugin | {"command": str(directory.absolute() / command)}}
     return {key: str(directory.absolute() / value) if key in _PATHS and value else value for key, value in body.items()}
 
 
@@ -90,6 +93,7 @@ class ApiServerAccess:
     user: Document
     namespace: str
     is_configured: bool
+    cluster_name: str = ""  # in the kubeconfig
 
 
 def resolve_server_access(flags: FlagValues, account: Path = ACCOUNT) -> ApiServerAccess:
@@ -100,7 +104,8 @@ def resolve_server_access(flags: FlagValues, account: Path = ACCOUNT) -> ApiServ
     if context is None and flags.context:
         raise ErrorWithoutPrefix(f"Error in configuration: context was not found for specified context: {name}")
     context = context or {}
-    cluster = _entry_or_empty(document, "clusters", flags.cluster or context.get("cluster") or "", bool(flags.cluster))
+    cluster_name = flags.cluster or context.get("cluster") or ""
+    cluster = _entry_or_empty(document, "clusters", cluster_name, bool(flags.cluster))
     user = _entry_or_empty(document, "users", flags.user or context.get("user") or "", bool(flags.user))
     is_in_pod = "KUBERNETES_SERVICE_HOST" in os.environ and (account / "token").exists()
     if is_in_pod and not (cluster.get("server") or flags.server):
@@ -133,9 +138,8 @@ def resolve_server_access(flags: FlagValues, account: Path = ACCOUNT) -> ApiServ
     server = str(flags.server or cluster.get("server") or "http://localhost:8080")
     if "://" not in server:
         server = f"http://{server}"
-    return ApiServerAccess(
-        server, cluster, user, flags.namespace or context.get("namespace") or "default", is_configured
-    )
+    namespace = flags.namespace or context.get("namespace") or "default"
+    return ApiServerAccess(server, cluster, user, namespace, is_configured, "" if flags.server else str(cluster_name))
 
 
 def _entry_or_empty(document: Document, section: str, name: str, is_asked: bool) -> Document:

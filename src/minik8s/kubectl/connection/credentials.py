@@ -6,27 +6,51 @@ import os
 import ssl
 import subprocess
 import sys
+from datetime import datetime
 from typing import Any
+from urllib.parse import quote
 
 from minik8s.kit.crypto.pem import use_in_memory_certificate
+from minik8s.kit.time.clock import MachineClock
 from minik8s.kubectl.connection.clientconfig import ApiServerAccess
-from minik8s.kubectl.connection.errors import CommandError
+from minik8s.kubectl.connection.errors import CommandError, go_quote
 
 Document = dict[str, Any]
 _EXEC_TIMEOUT_S = 120.0  # long enough for a user to log in
+_EXPIRY = "expires-at-s"  # a key that `resolve_user` adds
 
 
 def resolve_user(access: ApiServerAccess) -> Document:
-    """Returns the kubeconfig's user, with the credentials of its exec plugin. Raises CommandError."""
-    return access.user | (_run_credential_plugin(access.user["exec"], access) if access.user.get("exec") else {})
+    """Returns the kubeconfig's user, with the credentials of its plugin or provider. Raises CommandError.
+
+    As in client-go, a plugin is not run if the user has other credentials.
+    """
+    user = access.user
+    if any(map(user.get, ("token", "tokenFile", "username"))):
+        return user
+    if user.get("auth-provider"):
+        return user | {"token": _provider_token(user["auth-provider"])}
+    has_certificate = all(user.get(key) or user.get(f"{key}-data") for key in ("client-certificate", "client-key"))
+    return user | _run_credential_plugin(user["exec"], access) if user.get("exec") and not has_certificate else user
+
+
+def have_expired(user: Document) -> bool:
+    """Whether the credentials that `resolve_user` got from a plugin have expired."""
+    return _EXPIRY in user and user[_EXPIRY] <= MachineClock().now_s()
 
 
 def auth_headers(user: Document) -> dict[str, str]:
     """Returns the HTTP headers that authenticate the user. Raises CommandError."""
     headers: dict[str, str] = {}
     token = user.get("token")
-    if user.get("tokenFile") and not token:
-        token = _read_file(user["tokenFile"]).decode().strip()
+    if user.get("tokenFile"):
+        try:
+            token = _read_file(user["tokenFile"]).decode(errors="replace").strip() or token
+        except CommandError:
+            if not token:
+                raise
+    if token and not str(token).isprintable():
+        raise CommandError('invalid header field value for "Authorization": the token has a control character')
     if token:
         headers["Authorization"] = f"Bearer {token}"
     elif user.get("username"):
@@ -38,6 +62,8 @@ def auth_headers(user: Document) -> dict[str, str]:
         headers["Impersonate-Uid"] = user["as-uid"]
     if user.get("as-groups"):
         headers["Impersonate-Group"] = user["as-groups"]
+    for key, values in (user.get("as-user-extra") or {}).items():
+        headers[f"Impersonate-Extra-{quote(key, safe='')}"] = values
     return headers
 
 
@@ -51,7 +77,9 @@ def build_tls_context(cluster: Document, user: Document) -> ssl.SSLContext:
         if cluster.get("insecure-skip-tls-verify"):
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         elif authority:
-            context.load_verify_locations(cadata=authority.decode())
+            context.load_verify_locations(
+                cadata=authority.decode("ascii", errors="ignore")
+            )  # Comments can be UTF-8.
         else:
             context.load_default_certs()
         certificate, key = _read_pem(user, "client-certificate"), _read_pem(user, "client-key")
@@ -79,6 +107,37 @@ def _read_file(path: str) -> bytes:
         raise CommandError(f"unable to read {path}: {error.strerror}") from error
 
 
+def _provider_token(provider: Any) -> str:
+    """Returns the ID token of the provider oidc, the only one that kubectl still has. Raises CommandError.
+
+    The token is not renewed: that can use up the refresh token, and so would have to change the kubeconfig.
+    """
+    name = provider.get("name") if isinstance(provider, dict) else provider
+    if name != "oidc":
+        raise CommandError(f"no Auth Provider found for name {go_quote(str(name))}: use an exec plugin instead")
+    import jwt  # Imported late: it would slow every start.
+
+    try:
+        token: str = provider["config"]["id-token"]
+        jwt.decode(token, options={"verify_signature": False, "verify_exp": True})  # The server verifies it.
+    except (LookupError, TypeError, jwt.InvalidTokenError) as error:
+        raise CommandError(
+            "the auth-provider oidc has no current id-token, and minik8s does not renew it: "
+            "log in again, or send one request with the stock kubectl"
+        ) from error
+    return token
+
+
+def _is_interactive(plugin: Document) -> bool:
+    """Whether a plugin gets the standard input. Raises CommandError if it needs a terminal, and there is none."""
+    mode, is_terminal = plugin.get("interactiveMode"), sys.stdin is not None and sys.stdin.isatty()
+    if mode == "Always" and not is_terminal:
+        raise CommandError(
+            "getting credentials: exec plugin cannot support interactive mode: standard input is not a terminal"
+        )
+    return is_terminal and mode != "Never"
+
+
 def _exec_cluster_info(access: ApiServerAccess) -> Document:
     """Returns the cluster in the format for exec plugins: Cluster of client.authentication.k8s.io."""
     cluster, authority = access.cluster, _read_pem(access.cluster, "certificate-authority")
@@ -98,7 +157,7 @@ def _exec_cluster_info(access: ApiServerAccess) -> Document:
 def _run_credential_plugin(plugin: Document, access: ApiServerAccess) -> Document:
     """Runs a client-go credential plugin, and returns its credentials. Raises CommandError."""
     version = plugin.get("apiVersion", "client.authentication.k8s.io/v1")
-    spec: Document = {"interactive": sys.stdin.isatty()}
+    spec: Document = {"interactive": _is_interactive(plugin)}
     if plugin.get("provideClusterInfo"):
         spec["cluster"] = _exec_cluster_info(access)
     info = {"apiVersion": version, "kind": "ExecCredential", "spec": spec}
@@ -106,18 +165,20 @@ def _run_credential_plugin(plugin: Document, access: ApiServerAccess) -> Documen
         environment = os.environ | {each["name"]: each["value"] for each in plugin.get("env") or []}
         environment["KUBERNETES_EXEC_INFO"] = json.dumps(info)
         line = [plugin["command"], *(plugin.get("args") or [])]
-        done = subprocess.run(line, stdout=subprocess.PIPE, env=environment, timeout=_EXEC_TIMEOUT_S)
+        stdin = None if spec["interactive"] else subprocess.DEVNULL
+        done = subprocess.run(line, stdin=stdin, stdout=subprocess.PIPE, env=environment, timeout=_EXEC_TIMEOUT_S)
         if done.returncode:
             raise CommandError(
                 f"getting credentials: exec: executable {line[0]} failed with exit code {done.returncode}"
             )
         status = json.loads(done.stdout).get("status") or {}
+        expiry = status.get("expirationTimestamp")
+        credentials = {"token": status.get("token"), _EXPIRY: expiry and datetime.fromisoformat(expiry).timestamp()}
     except FileNotFoundError as error:
         hint = f"\n{plugin['installHint']}" if plugin.get("installHint") else ""
         raise CommandError(f"getting credentials: exec: executable {line[0]} not found{hint}") from error
     except (OSError, ValueError, LookupError, TypeError, AttributeError, subprocess.TimeoutExpired) as error:
         raise CommandError(f"getting credentials: exec: {error!r}") from error
-    credentials = {"token": status.get("token")}
     for key, name in (("client-certificate", "clientCertificateData"), ("client-key", "clientKeyData")):
         if status.get(name):
             credentials[f"{key}-data"] = base64.b64encode(status[name].encode()).decode()

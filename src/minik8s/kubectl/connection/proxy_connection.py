@@ -32,18 +32,24 @@ class ServerRoute:
     port: int
     proxy: SplitResult | None = None
 
-    def connect(self, timeout_s: float) -> socket.socket:
-        """Opens a connection to the server, through the proxy if there is one. Raises Unreachable and OSError."""
+    def connect(self, timeout_s: float, proxy_tls: ssl.SSLContext | None = None) -> socket.socket:
+        """Opens a connection to the server, through the proxy if there is one. Raises Unreachable and OSError.
+
+        `proxy_tls` is for a proxy with the scheme https. By default, the machine's authorities are trusted.
+        """
         if self.proxy is None:
-            return socket.create_connection((self.host, self.port), timeout_s)
+            return _open_tcp_connection((self.host, self.port), timeout_s)
         at = self.proxy.hostname or "", self.proxy.port or proxies.PORTS[self.proxy.scheme]
-        connection = socket.create_connection(at, timeout_s)
+        connection = _open_tcp_connection(at, timeout_s)
         try:
             if self.proxy.scheme.startswith("socks5"):
                 self._open_socks_tunnel(connection)
                 return connection
             if self.proxy.scheme == "https":
-                connection = _system_trust_context().wrap_socket(connection, server_hostname=at[0])
+                from minik8s.kubectl.connection.tls_tunnel import as_plain_socket
+
+                context = proxy_tls or _system_trust_context()
+                connection = as_plain_socket(context.wrap_socket(connection, server_hostname=at[0]))
             self._open_http_tunnel(connection)
         except BaseException:
             connection.close()
@@ -91,6 +97,13 @@ class ServerRoute:
     def _proxy_credentials(self) -> tuple[str, str] | None:
         assert self.proxy is not None
         return (unquote(self.proxy.username), unquote(self.proxy.password or "")) if self.proxy.username else None
+
+
+def _open_tcp_connection(address: tuple[str, int], timeout_s: float) -> socket.socket:
+    connection = socket.create_connection(address, timeout_s)
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    return connection
 
 
 def _basic_auth_header(proxy: SplitResult) -> str:

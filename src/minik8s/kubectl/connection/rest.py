@@ -1,15 +1,18 @@
 """The requests of kubectl to the API server of a kubeconfig. Errors have kubectl's messages."""
 
 import contextlib
+import gzip
 import http.client
 import json
 import socket
 import ssl
 import sys
+import threading
 import time
+import zlib
 from collections.abc import Iterator, Mapping
 from typing import Any
-from urllib.parse import SplitResult, quote, urlencode, urlsplit
+from urllib.parse import SplitResult, quote, urlencode, urljoin, urlsplit
 
 from minik8s.kit.net import retry_after
 from minik8s.kit.net.blocking_client import BlockingClient
@@ -24,6 +27,9 @@ TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"
 _CONNECT_TIMEOUT_S = 30.0
 _CHUNK_BYTES = 64 * 1024
 _HEADERS_MAX = 100_000
+_ERROR_BYTES_MAX = 8 * 1024 * 1024  # A Status can quote a whole object.
+_REDIRECTS_MAX = 10
+_REDIRECTS_TO_GET, _REDIRECTS_WITH_BODY = (301, 302, 303), (307, 308)
 
 
 class RestClient:
@@ -50,11 +56,12 @@ class RestClient:
         http.client._MAXHEADERS = _HEADERS_MAX  # type: ignore[attr-defined]
         # As in client-go, credentials are never sent without TLS.
         self.is_secure = self.url.scheme == "https"
-        user = credentials.resolve_user(access) if self.is_secure else {}
-        self.tls: ssl.SSLContext | None = (
-            credentials.build_tls_context(access.cluster, user) if self.is_secure else None
-        )
-        self.headers: dict[str, Any] = {"User-Agent": "minik8s-kubectl"} | credentials.auth_headers(user)
+        self.tls: ssl.SSLContext | None = None
+        self.headers: dict[str, Any] = {"User-Agent": "minik8s-kubectl"}
+        self._user: Document = {}
+        self._renewal = threading.Lock()  # The threads of `kubectl proxy` share a client.
+        if self.is_secure:
+            self._load_credentials()
 
     def get(self, path: str, *, accept: str = JSON, **query: Any) -> Document:
         """Sends a GET request, and returns the document."""
@@ -88,9 +95,9 @@ class RestClient:
         """Sends a request, and returns the body of the response. Raises CommandError and ServerStatusError."""
         headers = {"Accept": accept} | ({"Content-Type": content_type} if data is not None else {})
         with self._request_with_retries(method, path, data, headers, query) as response, self._translate_errors():
-            body = response.read()
+            body = response.read() if response.status < 300 else self._read_error(response)
         _print_warnings(response)
-        if response.status >= 400:
+        if response.status >= 300:
             raise failure_from_response(response.status, body)
         return body
 
@@ -98,20 +105,16 @@ class RestClient:
     def stream(self, path: str, *, accept: str = JSON, **query: Any) -> Iterator[http.client.HTTPResponse]:
         """Opens a response that is read in pieces. Raises CommandError and ServerStatusError."""
         with self._request_with_retries("GET", path, None, {"Accept": accept}, query) as response:
-            if response.status >= 400:
-                raise failure_from_response(response.status, b"".join(self.read_chunks(response, by_line=False)))
+            if response.status >= 300:
+                raise failure_from_response(response.status, self._read_error(response))
             yield response
 
     @contextlib.contextmanager
     def request_allowing_error_status(
         self, method: str, path: str, body: bytes | None, headers: dict[str, str], **query: Any
     ) -> Iterator[http.client.HTTPResponse]:
-        """Sends a request, and returns any response, including errors. Raises CommandError."""
-        target = self.request_target(path, query)
-        with contextlib.ExitStack() as stack:
-            with self._translate_errors():  # Errors of the caller's block are not translated.
-                request = self._client.request(method, target, body, self.headers | headers, self._timeout_s)
-                response = stack.enter_context(request)
+        """Sends a request, and returns any response, including errors and redirects. Raises CommandError."""
+        with self._send(method, self.request_target(path, query), body, headers) as response:
             yield response
 
     def watch(self, path: str, *, accept: str = JSON, **query: Any) -> Iterator[Document]:
@@ -124,10 +127,12 @@ class RestClient:
                 yield event
 
     def read_chunks(self, response: http.client.HTTPResponse, *, by_line: bool) -> Iterator[bytes]:
-        """Yields the content of a response as it arrives. Raises CommandError."""
+        """Yields the content of a response as it arrives, unpacked if it is compressed. Raises CommandError."""
+        is_compressed = response.headers["Content-Encoding"] == "gzip"
+        content = gzip.GzipFile(fileobj=response, mode="rb") if is_compressed else response
         while True:
             with self._translate_errors():
-                piece = response.readline() if by_line else response.read1(_CHUNK_BYTES)
+                piece = content.readline() if by_line else content.read1(_CHUNK_BYTES)
             if not piece:
                 return
             yield piece
@@ -146,12 +151,12 @@ class RestClient:
     def _request_with_retries(
         self, method: str, path: str, data: bytes | None, headers: dict[str, str], query: dict[str, Any]
     ) -> Iterator[http.client.HTTPResponse]:
-        """As `request_allowing_error_status`.
+        """As `request_allowing_error_status`, but follows redirects.
 
         If the server is busy, retries after Retry-After, up to ten times as client-go.
         """
         for retries_left in range(retry_after.RETRIES_MAX, -1, -1):
-            with self.request_allowing_error_status(method, path, data, headers, **query) as response:
+            with self._follow_redirects(method, self.request_target(path, query), data, headers) as response:
                 wait_s = retry_after.retry_delay_if_busy_s(
                     response.status, response.headers["Retry-After"], response.headers["Date"]
                 )
@@ -160,12 +165,71 @@ class RestClient:
                     return
             time.sleep(wait_s)
 
+    @contextlib.contextmanager
+    def _follow_redirects(
+        self, method: str, target: str, body: bytes | None, headers: dict[str, str]
+    ) -> Iterator[http.client.HTTPResponse]:
+        for _ in range(_REDIRECTS_MAX):
+            with self._send(method, target, body, headers) as response:
+                location = response.headers["Location"]
+                if not location or response.status not in _REDIRECTS_TO_GET + _REDIRECTS_WITH_BODY:
+                    yield response
+                    return
+            target = self._redirect_target(target, location)
+            if response.status in _REDIRECTS_TO_GET:
+                method, body = "GET", None
+        raise CommandError(f"stopped after {_REDIRECTS_MAX} redirects")
+
+    def _redirect_target(self, target: str, location: str) -> str:
+        """Raises CommandError for a location on another server, which must not get the credentials."""
+        with contextlib.suppress(ValueError):
+            url = urlsplit(urljoin(f"{self.url.scheme}://{self.url.netloc}{target}", location))
+            port = url.port or (443 if self.is_secure else 80)
+            if (url.scheme, url.hostname, port) == (self.url.scheme, self.host, self.port):
+                return quote((url.path or "/") + (url.query and f"?{url.query}"), safe="/:@!$&'()*+,;=~%?")
+        raise CommandError(
+            f"the server redirects to {go_quote(location.partition('?')[0])}, which is another server: "
+            "if you trust it with your credentials, write its address into the kubeconfig"
+        )
+
+    @contextlib.contextmanager
+    def _send(
+        self, method: str, target: str, body: bytes | None, headers: dict[str, str]
+    ) -> Iterator[http.client.HTTPResponse]:
+        with self._renewal:
+            if credentials.have_expired(self._user):
+                self._load_credentials()
+                self._client.close()  # The kept connections have the old certificate.
+        with contextlib.ExitStack() as stack:
+            with self._translate_errors():  # Errors of the caller's block are not translated.
+                request = self._client.request(method, target, body, self.headers | headers, self._timeout_s)
+                response = stack.enter_context(request)
+            yield response
+
+    def _load_credentials(self) -> None:
+        self._user = credentials.resolve_user(self._access)
+        self.tls = credentials.build_tls_context(self._access.cluster, self._user)
+        self.headers |= credentials.auth_headers(self._user)
+
+    def _read_error(self, response: http.client.HTTPResponse) -> bytes:
+        """Returns the start of an error's body, which can be endless."""
+        body = bytearray()
+        for chunk in self.read_chunks(response, by_line=False):
+            body += chunk
+            if len(body) > _ERROR_BYTES_MAX:
+                break
+        else:
+            response.close()  # Marks it as read, so that its connection is kept.
+        return bytes(body)
+
     def connect(self) -> socket.socket:
         """Opens a TCP connection to the server, without TLS. Raises Unreachable and OSError."""
-        raw = self._way.connect(self._timeout_s or _CONNECT_TIMEOUT_S)
-        raw.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        raw.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        return raw
+        proxy_tls = None
+        if self._way.proxy and self._way.proxy.scheme == "https":
+            # As in client-go, the kubeconfig's certificates also apply to the proxy.
+            proxy_tls = credentials.build_tls_context(self._access.cluster, self._user)
+            proxy_tls.load_default_certs()
+        return self._way.connect(self._timeout_s or _CONNECT_TIMEOUT_S, proxy_tls)
 
     def _open_http_connection(self, timeout_s: float | None) -> http.client.HTTPConnection:
         raw = self.connect()
@@ -182,9 +246,10 @@ class RestClient:
             yield
         except ConnectionRefusedError as error:
             hint = (
-                "If it is a minik8s cluster, start it again with: minik8s up"
+                f"If it is a minik8s cluster, start it again with: {_start_command(self._access.cluster_name)}"
                 if self._access.is_configured
-                else "No kubeconfig with a cluster was found. To create a cluster and a kubeconfig, run: minik8s up"
+                else "No kubeconfig with a cluster was found. To create a cluster and a kubeconfig, run: minik8s up\n"
+                "To start a stopped one, find its name with `minik8s clusters`, and run: minik8s up --name NAME"
             )
             message = f"The connection to the server {place} was refused - did you specify the right host or port?"
             raise ServerUnreachable(f"{message}\n{hint}") from error
@@ -197,7 +262,7 @@ class RestClient:
             ) from error
         except TimeoutError as error:
             raise ServerUnreachable("Unable to connect to the server: request timed out") from error
-        except (OSError, http.client.HTTPException) as error:
+        except (OSError, http.client.HTTPException, EOFError, zlib.error) as error:
             raise ServerUnreachable(f"Unable to connect to the server: {error or type(error).__name__}") from error
 
 
@@ -207,13 +272,19 @@ def failure_from_response(status: int, body: bytes) -> ServerStatusError:
         document = json.loads(body)
         if isinstance(document, dict) and document.get("kind") == "Status":
             return ServerStatusError(document)
-    except ValueError:
+    except (ValueError, RecursionError):
         pass
     text = body[:500].decode(errors="replace").strip() or http.client.responses.get(status, "")
     reasons = {401: "Unauthorized", 403: "Forbidden", 404: "NotFound", 409: "Conflict", 503: "ServiceUnavailable"}
     if status == 404:
         text = "the server could not find the requested resource"
     return ServerStatusError({"message": text, "reason": reasons.get(status, "InternalError"), "code": status})
+
+
+def _start_command(cluster_name: str) -> str:
+    """Returns the command that starts the cluster which has this name in a kubeconfig."""
+    name = cluster_name.removeprefix("minik8s-")
+    return f"minik8s up --name {name}" if name != cluster_name and name.replace("-", "").isalnum() else "minik8s up"
 
 
 def _print_warnings(response: http.client.HTTPResponse) -> None:
