@@ -58,12 +58,19 @@ class ClusterObjects:
     """
 
     def __init__(self, objects: Mapping[Key, Sequence[Document] | None], *, is_complete: bool = False) -> None:
+        self.may_quote_variables = True
         self._objects = objects
         self._is_complete = is_complete
         self._question: Callable[[Document, ClusterObjects], Diagnosis] | None = None
         self._answers: dict[Key, Diagnosis | None] = {}
         self._by_namespace: dict[str, dict[str, list[Document]]] = {}
         self._by_name: dict[Key, dict[str, list[Document]]] = {}
+
+    def without_quoted_variables(self) -> Self:
+        """Returns the same objects, for answers that name an environment variable without adding its value."""
+        objects = copy.copy(self)
+        objects.may_quote_variables = False
+        return objects
 
     def with_question(self, question: Callable[[Document, "ClusterObjects"], Diagnosis], first: Document) -> Self:
         """Returns the same objects, on which `problem_of` asks this question. `first` is already being asked about."""

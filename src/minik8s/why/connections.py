@@ -239,9 +239,8 @@ def _diagnose_service(
         return None
     if proxied := _diagnose_proxy(address, container):
         return proxied
-    if [pod["metadata"]["name"] for pod in pods] == [container.pod["metadata"]["name"]] and not is_condition_true(
-        pods[0], "Ready"
-    ):
+    is_alone = object_names(pods) == [container.pod["metadata"]["name"]]
+    if is_alone and not is_condition_true(pods[0], "Ready") and not spec.get("publishNotReadyAddresses"):
         why = f"the pod itself is the only endpoint of the Service {name}, which leaves it out until it is ready"
         return Diagnosis(why, advice="Use localhost, or do not let the pod wait for its own Service.")
     return objects.problem_of(service)

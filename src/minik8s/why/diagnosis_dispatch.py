@@ -12,6 +12,7 @@ from minik8s.why.cluster_objects import (
     resource_of,
 )
 from minik8s.why.conditions import GOOD, condition_table, conditions_of, first_failure_text, is_outdated, readiness
+from minik8s.why.current_warnings import diagnose_warnings
 from minik8s.why.deletion import diagnose_deletion
 from minik8s.why.diagnosis import Diagnosis, healthy_diagnosis, unknown_diagnosis
 from minik8s.why.disruption_budgets import diagnose_budget
@@ -57,12 +58,14 @@ QUESTIONS: Mapping[str, Question] = {
 """Resource → the question about its objects."""
 
 
-def diagnose(resource: str, document: Document, objects: ClusterObjects) -> Diagnosis:
+def diagnose(resource: str, document: Document, objects: ClusterObjects, *, now_s: float | None = None) -> Diagnosis:
     """Returns what is wrong with an object, its conditions and its events.
 
-    An object that is being deleted answers why it still exists.
+    An object that is being deleted answers why it still exists. Without `now_s`, no warning is too old to count.
     """
     diagnosis = _diagnose_object(document, objects.with_question(_diagnose_object, document), resource)
+    if diagnosis.is_healthy and (warned := diagnose_warnings(document, objects, now_s)):
+        diagnosis = warned.with_details(*diagnosis.details)
     return diagnosis.with_details(condition_table(document), last_events_table(document, objects))
 
 

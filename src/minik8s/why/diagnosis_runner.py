@@ -7,11 +7,13 @@ import base64
 import re
 import secrets
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 import msgspec
 
 from minik8s.api.redaction import Redactor
+from minik8s.kit.time.clock import MachineClock
 from minik8s.kubectl.connection.discovery import DiscoveredResource
 from minik8s.kubectl.connection.errors import CommandError, ServerStatusError, ServerUnreachable
 from minik8s.kubectl.connection.session import CommandContext
@@ -38,7 +40,8 @@ def diagnose_object(kubectl: CommandContext, kind: str, name: str, known: Known 
     namespace = kubectl.namespace if resource.is_namespaced else ""
     document = _with_api_version_and_kind(resource, kubectl.rest.get(resource.url_path(namespace, name)))
     known[resource.full_name, namespace, name] = [document]
-    diagnosis = read_and_diagnose(kubectl, lambda objects: diagnose(resource.full_name, document, objects), known)
+    question = partial(diagnose, resource.full_name, document, now_s=MachineClock().now_s())
+    diagnosis = read_and_diagnose(kubectl, question, known)
     return _redact_diagnosis(diagnosis, _build_redactor(kubectl, name, known))
 
 

@@ -170,12 +170,13 @@ def diagnose_quoted_values(container: ContainerContext) -> Diagnosis | None:
         is_quoted = not variable.is_secret and value and re.search(rf"[\"'`=]{re.escape(value)}(?![\w./-])", errors)
         if not (is_quoted or (variable.text and len(name) > 3 and re.search(rf"\b{re.escape(name)}\b", errors))):
             continue
+        is_private = variable.is_secret or re.search("(?i)pass|token|key|secret|@", name + value)
         why = f"this is about {variable.origin}"
         if value != variable.text:
             why += ", whose value has white space or a line break around it"
         elif len(value) > 1 and value[0] == value[-1] in "\"'":
             why += ", whose quotation marks are part of its value"
-        elif not variable.is_secret and not re.search("(?i)pass|token|key|secret|@", name + value):
+        elif container.objects.may_quote_variables and not is_private:
             why += f", which is {value[:_SHOWN_MAX]!r}"
         return Diagnosis(why, advice="Correct its value.")
     for mount in container.mounts:

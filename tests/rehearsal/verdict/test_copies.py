@@ -204,7 +204,8 @@ def test_a_cause_does_not_quote_the_variable_of_a_crashing_container(message: st
     crashing["status"]["containerStatuses"] = [status | {"lastState": ended}]
     objects = state([*nodes(), crashing])
     problem = Problem(ProblemKind.BLOCKED, ObjectName("Pod", "shop", "crashing"), "", explain([crashing], objects))
-    assert "marked" in problem.explanation.cause
+    assert message in problem.explanation.cause
+    assert problem.explanation.cause.count("marked") == message.count("marked")
     assert "marked" not in str(hide_environment_in_problem(problem, workloads_of(objects)))
 
 

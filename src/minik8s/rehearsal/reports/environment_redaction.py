@@ -12,7 +12,6 @@ from minik8s.rehearsal.verdict.problems import Explanation, Problem
 
 _HIDDEN = "(hidden)"
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
-_QUOTED_BY_WHY = re.compile(r""", which is ('(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")""")
 _QUOTED_BY_API_SERVER = re.compile(r'(?<="value":")(?:[^"\\]|\\.)*')
 _ORDINARY_WORD = re.compile(r".{0,5}|[A-Za-z][a-z]*")
 """Values such as `true` and `memory` are also words of explanations. They are only hidden where they are quoted."""
@@ -24,7 +23,7 @@ def hide_environment_in_problem(problem: Problem, workloads: Workloads) -> Probl
     values = {value for pod in (workload.pods if workload else ()) for value in _private_values(pod)}
 
     def hide(text: str) -> str:
-        text = _QUOTED_BY_API_SERVER.sub(_HIDDEN, _QUOTED_BY_WHY.sub("", text))
+        text = _QUOTED_BY_API_SERVER.sub(_HIDDEN, text)
         for value in sorted(values, key=len, reverse=True):
             text = text.replace(value, _HIDDEN)
         return text
