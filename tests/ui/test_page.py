@@ -54,11 +54,18 @@ def test_clicking_kill_on_the_store_leader_shows_the_write_outage_duration(page:
     page.wait_for_moment(f"{old} was started again")
 
 
+def test_headline_has_what_only_status_finds(page: Browser, cluster: Cluster) -> None:
+    with cluster.killed("dns"):
+        page.wait_for("the cluster is not healthy", ".verdict")
+        page.wait_for("dns: down", ".problems")
+
+
 def test_page_shows_a_partitioned_member(page: Browser, cluster: Cluster) -> None:
     member = page.wait("return document.querySelector('.member.follower')?.dataset.name")
     card = f"[data-name={member}]"
     with cluster.cut(member):
         page.wait_for("partitioned", card)
+        page.wait_for(f"{member} is partitioned", ".verdict")
     page.click(f"{card} [data-action=partition]")
     page.wait_for("partitioned", card)
     page.click(f"{card} [data-action=revive]")

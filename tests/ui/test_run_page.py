@@ -89,6 +89,20 @@ def test_briefly_ready_crash_looping_container_is_not_shown_as_recovered(browser
     browser.wait("return !document.querySelector('#list .row')")
 
 
+@pytest.mark.parametrize(("is_changed", "headline"), [(False, "default/web: FailedToServe"), (True, "No problems")])
+def test_headline_names_a_current_warning(browser: Browser, tmp_path: Path, is_changed: bool, headline: str) -> None:
+    run = Run("warning")
+    service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web", "namespace": "default"}}
+    run.put(ADMIN, service)
+    run.at_s = 1
+    warning = {"type": "Warning", "reason": "FailedToServe", "involvedObject": service["metadata"]}
+    run.put(PROGRAM, {"apiVersion": "v1", "kind": "Event", "metadata": {"name": "e", "namespace": "default"}} | warning)
+    run.at_s = 2
+    if is_changed:
+        run.put(ADMIN, service | {"spec": {"ports": []}})
+    show(browser, run, tmp_path / "page.html", headline, ".verdict")
+
+
 def test_custom_resource_of_kind_node_is_not_shown_as_a_cluster_node(browser: Browser, tmp_path: Path) -> None:
     run = Run("twins")
     run.put(ADMIN, {"apiVersion": "longhorn.io/v1", "kind": "Node", "metadata": {"name": "disk"}})

@@ -9,11 +9,12 @@ import msgspec
 
 from minik8s.cluster.clients.store_members import MemberConnection
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.cluster.faults import fault_log
 from minik8s.cluster.processes.component_locks import injected_faults_directory
 from minik8s.cluster.processes.process_identity import is_paused
 from minik8s.cluster.processes.supervisor_state import SupervisorState, TaskState, read_state
+from minik8s.cluster.status import collect_cluster_status
 from minik8s.kit.process.network_fault_files import read_injected_faults
 from minik8s.kit.time.clock import MachineClock
 from minik8s.timeline.document import ComponentState, MemberState, TimelineMarker
@@ -23,6 +24,7 @@ from minik8s.ui.live_timeline import LiveTimeline
 from minik8s.ui.log_tailer import LogTailer
 
 _LOOK_EVERY_S = 0.15
+_STATUS_EVERY_S = 3.0
 _MEMBER_TIMEOUT_S = 0.4
 _RUNNING_MEMBER_TIMEOUT_S = 3.0  # On a busy machine, a healthy member may respond late.
 
@@ -72,8 +74,20 @@ class ComponentStateWatcher:
         async with asyncio.TaskGroup() as group:
             group.create_task(self._follow_components())
             group.create_task(self._follow_faults())
+            group.create_task(self._follow_status())
             for name, url in zip(self._cluster.store_names, self._cluster.store_urls, strict=False):
                 group.create_task(self._poll_store_member(name, url))
+
+    async def _follow_status(self) -> None:
+        """Ask as `minik8s status` does, so that the two agree on whether the cluster is healthy."""
+        while True:
+            try:
+                cluster = load_cluster(self._directory) or self._cluster  # Its size may have changed.
+                problems = (await asyncio.to_thread(collect_cluster_status, cluster, self._directory)).faults
+            except (OSError, ClusterError) as error:
+                problems = [str(error)]
+            self._timeline.status_problems = problems
+            await asyncio.sleep(_STATUS_EVERY_S)
 
     async def _follow_components(self) -> None:
         while True:

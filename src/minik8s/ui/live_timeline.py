@@ -45,6 +45,7 @@ class TimelineUpdate(msgspec.Struct, frozen=True, kw_only=True, rename="camel", 
     marks: list[TimelineMarker] = []
     members: list[MemberState] = []
     components: list[ComponentState] = []
+    status_problems: list[str] = []  # all that `minik8s status` has now
 
 
 def is_same_mark(one: TimelineMarker, other: TimelineMarker) -> bool:
@@ -69,6 +70,7 @@ class LiveTimeline:
         self._has_requests = has_requests
         self._changes: list[_PendingChange] = []
         self._requests: list[tuple[LoggedRequest, float]] = []
+        self.status_problems: list[str] = []
         self._part = TimelineUpdate(end_ms=past.end_ms)
         self._parts: deque[bytes] = deque(maxlen=_PARTS_MAX)
         self._position = 0
@@ -124,7 +126,7 @@ class LiveTimeline:
         """Pass on to the pages what was added. Call it often."""
         now_ms = self._now_ms()
         self._add_changes_with_requests(now_ms)
-        part = msgspec.structs.replace(self._part, end_ms=now_ms)
+        part = msgspec.structs.replace(self._part, end_ms=now_ms, status_problems=self.status_problems)
         is_empty = not any((part.objects, part.changes, part.requests, part.marks, part.members, part.components))
         if is_empty and now_ms - self._timeline.end_ms < _ALIVE_EVERY_MS:
             return

@@ -16,6 +16,7 @@ import {STABLE_MS, isRelapse, isRollingOut, ownerOf, qualifiedName, stateOf} fro
 
 const SAME_WITHIN_MS = 5000;
 const ONE_COMMAND_MS = 250;
+const CURRENT_WARNING_MS = 300_000;
 const NO_NEWS = new Set(["Event", "Lease", "EndpointSlice", "Endpoints"]);
 
 /** The key moments of a run. New parts of a live timeline are added to them. */
@@ -156,6 +157,17 @@ export function problemsAt(timeline, atMs) {
       found.set(name, {text: `store member ${name} is down`, detail: "", sinceMs: member.atMs, object: null, causes, count: 1, rank: 0});
     }
   }
+  const plain = {detail: "", object: null, causes: [], count: 1, rank: 0};
+  for (const [name, samples] of timeline.components) {
+    const component = samples.findLast((each) => each.atMs <= atMs);
+    if (component?.state === "partitioned" || component?.state === "paused") {
+      found.set(name, {...plain, ...found.get(name), text: `${name} is ${component.state}`, sinceMs: component.atMs});
+    }
+  }
+  if (timeline.status && !found.size) {
+    const {lines, sinceMs} = timeline.status;
+    found.set("status", {...plain, text: "the cluster is not healthy", detail: lines.join("; "), sinceMs});
+  }
   /** @type {Set<string>} Owners whose problem is that of their pods. */
   const explained = new Set();
   for (const kind of ["Node", "Pod", "Job", "Deployment", "StatefulSet", "DaemonSet"]) {
@@ -181,6 +193,23 @@ export function problemsAt(timeline, atMs) {
     }
   }
   return [...found.values()].sort((one, other) => one.rank - other.rank || one.sinceMs - other.sinceMs);
+}
+
+/**
+ * The objects with a current warning, each with its reason: the warning is recent, and nothing has happened to the object since.
+ * @param {Timeline} timeline @param {number} atMs @returns {string[]}
+ */
+export function warningsAt(timeline, atMs) {
+  /** @type {Map<Item, Version>} */
+  const lastEvents = new Map();
+  for (const {item, value} of timeline.list("Event", atMs)) {
+    const about = timeline.byUid.get((value.involvedObject ?? value.regarding)?.uid);
+    const event = timeline.versionAt(item, atMs);
+    if (about && event && event.atMs >= (lastEvents.get(about)?.atMs ?? atMs - CURRENT_WARNING_MS)) lastEvents.set(about, event);
+  }
+  return [...lastEvents]
+    .filter(([about, event]) => event.value.type === "Warning" && event.atMs > (timeline.versionAt(about, atMs)?.atMs ?? Infinity))
+    .map(([about, event]) => `${about.kind} ${qualifiedName(about)}: ${event.value.reason}`);
 }
 
 /**

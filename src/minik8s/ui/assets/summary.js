@@ -2,6 +2,7 @@
 
 import {causes} from "./object.js";
 import {h} from "./elements.js";
+import {warningsAt} from "./story.js";
 import {duration} from "./time.js";
 
 /**
@@ -18,8 +19,9 @@ export function summarySections(view, moments, problems, failures) {
   const {title, summary, startMs, endMs, cluster, marks} = view.timeline.document;
   const outages = marks.filter((mark) => mark.type === "outage");
   const longest = Math.max(0, ...outages.map((mark) => (mark.untilMs ?? endMs) - mark.atMs));
-  const [first, ...rest] = (summary || state(view, problems.length)).split("\n");
-  const isBad = Boolean(summary) || problems.length > 0;
+  const warnings = warningsAt(view.timeline, endMs);
+  const [first, ...rest] = (summary || state(view, problems, warnings)).split("\n");
+  const isBad = Boolean(summary) || problems.length > 0 || warnings.length > 0;
   return [
     h("h1", {}, title || `Cluster ${cluster}`),
     h(`p.verdict.${isBad ? "bad" : "ok"}`, {}, first),
@@ -32,9 +34,11 @@ export function summarySections(view, moments, problems, failures) {
   ];
 }
 
-/** @param {View} view @param {number} count @returns {string} */
-function state(view, count) {
-  if (count) return `${count === 1 ? "One problem" : `${count} problems`}${view.isServed ? " now" : " at the end"}`;
+/** @param {View} view @param {Problem[]} problems @param {string[]} warnings @returns {string} */
+function state(view, problems, warnings) {
+  const count = problems.length;
+  if (count) return `${count === 1 ? "One problem" : `${count} problems`}${view.isServed ? " now" : " at the end"}: ${problems[0].text}${count > 1 ? ", …" : ""}`;
+  if (warnings.length) return `${warnings.length === 1 ? "A warning" : `${warnings.length} warnings, one`} about ${warnings[0]}`;
   if (!view.timeline.kinds.has("Node")) return "No problems are visible";  // The reader may not see everything.
   return view.isServed ? "Everything works" : "Everything worked at the end";
 }

@@ -14,7 +14,7 @@
  * @typedef {{format: number, cluster: string, title: string, summary: string, startMs: number, endMs: number,
  *   focus?: {atMs: number | null, object: number | null} | null,
  *   objects: Item[], changes: Change[], requests: Request[], marks: Mark[], members: Member[],
- *   components: Component[]}} TimelineDocument
+ *   components: Component[], statusProblems?: string[]}} TimelineDocument
  * @typedef {{atMs: number, change: Change, value: Value, isDeleted: boolean, previous: Version | null}} Version
  */
 
@@ -89,6 +89,8 @@ export class Timeline {
     this.members = new Map();
     /** @type {Map<string, Component[]>} */
     this.components = new Map();
+    /** @type {{lines: string[], sinceMs: number} | null} What `minik8s status` reports of a cluster that is not healthy. */
+    this.status = null;
     /** @type {Map<string, Item[]>} */
     this.kinds = new Map();
     this.#index(document);
@@ -105,6 +107,8 @@ export class Timeline {
       for (const each of part[name] ?? []) list.push(each);
     }
     this.document.endMs = Math.max(this.document.endMs, part.endMs ?? 0);
+    const lines = part.statusProblems ?? [];
+    this.status = lines.length ? {lines, sinceMs: this.status?.sinceMs ?? this.document.endMs} : null;
     this.#index(part);
     this.generation += 1;
   }
