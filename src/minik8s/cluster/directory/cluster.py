@@ -4,6 +4,7 @@ Pure, except `load_cluster`, `save_cluster` and `list_cluster_names`. The comman
 plan/components.py.
 """
 
+import contextlib
 import math
 import os
 import re
@@ -14,11 +15,13 @@ from typing import TypeVar
 import msgspec
 
 from minik8s.kit.crypto.tls import write_private_file
+from minik8s.kit.net.ip_ranges import parse_ranges
 from minik8s.kit.process import format_versions
 
 RECORD = "cluster.json"
 JOINED_RECORD = "node.json"  # the record of a machine that is a node of another machine's cluster (node_record.py)
 FORMAT = 4  # the newest of both records; increased if an earlier release would misinterpret a new record
+_DNS_ADDRESS_INDEX = 10
 CONTEXT_PREFIX = "minik8s-"
 STORES_MAX, APISERVERS_MAX, ELECTED_MAX, NODES_MAX = 7, 9, 9, 250
 SIMULATED_NODES_MAX = 10_000  # with the engine `fake`
@@ -260,6 +263,11 @@ class Cluster(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def service_cidr(self) -> str:
+        """The IPv4 range of Services. The DNS Service and the API's certificate follow one that the user has set."""
+        with contextlib.suppress(ValueError):  # The API server reports an invalid range.
+            for network in parse_ranges(self.extra_config.get("apiserver.service-cluster-ip-range", "")):
+                if network.version == 4 and network.num_addresses > _DNS_ADDRESS_INDEX:
+                    return str(network)
         if self.has_networks:
             return f"10.{self.network + 1}.0.0/17"
         return f"127.{self.network + self.pod_networks}.0.0/16"
@@ -305,7 +313,7 @@ class Cluster(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def dns_ip(self) -> str:
         """The address of the Service `kube-dns`: the tenth one, as with kubeadm."""
-        return str(ip_network(self.service_cidr)[10])
+        return str(ip_network(self.service_cidr)[_DNS_ADDRESS_INDEX])
 
     @property
     def load_balancer_cidr(self) -> str:

@@ -48,6 +48,8 @@ def is_component_ready(
 
 def does_dns_service_answer(ip: str, wait_s: float, clock: Clock, port: int = _DNS_PORT) -> bool:
     """Send queries to the address of the Service `kube-dns`, and so through the proxy, until one is answered."""
+    if not ip.startswith("127."):
+        return False  # The proxy cannot listen there, and the queries would leave this machine.
     deadline_s = clock.monotonic_s() + wait_s
     with socket.socket(type=socket.SOCK_DGRAM) as client:
         client.settimeout(_QUERY_AGAIN_S)
