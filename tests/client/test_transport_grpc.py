@@ -264,7 +264,8 @@ def test_server_that_keeps_a_request_waiting_gets_no_new_ones_and_is_pinged_at_o
             addresses = [f"127.0.0.1:{await wire.listen()}" for wire in wires]
             transport = GrpcTransport(addresses, admin, timeout_s=120, keepalive_timeout_s=3)
             for channel in transport._channels:
-                channel._limits = msgspec.structs.replace(channel._limits, keepalive_s=1e9)  # no periodic ping
+                # No periodic ping.
+                channel._limits = msgspec.structs.replace(channel._limits, keepalive_s=1e9, eager_keepalive_s=0)
                 await channel.connect()
             client = Client(transport, field_manager="test")
 

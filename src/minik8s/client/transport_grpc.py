@@ -52,6 +52,7 @@ _LIMITS = RpcLimits(
     # A peer that vanished without closing (its machine, or SIGSTOP) is noticed after at most 3 s and the timeout.
     keepalive_s=2.0,
 )
+_EAGER_KEEPALIVE_S = 0.5  # if there is another server, to which watches can move
 _PROGRESS = api_pb2.WatchRequest(progress=api_pb2.Progress()).SerializeToString()
 
 
@@ -74,7 +75,8 @@ class GrpcTransport:
         `keepalive_timeout_s` counts as failed.
         """
         assert servers
-        limits = replace(_LIMITS, keepalive_timeout_s=keepalive_timeout_s)
+        eager_keepalive_s = _EAGER_KEEPALIVE_S if len(servers) > 1 else 0.0
+        limits = replace(_LIMITS, eager_keepalive_s=eager_keepalive_s, keepalive_timeout_s=keepalive_timeout_s)
         self._channels = [Channel(each, limits, identity=identity, server_name=server_name) for each in servers]
         self._servers = {each: ServerResponsiveness(partial(self._ping_stalled, each)) for each in self._channels}
         self._turn = 0

@@ -58,6 +58,22 @@ def test_many_callers_share_a_connection():
     run(scenario)
 
 
+def test_idle_stream_is_pinged_eagerly_until_the_server_objects():
+    async def main():
+        async with serving(RpcLimits(ping_interval_min_s=1000)) as (_, _, port):
+            channel = Channel(f"127.0.0.1:{port}", RpcLimits(eager_keepalive_s=0.01, keepalive_timeout_s=2))
+            call = await channel.stream(SERVICE + "Stream")
+            await call.write(b"first")
+            with pytest.raises(RpcError, match="too_many_pings"):
+                async for _ in call:
+                    pass
+            await channel.call(SERVICE + "Echo", b"hello", timeout_s=60)
+            assert not channel._connections[-1].limits.eager_keepalive_s
+            await channel.close()
+
+    asyncio.run(main())
+
+
 def test_a_stream_that_begins_late_does_not_disturb_later_calls():
     async def scenario(channel, _):
         call = await channel.stream(SERVICE + "Stream")

@@ -73,8 +73,8 @@ _CODES = {
 _LIMITS = RpcLimits(
     message_bytes_max=3 * 1024 * 1024 + 64 * 1024,
     running_bytes_max=32 << 20,  # about 2,000 small requests
-    # Our clients ping every few seconds to notice a dead server; we ping to notice dead watchers.
-    ping_interval_min_s=1.0,
+    # Our clients ping every second to notice a dead server; we ping to notice dead watchers.
+    ping_interval_min_s=0.1,
     keepalive_s=30.0,
     keepalive_timeout_s=10.0,
 )

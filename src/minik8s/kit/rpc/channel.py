@@ -167,6 +167,8 @@ class Channel:
         loop = asyncio.get_running_loop()
         name = self._server_name if context else None
 
+        if any(connection.has_pinged_too_often for connection in self._connections):
+            self._limits = replace(self._limits, eager_keepalive_s=0.0)  # It is a server of an earlier release.
         limits = replace(self._limits, preface_timeout_s=self._connect_timeout_s)
 
         def make() -> ClientConnection:

@@ -41,6 +41,7 @@ class ClientConnection(BufferedConnection):
         """Whether it accepts new calls."""
         self.ready: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         """Done when it first accepts calls. Fails with ConnectionError if the connection cannot be used."""
+        self.has_pinged_too_often = False
         self._name = name
         self._transport: asyncio.Transport
         self._keepalive: KeepAlive
@@ -142,6 +143,7 @@ class ClientConnection(BufferedConnection):
         """
         last, code, why = int.from_bytes(payload[:4], "big"), int.from_bytes(payload[4:8], "big"), payload[8:]
         self.is_open = False
+        self.has_pinged_too_often = why == b"too_many_pings"
         self._why = f"the server is going away: {why.decode(errors='replace') or 'no reason given'}"
         if code != ErrorCode.NO_ERROR:
             log.warning("server closes the connection", server=self._name, code=code, why=why.decode(errors="replace"))

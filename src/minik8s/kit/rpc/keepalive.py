@@ -75,16 +75,20 @@ class KeepAlive:
                 raise Http2ConnectionError(ErrorCode.ENHANCE_YOUR_CALM, "too_many_pings")
         self._pinged_s = now_s
 
+    def _interval_s(self) -> float:
+        is_eager = self._limits.eager_keepalive_s and KeepAlive._running <= _TOGETHER_MAX
+        return self._limits.eager_keepalive_s if is_eager else self._limits.keepalive_s
+
     def _schedule_idle_check(self) -> None:
         self._is_asking = False
-        wait_s = self._limits.keepalive_s
+        wait_s = self._interval_s()
         if KeepAlive._running <= _TOGETHER_MAX:
             wait_s = seconds_until_next_tick(self._loop.time(), wait_s)
         self._timer = self._loop.call_later(wait_s, self._ping_if_idle)
 
     def _ping_if_idle(self) -> None:
         quiet_s = self._loop.time() - self.heard_s
-        if quiet_s < self._limits.keepalive_s / 2 or not self._matters():
+        if quiet_s < self._interval_s() / 2 or not self._matters():
             self._schedule_idle_check()
         else:
             self._send_ping()

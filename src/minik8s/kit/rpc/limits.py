@@ -20,6 +20,7 @@ class RpcLimits(msgspec.Struct, frozen=True):
     # between a client's pings while no call is served; the third early ping ends the connection
     ping_interval_min_s: float = 5.0
     keepalive_s: float = 7200.0  # without data from the peer, then a ping is sent
+    eager_keepalive_s: float = 0.0  # if set, replaces `keepalive_s` in a process with few connections
     keepalive_timeout_s: float = 20.0  # for the response to this ping
     # of the unary calls in progress; with more, a server reads no further data until some have ended. 0 is no limit
     running_bytes_max: int = 0

@@ -77,9 +77,7 @@ def build_tls_context(cluster: Document, user: Document) -> ssl.SSLContext:
         if cluster.get("insecure-skip-tls-verify"):
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         elif authority:
-            context.load_verify_locations(
-                cadata=authority.decode("ascii", errors="ignore")
-            )  # Comments can be UTF-8.
+            context.load_verify_locations(cadata=authority.decode("ascii", errors="ignore"))  # Comments can be UTF-8.
         else:
             context.load_default_certs()
         certificate, key = _read_pem(user, "client-certificate"), _read_pem(user, "client-key")
