@@ -147,3 +147,12 @@ def test_kubeconfig_with_a_second_document_is_read_but_not_edited(tmp_path: Path
     with pytest.raises(KubeconfigError, match="several YAML documents"):
         kubeconfig.add_entries(path, added)
     assert path.read_text() == text
+
+
+def test_read_only_file_is_not_replaced(tmp_path, monkeypatch):
+    file = tmp_path / "config"
+    file.write_text("current-context: a")
+    monkeypatch.setattr("os.access", lambda *_: False)  # Root may write a file of any mode.
+    with pytest.raises(kubeconfig.KubeconfigError, match="read-only"):
+        kubeconfig.edit_file(file, lambda _: {"current-context": "b"})
+    assert file.read_text() == "current-context: a"

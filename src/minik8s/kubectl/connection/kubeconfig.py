@@ -131,6 +131,8 @@ def edit_file(path: Path, edited: Callable[[Document], Document]) -> None:
     try:
         path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
         target = path.resolve()  # keep a symbolic link
+        if target.exists() and not os.access(target, os.W_OK):  # Replacing the file would ignore its mode.
+            raise KubeconfigError(f"cannot change {path}: it is read-only")
         with _lock_file(target):
             document = edited(read_file(target, is_for_editing=True))
             if any(value for key, value in document.items() if key not in ("apiVersion", "kind")):
