@@ -89,7 +89,7 @@ def test_briefly_ready_crash_looping_container_is_not_shown_as_recovered(browser
     browser.wait("return !document.querySelector('#list .row')")
 
 
-@pytest.mark.parametrize(("is_changed", "headline"), [(False, "default/web: FailedToServe"), (True, "No problems")])
+@pytest.mark.parametrize(("is_changed", "headline"), [(False, "Service web: FailedToServe"), (True, "No problems")])
 def test_headline_names_a_current_warning(browser: Browser, tmp_path: Path, is_changed: bool, headline: str) -> None:
     run = Run("warning")
     service = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web", "namespace": "default"}}
@@ -100,7 +100,10 @@ def test_headline_names_a_current_warning(browser: Browser, tmp_path: Path, is_c
     run.at_s = 2
     if is_changed:
         run.put(ADMIN, service | {"spec": {"ports": []}})
-    show(browser, run, tmp_path / "page.html", headline, ".verdict")
+    run.at_s = 3
+    (tmp_path / "page.html").write_text(render_page(json.dumps(run.finished()).encode()))
+    browser.open((tmp_path / "page.html").as_uri())
+    browser.wait_for(headline, ".verdict")
 
 
 def test_custom_resource_of_kind_node_is_not_shown_as_a_cluster_node(browser: Browser, tmp_path: Path) -> None:
