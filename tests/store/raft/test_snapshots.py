@@ -295,3 +295,10 @@ def test_restarted_member_keeps_the_same_entries_before_its_snapshot_and_applies
             assert cluster.ledgers["one"].commands == [b"%04d" % number for number in range(60)]
 
     run(scenario())
+
+
+def test_start_makes_the_name_of_the_snapshot_durable(tmp_path, monkeypatch):
+    synced = []
+    monkeypatch.setattr(os, "fsync", lambda descriptor: synced.append(os.fstat(descriptor).st_ino))
+    SnapshotDirectory(tmp_path).open()
+    assert tmp_path.stat().st_ino in synced

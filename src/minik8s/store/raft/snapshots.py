@@ -146,6 +146,7 @@ class SnapshotDirectory:
         self.current = self.read_newest_header()
         self._directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         sync_directory(self._directory.parent)
+        sync_directory(self._directory)  # A killed process may have renamed the file, and not synced that.
         for path in self._directory.glob("*.tmp*"):
             path.unlink()
         return self.current
