@@ -11,8 +11,15 @@ import pytest
 from minik8s.kit.time.clock import SystemClock
 from minik8s.store.backups.restore_member_data import write_member_data
 from minik8s.store.raft.disk import FileRaftStorage
-from minik8s.store.raft.errors import LearnerNotReady, MemberDataLost, QuorumAtRisk, TransferFailed
-from minik8s.store.raft.messages import AppendEntries, MembershipChange, ProposeBatch, ReadReply, ReadRequest
+from minik8s.store.raft.errors import LearnerNotReady, MemberDataLost, ProposalTimeout, QuorumAtRisk, TransferFailed
+from minik8s.store.raft.messages import (
+    AppendEntries,
+    MembershipChange,
+    MembershipChangeReply,
+    ProposeBatch,
+    ReadReply,
+    ReadRequest,
+)
 from minik8s.store.raft.node import RaftNode
 from tests.factories import scenario
 from tests.ports import free_port
@@ -249,3 +256,18 @@ async def test_reply_that_arrives_after_its_request_was_repeated_answers_only_th
         node.on_message("b", ReadReply(network.numbers[ReadRequest], 1))
         assert (earlier.done(), later.done()) == (True, False)
         later.cancel()
+
+
+@scenario
+async def test_repeated_change_of_the_members_succeeds_only_when_it_is_applied_here(tmp_path):
+    config = configs(tmp_path, "abc", read_retry_s=0.01, read_timeout_s=0.05, **QUICK)["a"]
+    async with follower(config) as (node, network):
+        removal = asyncio.ensure_future(node.remove_member("c"))
+        await until(lambda: network.sent.count(MembershipChange) > 1)
+
+        def answer():
+            node.on_message("b", MembershipChangeReply(node._membership.number, 0, 0, "MemberNotFound"))
+            return removal.done()
+
+        await until(answer)
+        assert isinstance(removal.exception(), ProposalTimeout)

@@ -5,7 +5,7 @@ its erratum). A leader never removes itself: it transfers leadership first, and 
 """
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -53,6 +53,7 @@ class RaftMembership:
     send: Callable[[str, Message], None]
     wake: Callable[[], None]
     core: Callable[[], RaftCore]
+    read_index: Callable[[], Awaitable[None]]
     is_handing_over: bool = False
     """While True, no new entries are logged, so that the next leader's log can become equal to this one."""
     is_damaged: Callable[[str], bool] = lambda name: False
@@ -91,6 +92,8 @@ class RaftMembership:
                 refusal = _REFUSALS.get(reply.refusal, MembershipRefused)
                 if is_repeated and refusal in (MemberExists, MemberNotFound, MemberNotLearner):
                     # An earlier attempt succeeded, but its response was lost.
+                    if (kind, name) != ("remove", self.config.name):
+                        await self._catch_up()
                     return
                 raise refusal(reply.why)
             await self._wait_until(partial(self._has_applied, reply.index), deadline_s, unknown)
@@ -240,6 +243,13 @@ class RaftMembership:
             # The requesting member tries again, whatever the result is.
             task.add_done_callback(lambda done: done.cancelled() or done.exception())
         return MembershipChangeReply(change.number, 0, 0, _HANDS_OVER)
+
+    async def _catch_up(self) -> None:
+        """Wait until a change whose index is unknown is applied here. Raises ProposalTimeout."""
+        try:
+            await self.read_index()
+        except RaftError as error:
+            raise ProposalTimeout("request timed out") from error
 
     def _has_applied(self, index: int) -> bool:
         return self.core().applied_index() >= index

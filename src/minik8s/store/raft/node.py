@@ -134,6 +134,7 @@ class RaftNode:
             self._network.send,
             self._turns.schedule_soon,
             lambda: self._core,
+            self.read_index,
             is_damaged=is_damaged,
             number=first_number,
         )
