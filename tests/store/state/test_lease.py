@@ -8,6 +8,7 @@ from minik8s.store.errors import LEASE_EXISTS, LEASE_NOT_FOUND, LEASE_TTL_TOO_LA
 from minik8s.store.state import commands
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
+from tests.factories import scenario
 from tests.store.leases import World
 
 
@@ -50,3 +51,32 @@ def test_checkpoint_that_two_leaders_have_proposed_counts_once():
     for before in (0, 1, 1, 0):
         machine.apply(commands.lease_checkpoint_command(before))
     assert machine.space.leases.checkpoints == 2
+
+
+@scenario
+async def test_grant_is_not_logged_between_the_revocation_and_a_late_expiry_of_its_id():
+    world = World()
+    await world.grant(7, 2)
+    revoke = world.service.lease_revoke(rpc.LeaseRevokeRequest(ID=7))
+    expire = world.service.propose(commands.expire_lease_command(commands.LeaseExpiration(0, 7, 0)))
+    await asyncio.gather(revoke, world.grant(7, 100), expire)
+    assert await world.remaining_s(7) == 100
+
+
+@scenario
+async def test_lease_that_is_replaced_while_many_others_expire_lives_on():
+    async with World() as world:
+        for lease_id in range(1, 41):
+            await world.grant(lease_id, 2)
+        await world.pass_s(0)
+        propose = world.consensus.propose
+
+        async def replace_last_lease(command: bytes):
+            world.consensus.propose = propose
+            world.machine.apply(commands.LEASE_REVOKE + rpc.LeaseRevokeRequest(ID=40).SerializeToString())
+            world.machine.apply(commands.LEASE_GRANT + rpc.LeaseGrantRequest(ID=40, TTL=50).SerializeToString())
+            return await propose(command)
+
+        world.consensus.propose = replace_last_lease
+        await world.pass_s(3)
+        assert [lease.id for lease in world.machine.space.leases] == [40]

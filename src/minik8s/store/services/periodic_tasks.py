@@ -145,11 +145,15 @@ class PeriodicTasks:
         run_out = self._service.expiry.expired_leases(self._config.revocations_per_beat)
         if not run_out:
             return
-        ends = iter([commands.LeaseExpiration(term, lease_id, leases.get(lease_id).renewals) for lease_id in run_out])
+        lease_ids = iter(run_out)
 
         async def revoke() -> None:
-            for end in ends:
-                await self._service.propose(commands.expire_lease_command(end))
+            for lease_id in lease_ids:
+                # Meanwhile, a client may have replaced the lease by another one with its id.
+                lease = self._service.machine.space.leases.find(lease_id)
+                if lease and self._service.expiry.remaining_s(lease_id) <= 0:
+                    end = commands.LeaseExpiration(term, lease_id, lease.renewals)
+                    await self._service.propose(commands.expire_lease_command(end))
 
         async with TaskGroup() as group:
             for _ in range(min(len(run_out), self._config.revocations_in_flight)):

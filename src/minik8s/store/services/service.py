@@ -24,6 +24,7 @@ from minik8s.store import protobuf_encoding
 from minik8s.store.consensus import Consensus
 from minik8s.store.errors import (
     LEARNER_NOT_READY,
+    LEASE_EXISTS,
     LEASE_TTL_TOO_LARGE,
     MEMBER_NOT_FOUND,
     MEMBER_NOT_LEARNER,
@@ -206,6 +207,11 @@ class KvWatchLeaseService:
         self.machine.alarms.check_command(commands.LEASE_GRANT, b"")
         if request.TTL > _LEASE_TTL_MAX_S:
             raise EtcdError(LEASE_TTL_TOO_LARGE)
+        # Logged directly behind a revocation, the new lease could be ended by an expiry that means the old one.
+        if self.machine.space.leases.find(request.ID):
+            await self.read_index()
+            if self.machine.space.leases.find(request.ID):
+                raise EtcdError(LEASE_EXISTS)
         decided = rpc_pb2.LeaseGrantRequest(
             ID=request.ID or self._new_lease_id(), TTL=max(request.TTL, self.config.lease_ttl_min_s)
         )
