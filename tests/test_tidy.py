@@ -133,7 +133,9 @@ ORDER = {
     "node/kubelet/volumes": "* iscsi csi",
     "node/proxy": "* proxy",
     "node/runtime": "errors pod_addresses state id_prefixes images cdi engines * streaming service server",
-    "node/runtime/engines": "* fake oci mount_namespace namespace process rootless_images process_or_image",
+    "node/runtime/engines": """
+        * fake oci program_privileges mount_namespace namespace process rootless_images process_or_image
+    """,
     "node/runtime/engines/oci": "cni plugins *",
     "rehearsal": "errors observation setup verdict runs events reports rehearsal",
     "store": """
@@ -434,7 +436,7 @@ def test_source_does_not_call_eval_exec_pickle_load_or_a_shell():
 def test_http_sessions_and_tls_contexts_are_created_only_by_the_shared_helpers():
     instead = {
         r"\bClientSession\(": "open it with kit.http_client.open_session",
-        r"\btrust_env\b": "it sends passwords of ~/.netrc: name proxies by kit.proxies",
+        r"\btrust_env\b(?!=False)": "it sends passwords of ~/.netrc: name proxies by kit.proxies",
         r"\bcreate_default_context\(": "make it with kit.tls.trusting",
     }
     violations = [

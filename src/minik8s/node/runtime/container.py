@@ -80,6 +80,7 @@ class Container:
         self._program: RunningContainerProcess | None = None
         self._starting = asyncio.Lock()
         """Held by `start`, so that `stop` waits for it and finds the program."""
+        self.unenforced: Sequence[str] = ()  # fields of its securityContext; forgotten when the runtime restarts
         self.exits_at_start = False
         self._is_removed = False
         if record.state == "exited":
@@ -91,7 +92,7 @@ class Container:
         Raises CriCallError if it can never run, and OSError.
         """
         prepared = self._engine.prepare_container(replace(self.bundle, edits=edits or OciContainerEdits()))
-        self.exits_at_start = prepared.exits_at_start
+        self.exits_at_start, self.unenforced = prepared.exits_at_start, prepared.unenforced
         self.record.image_ref = prepared.image_ref
         self.record.uid, self.record.groups = prepared.uid, tuple(prepared.groups)
         self._state.save_container(self.record)

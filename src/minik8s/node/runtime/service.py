@@ -6,6 +6,7 @@ CRI requires, stopping or removing a missing sandbox or container succeeds.
 
 import asyncio
 import errno
+import json
 import random
 import socket
 from collections.abc import AsyncIterator, Callable, Coroutine
@@ -275,7 +276,11 @@ class RuntimeService:
         return cri.ListContainersResponse(containers=containers)
 
     def container_status(self, request: cri.ContainerStatusRequest) -> cri.ContainerStatusResponse:
-        return cri.ContainerStatusResponse(status=self._all.get_container(request.container_id).status())
+        container = self._all.get_container(request.container_id)
+        response = cri.ContainerStatusResponse(status=container.status())
+        if request.verbose and container.unenforced:
+            response.info["unenforcedSecurityFields"] = json.dumps(container.unenforced)
+        return response
 
     def reopen_container_log(self, request: cri.ReopenContainerLogRequest) -> cri.ReopenContainerLogResponse:
         self._all.get_container(request.container_id).reopen_log()

@@ -53,7 +53,12 @@ from minik8s.node.kubelet.volumes.csi.errors import CsiDriverError
 from minik8s.node.kubelet.volumes.csi.volumes import ClaimWithVolume, CsiVolumeMounter
 from minik8s.node.kubelet.volumes.tokens import TokenManager
 from minik8s.node.kubelet.volumes.used_volumes import without_unused_volumes
-from minik8s.wire.cri.api_pb2 import LinuxContainerResources, PodSandboxConfig
+from minik8s.wire.cri.api_pb2 import (
+    ContainerConfig,
+    LinuxContainerResources,
+    LinuxContainerSecurityContext,
+    PodSandboxConfig,
+)
 
 log = get_logger(__name__)
 
@@ -228,7 +233,7 @@ class PodLauncher(msgspec.Struct, frozen=True):
         config.image.annotations.update(image_spec(image, command).annotations)
         config.annotations.update(assigned.annotations | dict(config.annotations))
         try:
-            container_id = await self.cri.create_container(sandbox_id, config, sandbox)
+            container_id = await self._create_container(pod, container, sandbox_id, config, sandbox)
         except CriError as error:
             is_volume = error.message.startswith(IMAGE_VOLUME_ERROR)
             reason = IMAGE_VOLUME_ERROR if is_volume else "CreateContainerError"
@@ -240,6 +245,32 @@ class PodLauncher(msgspec.Struct, frozen=True):
             raise self._report_cri_failure(pod, "Failed", "RunContainerError", error, path) from error
         self.events.event(event_reference(pod), NORMAL, "Started", "Container started", field_path=path)
         return container_id
+
+    async def _create_container(
+        self, pod: Pod, container: Container, sandbox_id: str, config: ContainerConfig, sandbox: PodSandboxConfig
+    ) -> str:
+        """Creates a container, and warns of security settings that have no effect. Returns its id. Raises CriError."""
+        if security.must_not_be_root(pod, container):
+            config.annotations["minik8s.io/run-as-non-root"] = "true"
+        await self._add_user_to_group(container, config.linux.security_context)
+        container_id = await self.cri.create_container(sandbox_id, config, sandbox)
+        specified = security.specified_fields(pod, container)
+        unenforced = await self.cri.unenforced_security_fields(container_id) if specified else []
+        if fields := [field for field in unenforced if field.partition(".")[0] in specified]:
+            message = f"This node's engine does not enforce these fields of securityContext: {', '.join(fields)}"
+            path = container_field_path(pod, container.name)
+            self.events.event(event_reference(pod), WARNING, "SecurityContextNotEnforced", message, field_path=path)
+        return container_id
+
+    async def _add_user_to_group(self, container: Container, context: LinuxContainerSecurityContext) -> None:
+        """Adds the image's user to a runAsGroup without runAsUser, which runtimes refuse. Raises CriError."""
+        if not context.HasField("run_as_group") or context.HasField("run_as_user"):
+            return
+        image, command = container.image or "", _container_command(container)
+        if not (await self.cri.image_status(image, command)).program:
+            uid, context.run_as_username = await self.cri.image_user(image, command)
+            if uid is not None:
+                context.run_as_user.value = uid
 
     async def _assign_devices(self, pod: Pod, container: Container, path: str) -> ContainerDevices:
         """Returns what a container needs for its devices of device plugins. Raises LaunchError."""

@@ -24,6 +24,7 @@ from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 from minik8s.node.kubelet.spec.pod_containers import all_containers, event_reference
 from minik8s.node.kubelet.volumes import volumes
 from minik8s.node.kubelet.volumes.used_volumes import without_unused_volumes
+from minik8s.wire.cri.api_pb2 import ContainerConfig, PodSandboxConfig
 
 
 class SimulatedLauncher(PodLauncher, frozen=True):
@@ -88,6 +89,12 @@ class SimulatedLauncher(PodLauncher, frozen=True):
         if missing := sorted(map(str, references - (await self.read_referenced_objects(pod, references)).keys())):
             message = f"starting without {', '.join(missing)}, because of {describe_ignore_missing_setting(pod)}"
             self.events.event(event_reference(pod), WARNING, "MissingIgnored", message)
+
+    async def _create_container(
+        self, pod: Pod, container: Container, sandbox_id: str, config: ContainerConfig, sandbox: PodSandboxConfig
+    ) -> str:
+        """Creates a container. No program runs, so no security setting is missed."""
+        return await self.cri.create_container(sandbox_id, config, sandbox)
 
     async def _prepare_devices(self, pod: Pod) -> None:
         await reserved_claims(self.client, pod)

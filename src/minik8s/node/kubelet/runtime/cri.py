@@ -278,6 +278,11 @@ class CriClient:
         response = await self._call(request, WORK_TIMEOUT_S)
         return str(response.container_id)
 
+    async def unenforced_security_fields(self, container_id: str) -> list[str]:
+        """Returns the fields of a new container's securityContext that have no effect. Only our runtime tells."""
+        response = await self._call(cri.ContainerStatusRequest(container_id=container_id, verbose=True))
+        return msgspec.json.decode(response.info.get("unenforcedSecurityFields", "[]"), type=list[str])
+
     async def start_container(self, container_id: str) -> None:
         await self._call(cri.StartContainerRequest(container_id=container_id), WORK_TIMEOUT_S)
 
@@ -433,8 +438,9 @@ def _container_view(status: cri.ContainerStatus, sandbox_id: str) -> ContainerVi
     )
 
 
-def _creation_order_key(view: SandboxView | ContainerView) -> tuple[float, int]:
-    return view.created_at_s, view.attempt
+def _creation_order_key(view: SandboxView | ContainerView) -> tuple[int, float]:
+    """Orders the attempts at one container by their numbers, as the clock may have been set back between them."""
+    return view.attempt, view.created_at_s
 
 
 def _user_and_group_ids(user: cri.LinuxContainerUser) -> tuple[int, int, tuple[int, ...]]:

@@ -56,7 +56,7 @@ class SandboxView(msgspec.Struct, frozen=True):
 
 
 class PodView(msgspec.Struct, frozen=True):
-    """Everything the runtime has of a pod: newest sandbox first, newest container first."""
+    """Everything the runtime has of a pod: newest sandbox first, newest attempt at each container first."""
 
     uid: str
     namespace: str = ""

@@ -5,6 +5,8 @@ A container's setting overrides that of its pod; if both are missing, upstream's
 
 from pathlib import Path
 
+from msgspec.structs import asdict
+
 from minik8s.api.core_v1 import AppArmorProfile, Container, Pod, SeccompProfile, SELinuxOptions
 from minik8s.api.nodes.sysctls import normalize_sysctl_name
 from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
@@ -81,6 +83,12 @@ def container_security_context(pod: Pod, container: Container, profiles: Path) -
         security.masked_paths.extend(MASKED_PATHS)
         security.readonly_paths.extend(READONLY_PATHS)
     return security
+
+
+def specified_fields(pod: Pod, container: Container) -> set[str]:
+    """Returns the names of the fields that are set in the securityContext of a container or of its pod."""
+    contexts = filter(None, (container.securityContext, pod.spec.securityContext if pod.spec else None))
+    return {name for context in contexts for name, value in asdict(context).items() if value is not None}
 
 
 def apparmor_profile(pod: Pod, container: Container) -> AppArmorProfile | None:

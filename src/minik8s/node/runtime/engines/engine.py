@@ -64,6 +64,7 @@ class PreparedContainer(msgspec.Struct, frozen=True):
     uid: int = 0
     groups: Sequence[int] = ()
     exits_at_start: bool = False  # the engine knows that it is never seen running
+    unenforced: Sequence[str] = ()  # fields of its securityContext (unenforced_security.py)
 
 
 class ContainerResourceUsage(msgspec.Struct, frozen=True):

@@ -93,6 +93,11 @@ def nsenter_prefix(pid: int, cwd: Path) -> list[str]:
     return [*words, f"--wd=/proc/{pid}/root{cwd}", "--"] if own_namespaces else []
 
 
+def setpriv_prefix(options: list[str]) -> list[str]:
+    """Returns a command prefix that changes the privileges of a program; it is empty without options."""
+    return [_tool_path("setpriv"), *options, "--"] if options else []
+
+
 def shares_namespace(pid: int, kind: str) -> bool:
     """Returns whether a process is in the same namespace of this kind as the current one.
 

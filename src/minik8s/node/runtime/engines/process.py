@@ -16,6 +16,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from minik8s.kit.linux import kernel
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
 from minik8s.kit.rootless.privileged_port_mapping import reachable_port
@@ -35,6 +36,7 @@ from minik8s.node.runtime.engines.exec_command import ExecSpec
 from minik8s.node.runtime.engines.kill import kill_processes
 from minik8s.node.runtime.engines.launch import ShimmedProgram, find_running_program, launch, read_exit
 from minik8s.node.runtime.engines.loopback import LoopbackAddressAllocator
+from minik8s.node.runtime.engines.program_privileges import RuntimeUser, decide_privileges
 from minik8s.node.runtime.engines.writable_layer import DiskUsage, disk_usage_of_changed_files
 from minik8s.node.runtime.errors import invalid_argument, operation_failed, unimplemented
 from minik8s.node.runtime.images.host_programs import SYSTEM_PATH, with_system_directories
@@ -75,6 +77,8 @@ class ProcessEngine:
         self.info["pidNamespaces"] = "no: " + namespaces if isinstance(namespaces, str) else "yes"
         self._namespaces = namespaces if isinstance(namespaces, namespace.NamespaceSupport) else None
         log.info("namespaces of containers", **self.info)
+        is_confined = kernel.is_in_user_namespace() or bool(self._namespaces and self._namespaces.is_user)
+        self._user = RuntimeUser(os.getuid(), os.getgid(), may_switch=os.getuid() == 0 and not is_confined)
         self._is_guarded = False
         self.warnings: Mapping[str, str] = {}
         if isinstance(namespaces, str):
@@ -125,6 +129,10 @@ class ProcessEngine:
         reject_localhost_profiles(bundle)
         reject_cdi_hooks_and_mounts(bundle)
         shim.make_pipes(bundle.home, has_stdin=bundle.config.stdin, has_terminal=bundle.config.tty)
+        privileges = decide_privileges(bundle, self._user)
+        if privileges.options:
+            for name in ("out", "err"):  # Another user must be able to open /dev/stdout. The directory is private.
+                (bundle.home / name).chmod(0o666)
         if any(mount.image.image for mount in bundle.config.mounts):
             raise unimplemented('ImageVolumeMountFailed: the engine "process" has no images to mount')
         self._pid_namespace_target(bundle)
@@ -133,7 +141,7 @@ class ProcessEngine:
         else:
             volume_links.link_volumes(bundle)
         check_container_has_command(bundle, self.path)
-        return PreparedContainer(image_id(bundle.config.image.image))
+        return PreparedContainer(image_id(bundle.config.image.image), unenforced=privileges.unenforced)
 
     def discard_container(self, bundle: EngineContainerSpec) -> None:
         self._cpu.pop(bundle.id, None)
@@ -141,9 +149,7 @@ class ProcessEngine:
     async def start(self, bundle: EngineContainerSpec) -> ShimmedProgram:
         config = bundle.config
         try:
-            command_spec = replace(
-                _command_exec_spec(bundle, [*config.command, *config.args], self.path), is_guarded=self._is_guarded
-            )
+            command_spec = self._restricted_exec_spec(bundle, [*config.command, *config.args])
         except OSError as error:
             raise ProgramStartError(f'chdir "{config.working_dir}": {error.strerror}') from error
         if mount_namespace.uses_mount_namespace(bundle.home) and not (self._namespaces and self._namespaces.has_view):
@@ -164,7 +170,7 @@ class ProcessEngine:
 
     def exec_spec(self, bundle: EngineContainerSpec, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
         try:
-            command_spec = replace(_command_exec_spec(bundle, argv, self.path), is_guarded=self._is_guarded)
+            command_spec = self._restricted_exec_spec(bundle, argv)
             if (program := _main_process(bundle)) and (
                 enter := namespace.nsenter_prefix(program.pid, command_spec.cwd)
             ):
@@ -204,6 +210,12 @@ class ProcessEngine:
     def writable_layer_usage(self, bundle: EngineContainerSpec) -> DiskUsage:
         """Counts only files that are deleted with the container; others belong to the machine."""
         return disk_usage_of_changed_files(bundle.home / "pid", bundle.home / "rootfs")
+
+    def _restricted_exec_spec(self, bundle: EngineContainerSpec, command: Sequence[str]) -> ExecSpec:
+        """Returns the specification for a command with the container's privileges. Raises as `_command_exec_spec`."""
+        spec = _command_exec_spec(bundle, command, self.path)
+        prefix = namespace.setpriv_prefix(decide_privileges(bundle, self._user).options)
+        return replace(spec, argv=[*prefix, *spec.argv], is_guarded=self._is_guarded)
 
     def _pid_namespace_target(self, bundle: EngineContainerSpec) -> int | None:
         """Returns a process whose PID namespace the container joins, or None for a new namespace.

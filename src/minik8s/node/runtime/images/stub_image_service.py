@@ -72,6 +72,6 @@ def image_id(name: str) -> str:
 
 
 def _cri_image(name: str) -> cri.Image:
-    # The engine does not change users. If the image's user were root, the kubelet would refuse pods with runAsNonRoot.
+    # A program with runAsNonRoot runs as this user in place of root (engines/program_privileges.py).
     nobody = cri.Int64Value(value=NOBODY)
     return cri.Image(id=image_id(name), repo_tags=[name], size=1, spec=cri.ImageSpec(image=name), uid=nobody)

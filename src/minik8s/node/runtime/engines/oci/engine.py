@@ -23,7 +23,7 @@ from minik8s.kit.linux import kernel
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import Clock
-from minik8s.node.runtime.engines import shim, uncancellable_threads
+from minik8s.node.runtime.engines import shim, uncancellable_threads, unenforced_security
 from minik8s.node.runtime.engines.engine import (
     ContainerExit,
     ContainerResourceUsage,
@@ -171,7 +171,8 @@ class OciEngine:
         whole = replace(bundle, config=config)
         user = make_bundle(whole, image, sandbox, self._host, target=target, has_cgroup=self._has_cgroups)
         shim.make_pipes(bundle.home, has_stdin=bundle.config.stdin, has_terminal=bundle.config.tty)
-        return PreparedContainer(next(iter(image.repo_digests), image.id), user.uid, user.groups)
+        unenforced = unenforced_security.requested_among(bundle, unenforced_security.BY_OCI)
+        return PreparedContainer(next(iter(image.repo_digests), image.id), user.uid, user.groups, unenforced=unenforced)
 
     def discard_container(self, bundle: EngineContainerSpec) -> None:
         self.collect_exit(bundle)

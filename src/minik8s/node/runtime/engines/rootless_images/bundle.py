@@ -10,11 +10,11 @@ from minik8s.kit.rootless import id_mappings
 from minik8s.node.runtime.engines.engine import EngineContainerSpec
 from minik8s.node.runtime.engines.oci import declared_volumes, etc_files, overlay, users
 from minik8s.node.runtime.engines.oci.bundle import read_image_file, signal_number
-from minik8s.node.runtime.engines.oci.capabilities import to_mask
+from minik8s.node.runtime.engines.oci.capabilities import from_mask, to_mask
 from minik8s.node.runtime.engines.oci.mounts import SHARED_MEMORY, TTY_GROUP, render_mounts, with_cdi_edits
 from minik8s.node.runtime.engines.oci.spec import ContainerIsolation, HostFeatures, render_spec
 from minik8s.node.runtime.images.image import Image
-from minik8s.wire.cri.api_pb2 import DNSConfig, PodSandboxConfig
+from minik8s.wire.cri.api_pb2 import DNSConfig, PodSandboxConfig, SupplementalGroupsPolicy
 
 RECORD = "run.json"
 _DNS_CONFIG = "minik8s.io/image-dns-config"
@@ -27,7 +27,9 @@ def write_bundle(bundle: EngineContainerSpec, image: Image, address: str, *, tar
     """
     config, security = bundle.config, bundle.config.linux.security_context
     granted = id_mappings.current_user_mappings()
-    host = HostFeatures("", (), 0, sum(count for *_, count in granted.users))
+    # A new user namespace has every capability of the kernel.
+    available = from_mask((2 << int(Path("/proc/sys/kernel/cap_last_cap").read_text())) - 1)
+    host = HostFeatures("", available, 0, sum(count for *_, count in granted.users))
     hostname = bundle.sandbox.hostname or "localhost"
     own = _write_etc_files(bundle, hostname, address)
     declared = declared_volumes.create_volume_mounts(bundle.home, image.config.volumes, config.mounts)
@@ -40,8 +42,13 @@ def write_bundle(bundle: EngineContainerSpec, image: Image, address: str, *, tar
     )
     mounts = with_cdi_edits(mounts, bundle.edits)
     passwd, group = (read_image_file(image.layers, f"etc/{name}") for name in ("passwd", "group"))
+    is_strict = security.supplemental_groups_policy == SupplementalGroupsPolicy.Strict
     user = users.resolve_user(
-        users.requested_user(security, image.config.user), passwd, group, security.supplemental_groups
+        users.requested_user(security, image.config.user),
+        passwd,
+        group,
+        security.supplemental_groups,
+        is_strict=is_strict,
     )
     spec = render_spec(config, image.config, user, mounts, ContainerIsolation(hostname, {}, "", (), None), host)
     process = spec["process"]
