@@ -4,8 +4,14 @@ from pathlib import Path
 
 from cryptography import x509
 
-from minik8s.cluster.directory.certificate_renewal import is_expired, list_certificates, renew_due_certificates
+from minik8s.cluster.directory.certificate_renewal import (
+    clock_error,
+    is_expired,
+    list_certificates,
+    renew_due_certificates,
+)
 from minik8s.kit.crypto.tls import CertificateAuthority
+from minik8s.kit.time.clock import MachineClock
 
 DAY_S = 86400.0
 
@@ -40,3 +46,12 @@ def test_renewal_skips_cas_and_reissues_a_kubelet_certificate_only_after_expiry(
     assert identity.key_file.read_bytes() in file.read_bytes()
     (tmp_path / "ca.key").unlink()
     assert renew_due_certificates(tmp_path, now_s + 20 * 366 * DAY_S) == []
+
+
+def test_clock_may_be_set_back_by_a_time_zone_and_is_named_beyond_that(tmp_path: Path) -> None:
+    CertificateAuthority(tmp_path).issue("admin", user="admin")
+    now_s = MachineClock().now_s()
+    assert not clock_error(tmp_path, now_s - 14 * 3600)
+    assert renew_due_certificates(tmp_path, now_s - 14 * 3600) == []
+    assert "correct the clock" in clock_error(tmp_path, now_s - 2 * DAY_S)
+    assert renew_due_certificates(tmp_path, now_s - 2 * DAY_S) == ["admin"]

@@ -13,6 +13,7 @@ import msgspec
 from cryptography import x509
 
 from minik8s.kit.crypto.tls import CertificateAuthority
+from minik8s.kit.time.clock import rfc3339
 
 DUE, LATE = 0.8, 0.9  # shares of the validity: when a certificate is renewed, and when to warn that it was not
 _AUTHORITIES = ("ca", "etcd-ca", "front-proxy-ca")
@@ -55,6 +56,18 @@ def is_expired(file: Path, now_s: float) -> bool:
     return parse_certificate("", file, file.read_bytes(), "").end_s <= now_s
 
 
+def clock_error(pki: Path, now_s: float) -> str:
+    """Return why no certificate of the cluster can be valid at this time; "" if they can. Raises OSError."""
+    file = pki / "ca.crt"
+    authority = parse_certificate("ca", file, file.read_bytes(), "nobody")
+    if authority.begin_s <= now_s < authority.end_s:
+        return ""
+    return (
+        f"this machine's clock shows {rfc3339(now_s)}, but the cluster's CA certificate is valid from "
+        f"{rfc3339(authority.begin_s)} to {rfc3339(authority.end_s)}: correct the clock, or delete the cluster"
+    )
+
+
 def renew_certificates(pki: Path, names: Collection[str]) -> None:
     """Issue certificates again, if this machine has their CA. Raises OSError."""
     authorities = {name: CertificateAuthority(pki, name) for name in _AUTHORITIES if (pki / f"{name}.key").exists()}
@@ -65,7 +78,7 @@ def renew_certificates(pki: Path, names: Collection[str]) -> None:
 
 
 def renew_due_certificates(pki: Path, now_s: float, among: Collection[str] = ()) -> list[str]:
-    """Renew the certificates that are due, and return their names. Raises OSError.
+    """Renew the certificates that are due or not valid yet, and return their names. Raises OSError.
 
     If `among` has names, only these certificates are renewed.
 
@@ -74,7 +87,9 @@ def renew_due_certificates(pki: Path, now_s: float, among: Collection[str] = ())
     """
     limits = {"minik8s": DUE, "the kubelet": 1.0 if (pki / "ca.key").exists() else inf, "nobody": inf}
     due = (
-        cert.name for cert in list_certificates(pki) if cert.elapsed_lifetime_fraction(now_s) >= limits[cert.renewed_by]
+        cert.name
+        for cert in list_certificates(pki)
+        if limits[cert.renewed_by] < inf and not 0 <= cert.elapsed_lifetime_fraction(now_s) < limits[cert.renewed_by]
     )
     names = [name for name in due if not among or name in among]
     if names:

@@ -319,15 +319,16 @@ def _certificate_builder(
     days: float,
 ) -> x509.CertificateBuilder:
     now = datetime.datetime.now(datetime.UTC)
-    # Valid from one hour ago, as with kubeadm, so that machines with slow clocks accept it. Python 3.13 rejects
-    # certificates without both key identifiers.
+    # Slow clocks accept it. For a cluster's own certificates, a clock may even be wrong by a time zone.
+    backdating = datetime.timedelta(hours=24 if days >= 365 else 1)
+    # Python 3.13 rejects certificates without both key identifiers.
     return (
         x509.CertificateBuilder()
         .subject_name(subject)
         .issuer_name(issuer)
         .public_key(key)
         .serial_number(x509.random_serial_number())
-        .not_valid_before(now - datetime.timedelta(hours=1))
+        .not_valid_before(now - backdating)
         .not_valid_after(now + datetime.timedelta(days=days))
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(key), critical=False)
         .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(signed_by), critical=False)

@@ -18,7 +18,7 @@ from minik8s.node.kubelet.lifecycle.plan import (
     StartFailure,
     StopSandbox,
 )
-from minik8s.node.kubelet.lifecycle.pod_actions import compute_pod_actions
+from minik8s.node.kubelet.lifecycle.pod_actions import compute_pod_actions, next_container_start_at_s
 from minik8s.node.kubelet.lifecycle.rejections import DEADLINE_EXCEEDED
 from minik8s.node.kubelet.lifecycle.restarts import container_hash
 from minik8s.node.kubelet.runtime.runtime_view import PodView
@@ -353,3 +353,11 @@ def test_err_image_pull_turns_into_a_backoff_after_one_second():
     facts = PodSyncInputs(now_s=NOW_S, failures={"c": StartFailure("ErrImagePull", "why", 99.5)})
     assert compute_pod_actions(make_pod(), view(), facts).wake_at_s == 100.5
     assert compute_pod_actions(make_pod(), view(), replace(facts, now_s=101.0)).wake_at_s == 109.5
+
+
+def test_back_off_ends_when_the_clock_is_set_back():
+    def start_at_s(failed_at_s):
+        facts = PodSyncInputs(NOW_S, failures={"c": StartFailure("ErrImagePull", "", failed_at_s)})
+        return next_container_start_at_s("c", None, facts)
+
+    assert (start_at_s(NOW_S), start_at_s(NOW_S + 3600)) == (NOW_S + 10, NOW_S)

@@ -99,3 +99,11 @@ def test_projected_token_file_is_refreshed_inside_a_private_pod_directory(tmp_pa
         file = home / "volumes/kubernetes.io~projected/v/token"
         assert (file.read_text(), file.stat().st_mode & 0o777) == (text, 0o644)
     assert home.stat().st_mode & 0o777 == 0o700
+
+
+def test_token_from_before_the_clock_was_set_back_is_replaced():
+    tokens, _, clock = keeper()
+    pod = make_pod()
+    assert get(tokens, pod) == "t1"
+    clock.at_s -= 600
+    assert get(tokens, pod) == "t2"

@@ -109,7 +109,7 @@ class DevicePluginManager:
             for path in filter(Path.is_socket, self._folder.iterdir()):
                 path.unlink(missing_ok=True)  # Plugins register again when their socket is deleted.
             await server.listen_unix(self._folder / "kubelet.sock")
-        except (OSError, StartError) as error:  # The path may be too long for a socket.
+        except (OSError, StartError) as error:
             log.warning("the node accepts no device plugins", error=str(error))
             return
         try:

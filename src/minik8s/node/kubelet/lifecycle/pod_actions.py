@@ -136,7 +136,8 @@ def next_container_start_at_s(name: str, ended: ContainerView | None, facts: Pod
         at_s = restart_allowed_at_s(loop, ended.finished_at_s, facts.policy, is_replaced=ended.id in facts.replaced)
     if failure := facts.failures.get(name):
         at_s = max(at_s, failure.at_s + (loop.delay_s if loop else facts.policy.first_s))
-    return at_s
+    # No delay is this long, unless the clock was set back.
+    return facts.now_s if at_s > facts.now_s + 2 * max(facts.policy.first_s, facts.policy.max_s) else at_s
 
 
 def _apply_active_deadline(pod: Pod | None, plan: PodActionPlan, facts: PodSyncInputs) -> PodActionPlan:

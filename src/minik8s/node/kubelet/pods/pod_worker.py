@@ -188,6 +188,12 @@ class PodWorker:
         if not 0 < self._seen_at_s - at_s < SEEN_S:
             self._wake.set()
 
+    def on_clock_jump(self) -> None:
+        """Refreshes the volumes at once, as their tokens may have expired, or not be valid yet."""
+        if self._refresh_at_s:
+            self._refresh_at_s = self._clock.now_s()
+        self._wake.set()
+
     async def run(self) -> None:
         """Works until nothing of the pod is left. If it is cancelled, the containers keep running."""
         async with asyncio.TaskGroup() as group:

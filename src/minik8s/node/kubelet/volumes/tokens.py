@@ -38,6 +38,7 @@ class ServiceAccountToken(msgspec.Struct, frozen=True):
     text: str
     expires_at: str
     renew_at_s: float
+    issued_at_s: float = 0.0  # If the clock is set back further, the token is not valid yet.
 
 
 @dataclass(slots=True)
@@ -57,7 +58,7 @@ class TokenManager:
         assert pod.metadata is not None and pod.spec is not None
         key = (pod.metadata.uid or "", source.audience or "", source.expirationSeconds or _EXPIRATION_S)
         kept, now_s = self._tokens.get(key), self.clock.now_s()
-        if kept and now_s < kept.renew_at_s:
+        if kept and kept.issued_at_s <= now_s < kept.renew_at_s:
             return kept
         bound = {"apiVersion": "v1", "kind": "Pod", "name": pod.metadata.name, "uid": pod.metadata.uid}
         spec: dict[str, Any] = {"boundObjectRef": bound, "expirationSeconds": key[2]}
@@ -73,7 +74,7 @@ class TokenManager:
         status = msgspec.json.decode(response.body, type=_TokenRequestResponse).status
         life_s = datetime.fromisoformat(status.expirationTimestamp).timestamp() - now_s
         renew_at_s = now_s + min(life_s * _RENEWED_AT, _AGE_S_MAX)
-        self._tokens[key] = token = ServiceAccountToken(status.token, status.expirationTimestamp, renew_at_s)
+        self._tokens[key] = token = ServiceAccountToken(status.token, status.expirationTimestamp, renew_at_s, now_s)
         return token
 
     def forget_pod(self, uid: str) -> None:
