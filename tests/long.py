@@ -44,6 +44,7 @@ LONG = (
     "tests/why/",
     # Tutorials, browsers, Java and benchmarks.
     "tests/e2e/test_tutorials.py",
+    "tests/e2e/test_awkward_machine.py",
     "tests/e2e/test_java.py",
     "tests/ui/",
     "tests/bench/",

@@ -8,7 +8,7 @@ import os
 import re
 import subprocess
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from tests.e2e.harness import ROOT
@@ -19,10 +19,18 @@ _VARYING_WORDS = re.compile(r"\bweb-\w+-\w+|\d+(\.\d+)?|(?<=disturbance)s|(?<=\b
 _ATTEMPTS = 5
 
 
-def follow(name: str, home: Path, *, shortcuts: Mapping[str, str] = {}, unchecked: tuple[str, ...] = ()) -> Path:
+def follow(
+    name: str,
+    home: Path,
+    *,
+    shortcuts: Mapping[str, str] = {},
+    unchecked: tuple[str, ...] = (),
+    prefix: Sequence[str] = (),
+) -> Path:
     """Do all steps in an empty home directory, and return the directory in which they end.
 
     `shortcuts` replace parts of commands. Lines of output that contain a text of `unchecked` need not appear.
+    `prefix` is a command that starts each shell.
     """
     (home / "bin").mkdir()
     (home / "bin/kubectl").write_text('#!/bin/sh\nexec minik8s kubectl "$@"\n')
@@ -39,7 +47,7 @@ def follow(name: str, home: Path, *, shortcuts: Mapping[str, str] = {}, unchecke
         attempts = 1 if block.startswith(("minik8s sweep", "minik8s rehearse")) else _ATTEMPTS
         transcript = ""
         for _ in range(attempts):
-            output, ended_in = run(block, directory, home)
+            output, ended_in = run(block, directory, home, prefix)
             transcript += f"$ {block}{output}"
             if not (missing := missing_lines(expected, output.replace(str(home), "/home/you"))):
                 break
@@ -48,11 +56,11 @@ def follow(name: str, home: Path, *, shortcuts: Mapping[str, str] = {}, unchecke
     return directory
 
 
-def run(commands: str, directory: Path, home: Path) -> tuple[str, Path]:
+def run(commands: str, directory: Path, home: Path, prefix: Sequence[str] = ()) -> tuple[str, Path]:
     """The output of commands, and the shell's directory after them. Exit codes do not count: a finding gives 1."""
     path = f"{home}/bin:{Path(sys.executable).parent}:{os.defpath}"
     done = subprocess.run(
-        ["bash", "-c", f"{commands}\necho; pwd"],
+        [*prefix, "bash", "-c", f"{commands}\necho; pwd"],
         cwd=directory,
         env={"HOME": str(home), "PATH": path},
         stdout=subprocess.PIPE,

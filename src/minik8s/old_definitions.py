@@ -14,6 +14,11 @@ STARTING_S = 0.25
 SIMULATED_STARTING_S = 5.0
 
 
+def socket_path_error(directory: Path) -> str:
+    """Returns "": the driver of disks can listen below a directory of any length."""
+    return ""
+
+
 def without_values(secret: dict[str, Any], salt: bytes) -> dict[str, Any]:
     """Returns a Secret with the size and a digest of each value in its place."""
     return Redactor(salt).redact_secret(secret)

@@ -35,7 +35,7 @@ def pip_from_git(python: Path, repository: Path, directory: Path) -> Path:
 
 def pipx(python: Path, repository: Path, directory: Path) -> Path:
     places = {f"PIPX_{name}": str(directory / name) for name in ("HOME", "BIN_DIR", "MAN_DIR")}
-    _run(_TOOLS / "pipx", "install", "--python", python, _wheel(repository), **places)
+    _run(_TOOLS / "pipx", "install", "--python", python, f"git+file://localhost{repository}", **places)
     return directory / "BIN_DIR"
 
 

@@ -11,7 +11,8 @@ from minik8s.cli.options.table import format_table
 from minik8s.cluster.directory import certificate_renewal
 from minik8s.cluster.directory.certificate_renewal import LATE, list_certificates, parse_certificate
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
+from minik8s.cluster.directory.cluster import ClusterError, load_cluster
+from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
 from minik8s.kit.time.clock import SystemClock
 from minik8s.kubectl.connection import kubeconfig
 
@@ -41,7 +42,7 @@ def check(name: str | None, data_dir: Path | None) -> None:
         directory = select_cluster_directory(name, data_dir)
         listed = list_certificates(directory / "pki")
         if cluster := load_cluster(directory):
-            file = _kubeconfig_path(cluster)
+            file = kubeconfig_path(cluster, directory)
             for context, pem in kubeconfig.client_certificates(kubeconfig.read_file(file), cluster.api_url).items():
                 listed.append(parse_certificate(context, file, pem, _OWN if context == cluster.context else "its user"))
     now_s = SystemClock().now_s()
@@ -51,10 +52,6 @@ def check(name: str | None, data_dir: Path | None) -> None:
     for each in late:
         click.echo(f"about to expire: {each.name}: {_CURES[each.renewed_by]}")
     raise SystemExit(1 if late else 0)
-
-
-def _kubeconfig_path(cluster: Cluster) -> Path:
-    return Path(cluster.kubeconfig) if cluster.kubeconfig else kubeconfig.user_kubeconfig_path()
 
 
 _OWN = "minik8s"
@@ -106,7 +103,7 @@ def renew(name: str | None, data_dir: Path | None, names: tuple[str, ...], due: 
             certificate_renewal.renew_certificates(pki, renewed)
         click.echo(f"renewed: {', '.join(renewed) or 'none'}")
         if cluster := load_cluster(directory):
-            file = _kubeconfig_path(cluster)
+            file = kubeconfig_path(cluster, directory)
             entries = kubeconfig.admin_kubeconfig(
                 cluster.context, cluster.api_url, ClusterCertificates(cluster, pki).admin_identity()
             )

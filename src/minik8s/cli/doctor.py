@@ -1,10 +1,13 @@
 """`minik8s doctor`: shows which engines this machine supports, what is missing, and how to install it."""
 
+import os
 import tempfile
 from pathlib import Path
 
 import click
 from msgspec.structs import replace
+
+from minik8s.kit.net.proxy_bypass import proxy_warning
 
 _ENGINES = {
     "process": "runs programs of this machine",
@@ -46,4 +49,6 @@ def command() -> None:
             click.echo(f"  outgoing connections of pods use {find_userspace_network(machine) or 'the built-in relay'}")
         for each in missing:
             click.echo(f"  {'missing' if each.is_needed else 'limitation'}: {each.what}\n    {each.remedy}")
+    if warning := proxy_warning(os.environ):
+        click.echo(f"warning: {warning}")
     raise SystemExit(0 if is_whole else 1)

@@ -1,5 +1,6 @@
 """Entry point of the program `minik8s`."""
 
+import io
 import os
 import sys
 
@@ -18,11 +19,9 @@ def run() -> None:
 
 
 def _run_main_command() -> None:
+    _use_utf8()
     lazy_packages.defer_package_init("lightkube")
     if sys.argv[1:2] == ["kubectl"]:
-        if sys.getfilesystemencoding() != "utf-8" and not sys.flags.utf8_mode:
-            # As with kubectl, arguments and output are UTF-8 in every locale.
-            os.execv(sys.executable, [sys.executable, "-X", "utf8", *sys.orig_argv[1:]])  # noqa: S606
         from minik8s.kubectl.root import main as kubectl
 
         sys.exit(kubectl(sys.argv[2:]))
@@ -33,6 +32,20 @@ def _run_main_command() -> None:
     from minik8s.cli.main import main
 
     main()
+
+
+def _use_utf8() -> None:
+    """Makes arguments, files and output UTF-8 in every locale, as they are for the programs of Kubernetes."""
+    if sys.getfilesystemencoding() != "utf-8" and (sys.argv[1:2] == ["kubectl"] or _is_home_utf8()):
+        os.execv(sys.executable, [sys.executable, "-X", "utf8", *sys.orig_argv[1:]])  # noqa: S606
+    if isinstance(sys.stdout, io.TextIOWrapper) and sys.stdout.encoding != "utf-8":  # as with PYTHONIOENCODING
+        sys.stdout.reconfigure(errors="backslashreplace")
+
+
+def _is_home_utf8() -> bool:
+    """Returns False for a home whose name is in the encoding of the locale, which its clusters then have to use."""
+    home = os.environb.get(b"HOME", b"")
+    return home.decode(errors="replace").encode() == home
 
 
 if __name__ == "__main__":

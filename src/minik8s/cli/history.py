@@ -20,6 +20,7 @@ from minik8s.cluster.clients.revisions import to_object_version
 from minik8s.cluster.clients.store_members import StoreCallError, watch_key_range
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
+from minik8s.cluster.directory.kubeconfig_files import kubeconfig_flag
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.kubectl.connection.command_line import parse
 from minik8s.kubectl.connection.discovery import DiscoveredResource
@@ -129,7 +130,7 @@ def command(
                 raise ClusterError(f"{directory.name} is a node of another machine's cluster: run this command there")
             if not is_running(directory):
                 raise ClusterError(f"cluster {cluster.name} is not running: minik8s up --name {cluster.name}")
-            kubectl = _kubectl_context(cluster, kubeconfig, context, namespace)
+            kubectl = _kubectl_context(cluster, directory, kubeconfig, context, namespace)
             everything = read_timeline_sources(cluster, directory)
             records, redactor = _object_timeline_sources(kubectl, everything, words), new_redactor()
             if not show_secrets:
@@ -159,10 +160,16 @@ def command(
         sys.exit(error.code)
 
 
-def _kubectl_context(cluster: Cluster, kubeconfig: str, context: str, namespace: str) -> CommandContext:
+def _kubectl_context(
+    cluster: Cluster, directory: Path, kubeconfig: str, context: str, namespace: str
+) -> CommandContext:
     """Return the API of this cluster for the user of a kubeconfig."""
     context = context or ("" if kubeconfig else cluster.context)
-    values = {"kubeconfig": kubeconfig or cluster.kubeconfig, "context": context, "namespace": namespace}
+    values = {
+        "kubeconfig": kubeconfig or kubeconfig_flag(cluster, directory),
+        "context": context,
+        "namespace": namespace,
+    }
     flags = [f"--{name}={value}" for name, value in values.items() if value]
     _, parsed = parse(GLOBAL_FLAGS, [*flags, f"--server={cluster.api_url}"])
     return CommandContext(parsed)

@@ -20,6 +20,7 @@ from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_
 from minik8s.cli.options.registry import image_limit_flags, registry_flags
 from minik8s.cluster.directory.cluster import ClusterError, image_pool_directory, load_cluster
 from minik8s.kit.process.python_command import PYTHON
+from minik8s.kit.process.umask import node_umask
 from minik8s.kit.rootless import run_as_namespace_root
 
 if TYPE_CHECKING:
@@ -47,6 +48,7 @@ def _with_image_store(command: Callable[..., None]) -> Callable[..., None]:
         "the images of the cluster in --name]",
     )
     @wraps(command)
+    @node_umask()
     def with_store(*args: Any, name: str | None, data_dir: Path | None, root: Path | None, **options: Any) -> None:
         from minik8s.node.runtime.images.content_store import current_user_subdirectory
         from minik8s.node.runtime.images.store import ImageStore

@@ -26,6 +26,7 @@ from minik8s.kit.data import ids
 from minik8s.kit.linux import kernel
 from minik8s.kit.process import log
 from minik8s.kit.process.run import Component
+from minik8s.kit.process.umask import node_umask
 from minik8s.kit.time.clock import SystemClock
 
 if TYPE_CHECKING:
@@ -250,6 +251,7 @@ Example:
     help="Cgroup driver of the container runtime. Ignored if the runtime reports its driver, as containerd does from "
     "2.0 on.",
 )
+@node_umask()
 @as_component_command
 def command(
     hostname_override: str,

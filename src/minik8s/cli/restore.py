@@ -12,6 +12,7 @@ from minik8s.cluster.directory.cluster import check_name_and_size, default_data_
 from minik8s.cluster.directory.requested_settings import RequestedSettings
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError
+from minik8s.kit.process.umask import node_umask
 from minik8s.kubectl.connection.kubeconfig import KubeconfigError
 
 
@@ -69,6 +70,7 @@ from minik8s.kubectl.connection.kubeconfig import KubeconfigError
     help="Seconds to wait until the cluster is ready. After that, the command fails and stops the cluster. The "
     "restored data remains, and `minik8s up --name NAME` starts it.",
 )
+@node_umask()
 def command(
     file: Path,
     name: str,

@@ -11,6 +11,7 @@ from minik8s.cli.options.option_types import parse_key_value_pairs
 from minik8s.cli.options.registry import image_limit_flags, registry_flags
 from minik8s.kit.data import ids
 from minik8s.kit.process.run import Component
+from minik8s.kit.process.umask import node_umask
 from minik8s.kit.time.clock import SystemClock
 
 if TYPE_CHECKING:
@@ -116,6 +117,7 @@ Example:
     show_default=True,
     help="Seconds that containers get to stop after SIGTERM when the runtime itself stops. Then they are killed.",
 )
+@node_umask()
 @as_component_command
 def command(
     listen: str,

@@ -21,6 +21,7 @@ from minik8s.cluster.directory.cluster import (
     save_cluster,
 )
 from minik8s.cluster.directory.deletion import delete_files
+from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
 from minik8s.cluster.faults.clock_skip import record_inherited_time
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.processes.supervisor_state import is_running
@@ -161,7 +162,7 @@ def fork_snapshot(snapshot_name: str, name: str, data_dir: Path | None, kubeconf
         if kubeconfig_file:
             cluster = msgspec.structs.replace(cluster, kubeconfig=str(kubeconfig_file.absolute()))
             save_cluster(cluster, directory)
-        file = Path(cluster.kubeconfig) if cluster.kubeconfig else kubeconfig.user_kubeconfig_path()
+        file = kubeconfig_path(cluster, directory)
         admin = ClusterCertificates(cluster, directory / "pki").admin_identity()
         kubeconfig.add_entries(file, kubeconfig.admin_kubeconfig(cluster.context, cluster.api_url, admin))
     progress.print_line(f"ready in {progress.elapsed_s:.2f} s: context {cluster.context} in {file}")

@@ -11,6 +11,7 @@ import click
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
+from minik8s.cluster.directory.kubeconfig_files import kubeconfig_flag
 from minik8s.kubectl.connection.command_line import parse
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import GLOBAL_FLAGS, CommandContext
@@ -60,7 +61,7 @@ def command(name: str | None, data_dir: Path | None, port: int, kubeconfig: str,
         if cluster is None:
             raise ClusterError(f"{directory.name} is a node of a cluster on another machine: run this command there")
         try:
-            access, namespace = _load_context_credentials(cluster, kubeconfig, context)
+            access, namespace = _load_context_credentials(cluster, directory, kubeconfig, context)
         except CommandError as error:
             raise ClusterError(error.message()) from error
         with suppress(KeyboardInterrupt, asyncio.CancelledError):
@@ -75,10 +76,12 @@ async def _serve_page(watched: WatchedCluster, access: UserApiCredentials, names
     await serve(watched, access, namespace, secrets.token_urlsafe(_TOKEN_BYTES), port, click.echo)
 
 
-def _load_context_credentials(cluster: Cluster, kubeconfig: str, context: str) -> tuple[UserApiCredentials, str]:
+def _load_context_credentials(
+    cluster: Cluster, directory: Path, kubeconfig: str, context: str
+) -> tuple[UserApiCredentials, str]:
     """Return the credentials of a context, and its namespace. Raises CommandError."""
     flags = [f"--context={context or cluster.context}"]
-    if file := kubeconfig or cluster.kubeconfig:
+    if file := kubeconfig or kubeconfig_flag(cluster, directory):
         flags.append(f"--kubeconfig={file}")
     kubectl = CommandContext(parse(GLOBAL_FLAGS, flags)[1])
     rest = kubectl.rest

@@ -2,6 +2,7 @@
 
 import fcntl
 import os
+import shlex
 import shutil
 import signal
 import subprocess
@@ -18,9 +19,10 @@ from minik8s.cluster import doctor, supervisor_plan
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.directory import deletion
 from minik8s.cluster.directory.addresses import is_local_address
-from minik8s.cluster.directory.certificate_renewal import renew_due_certificates
+from minik8s.cluster.directory.certificate_renewal import clock_error, renew_due_certificates
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
+from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path, requested_kubeconfig_path
 from minik8s.cluster.directory.kubelet_directories import claim_custom_root_directory
 from minik8s.cluster.directory.requested_settings import RequestedSettings, are_addresses_still_free, resolve_settings
 from minik8s.cluster.plan import network
@@ -32,7 +34,8 @@ from minik8s.cluster.startup import degraded_components, service_network
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError, StartupWaiter, wait_for
 from minik8s.cluster.teardown import ClusterTeardown, stop_cluster
-from minik8s.kit.time.clock import SystemClock
+from minik8s.kit.net.proxy_bypass import proxy_warning
+from minik8s.kit.time.clock import MachineClock, SystemClock
 from minik8s.kubectl.connection import kubeconfig
 
 _DNS_S = 10.0  # how long `up` waits for the Service kube-dns, after its server and the proxy are ready
@@ -107,7 +110,7 @@ class ClusterLauncher:
     ) -> None:
         """`stores` is the requested number of stores, if it should change."""
         self.cluster, self._directory, self._progress, self._stores = cluster, directory, progress, stores
-        self._kubeconfig = Path(cluster.kubeconfig) if cluster.kubeconfig else kubeconfig.user_kubeconfig_path()
+        self._kubeconfig = kubeconfig_path(cluster, directory)
 
     def is_running(self) -> bool:
         """Whether the cluster has a running supervisor."""
@@ -117,6 +120,8 @@ class ClusterLauncher:
         """Wait until a running cluster is ready, and create missing default objects. Raises StartupError if it does not
         get ready."""
         certificates = ClusterCertificates(self.cluster, self._directory / "pki")
+        if error := clock_error(certificates.directory, MachineClock().now_s()):
+            raise StartupError(error)
         self._wait_until_ready(certificates, self.is_running, wait_s)
         self._write_kubeconfig_and_report(certificates)
         self._resize_store(wait_s)
@@ -161,6 +166,8 @@ class ClusterLauncher:
         assert supervisor.stdin is not None
         try:
             certificates = ClusterCertificates(cluster, directory / "pki")
+            if error := clock_error(certificates.directory, MachineClock().now_s()):
+                raise StartupError(error)
             if renewed := renew_due_certificates(certificates.directory, SystemClock().now_s()):
                 self._progress.print_line(f"renewed certificates that were about to expire: {', '.join(renewed)}")
             certificates.issue_all()
@@ -270,7 +277,15 @@ class ClusterLauncher:
                 "simulated pods have all states and events of real ones; thousands of them start faster if you stop "
                 "the cluster and start it with --pod-lifecycle short"
             )
-        flag = f" --kubeconfig {file}" if cluster.kubeconfig else ""
+        if warning := proxy_warning(os.environ):
+            self._progress.print_line(f"warning: {warning}")
+        requested, quoted = requested_kubeconfig_path(cluster), shlex.quote(str(file))
+        if file != requested:
+            self._progress.print_line(
+                f"warning: {requested} is read-only, and keeps its current context. To use this cluster: "
+                f"export KUBECONFIG={quoted}"
+            )
+        flag = f" --kubeconfig {quoted}" if cluster.kubeconfig or file != requested else ""
         kubectl = "kubectl" if shutil.which("kubectl") else "minik8s kubectl"
         self._progress.print_line(f"next: {kubectl}{flag} get nodes; minik8s status{option}; minik8s down{option}")
 

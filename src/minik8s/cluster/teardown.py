@@ -7,6 +7,7 @@ import msgspec
 
 from minik8s.cluster.directory import deletion
 from minik8s.cluster.directory.cluster import Cluster
+from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
 from minik8s.cluster.directory.kubelet_directories import unmount_custom_root_volumes
 from minik8s.cluster.processes.component_locks import lock_data_directory
 from minik8s.cluster.processes.failure_diagnosis import full_disk_message
@@ -40,7 +41,7 @@ class ClusterTeardown(msgspec.Struct, frozen=True):
             remove_routes_and_rules(self.cluster.cidr)
         elif self.cluster.advertise_address:
             remove_pod_routes(self.cluster.cidr)
-        file = Path(self.cluster.kubeconfig) if self.cluster.kubeconfig else kubeconfig.user_kubeconfig_path()
+        file = kubeconfig_path(self.cluster, self.directory)
         needs_space = delete and bool(full_disk_message(self.directory))  # The kubeconfig may be on the same disk.
         if not needs_space:
             kubeconfig.remove_entries(file, self.cluster.context)

@@ -4,6 +4,7 @@ pytest imports this file in every run of an environment that has minik8s install
 uses a fixture.
 """
 
+import os
 import sys
 import time
 from collections.abc import Iterator
@@ -11,6 +12,8 @@ from contextlib import ExitStack
 from typing import TYPE_CHECKING, Any
 
 import pytest
+
+from minik8s.kit.net.proxy_bypass import bypass_proxy
 
 if TYPE_CHECKING:
     from minik8s.api.redaction import Redactor
@@ -106,6 +109,8 @@ def minik8s(pytestconfig: pytest.Config) -> "Iterator[FaultInjection]":
         cluster = _session_cluster(pytestconfig, stack)
         patch = stack.enter_context(pytest.MonkeyPatch.context())
         patch.setenv("KUBECONFIG", cluster.kubeconfig)
+        for variable, value in bypass_proxy(os.environ).items():
+            patch.setenv(variable, value)
         for client in ("kubernetes", "kubernetes_asyncio"):
             if module := sys.modules.get(f"{client}.config.kube_config"):  # The module has already read $KUBECONFIG.
                 patch.setattr(module, "KUBE_CONFIG_DEFAULT_LOCATION", cluster.kubeconfig)

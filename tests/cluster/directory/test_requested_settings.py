@@ -202,9 +202,9 @@ def test_invalid_cluster_settings_are_rejected(tmp_path: Path, name: str, size: 
     assert not (tmp_path / "d").exists()
 
 
-def test_a_directory_too_deep_for_unix_sockets_is_refused(tmp_path: Path) -> None:
-    with pytest.raises(ClusterError, match="shorter --data-dir"):
-        resolve_settings(tmp_path / ("d" * 100) / "a", wanted())
+def test_a_directory_whose_name_is_not_utf8_is_refused(tmp_path: Path) -> None:
+    with pytest.raises(ClusterError, match="not UTF-8"):
+        resolve_settings(tmp_path / "andr\udce9" / "a", wanted())
 
 
 @pytest.mark.usefixtures("planned_as_root")

@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from minik8s.cluster.addons.default_objects import delete_obsolete_metrics_objects, ensure_default_classes
+from minik8s.cluster.addons.default_objects import delete_obsolete_metrics_objects
 from minik8s.cluster.addons.metrics_roles import APISERVICE, APISERVICES, PATH
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.processes.process_identity import find_process
@@ -195,24 +195,6 @@ def test_only_the_apiservice_of_the_built_in_metrics_server_is_removed() -> None
     )
     assert f"{APISERVICES}/{APISERVICE}" in ours.deleted
     assert another.deleted == []
-
-
-def test_default_storage_class_uses_directories_if_the_csi_socket_path_is_too_long() -> None:
-    said, made = io.StringIO(), []
-
-    class New(Api):
-        """Without any classes."""
-
-        def get(self, path: str) -> dict[str, Any]:
-            return {"items": []}
-
-        def create(self, path: str, document: dict[str, Any]) -> None:
-            made.append(document.get("provisioner"))
-
-    cluster = msgspec.structs.replace(small_cluster(), engine="oci", nodes=1)
-    startup = StartupWaiter(cluster, Path(f"/{'d' * 70}"), New(), StartupProgress(said), lambda: True, 60.0, b"")
-    assert ensure_default_classes(New(), cluster, startup._disks_unavailable_reason)
-    assert "minik8s.io/local-directory" in made and "too long for the path of a Unix socket" in said.getvalue()
 
 
 def test_pauses_between_looks_begin_short_and_grow(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

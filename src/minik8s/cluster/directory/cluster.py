@@ -33,9 +33,6 @@ _MANY_NODES_MASK_SIZE, _MANY_NODES_START = 25, 192
 ADVERTISED_NODES_MAX = 128  # if other machines can join, which get the other addresses
 HISTORY_BYTES = 64 * 2**20  # the default history_bytes of clusters with fault injection
 T = TypeVar("T")
-# The path of a unix socket can have 107 bytes. This is the limit for the cluster's directory, so that our longest path
-# fits.
-_DIRECTORY_BYTES_MAX = 107 - len("/run/runtime-node-249.sock")
 
 
 class ClusterError(Exception):
@@ -474,10 +471,10 @@ def check_name_and_size(
     """Check the name and the size of a cluster. Raises ClusterError."""
     if not re.fullmatch(r"[a-z0-9]([-a-z0-9]{0,38}[a-z0-9])?", name):
         raise ClusterError(f"cluster name {name!r}: use up to 40 lower-case letters, digits and inner hyphens")
-    if len(os.fsencode(directory)) > _DIRECTORY_BYTES_MAX:
-        why = f"unix sockets below it would exceed their limit by {len(os.fsencode(directory)) - _DIRECTORY_BYTES_MAX}"
-        shorter = "a shorter --data-dir, or tests a shorter TMPDIR"
-        raise ClusterError(f"{directory}: the path is too long ({why} bytes): give {shorter}")
+    try:
+        str(directory).encode()
+    except UnicodeEncodeError:
+        raise ClusterError(f"{os.fsencode(directory)!r}: the path is not UTF-8: give another --data-dir") from None
     for flag, value, most in (
         ("stores", stores, STORES_MAX),
         ("apiservers", apiservers, APISERVERS_MAX),

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import IO
 
 from minik8s.kit.process.python_command import PYTHON
+from minik8s.kit.process.umask import NODE_UMASK
 
 
 def start_supervisor(imports: Iterable[str], output: IO[bytes], *, cwd: Path) -> "subprocess.Popen[bytes]":
@@ -19,5 +20,6 @@ def start_supervisor(imports: Iterable[str], output: IO[bytes], *, cwd: Path) ->
         stderr=output,
         cwd=cwd,
         env=os.environ,  # Compared later. Libraries such as readline set variables that os.environ lacks.
+        umask=NODE_UMASK,
         start_new_session=True,
     )

@@ -62,6 +62,7 @@ SIGNALS = {signal.SIGCHLD, signal.SIGUSR1, signal.SIGTERM, signal.SIGINT, signal
 
 GRACE_S = 10.0  # between SIGTERM and SIGKILL, for each stage
 LOG_CHECK_S = 10.0
+DIRECTORY_CHECK_S = 1.0
 HELD_CHECK_S = 0.05
 PREDECESSOR_CHECK_S = 0.2
 
@@ -80,6 +81,7 @@ class Supervisor:
     _confinement: rootless_namespaces.RootlessNamespaces | None = None
     _succession: SupervisorHandover | None = None
     _is_state_written: bool = True
+    _lock: os.stat_result | None = None  # of the file that this process has locked
 
     @property
     def directory(self) -> Path:
@@ -109,7 +111,8 @@ class Supervisor:
             self._run_supervision_loop()
         finally:
             self._stop_all_components()
-            self._state_file.unlink(missing_ok=True)
+            if not self._is_directory_removed():
+                self._state_file.unlink(missing_ok=True)
             for fd in self._held:
                 os.close(fd)  # Releases the lock, which shows that everything has ended.
 
@@ -149,7 +152,10 @@ class Supervisor:
                     log.error("the old supervisor has ended with its components, so the upgrade stops")
                     return
                 waits_s.append(self.clock.monotonic_s() + PREDECESSOR_CHECK_S)
-            received = next_signal(SIGNALS, min(waits_s) - self.clock.monotonic_s())
+            received = next_signal(SIGNALS, min(DIRECTORY_CHECK_S, min(waits_s) - self.clock.monotonic_s()))
+            if self._is_directory_removed():
+                log.error("the cluster's directory was removed; stopping the cluster")
+                return
             if received == signal.SIGCHLD:
                 if not self._reap_children():
                     log.error("the cluster's namespaces have ended; stopping the cluster")
@@ -172,6 +178,13 @@ class Supervisor:
                 if not self._is_state_written or not self._state_file.exists():
                     self._write_state()
                 log_check_s = now_s + LOG_CHECK_S
+
+    def _is_directory_removed(self) -> bool:
+        """Whether no command can find this cluster any more. Its path may belong to a new cluster by now."""
+        try:
+            return self._lock is not None and not os.path.samestat(self._lock, (self.directory / LOCK_FILE).stat())
+        except OSError as error:
+            return isinstance(error, FileNotFoundError)  # Other errors of the disk may pass.
 
     def _periodic_task_interval_s(self, chore: SupervisedTask) -> float:
         return chore.every_s or self.plan.chores_every_s
@@ -330,7 +343,8 @@ class Supervisor:
             self._stop_processes([s.process for s in self._slots if s.process and s.task.stage == stage])
         # The remaining children were adopted from components that were killed.
         own = {self.fork_server.pid} if self.fork_server else set()
-        self._stop_processes([process for pid in {*child_pids(os.getpid())} - own if (process := find_process(pid))])
+        while adopted := [process for pid in {*child_pids(os.getpid())} - own if (process := find_process(pid))]:
+            self._stop_processes(adopted)  # Their own children are adopted next.
 
     def _stop_processes(self, processes: list[Process]) -> None:
         """Send SIGTERM, wait, and then send SIGKILL. A second signal to the supervisor ends the wait."""
@@ -377,6 +391,7 @@ class Supervisor:
     def _lock_cluster_directory(self) -> None:
         fd = os.open(self.directory / LOCK_FILE, os.O_RDWR | os.O_CREAT, 0o600)
         self._held.append(fd)
+        self._lock = os.fstat(fd)
         try:
             fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError as error:

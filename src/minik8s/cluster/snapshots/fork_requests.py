@@ -5,6 +5,8 @@ from pathlib import Path
 
 import msgspec
 
+from minik8s.kit.net.long_socket_paths import short_path
+
 SOCKET = "run/forks.sock"
 _MESSAGE_BYTES_MAX = 65536
 
@@ -29,7 +31,8 @@ def request_fork(snapshot: Path, request: ForkRequest, timeout_s: float) -> Fork
     """Request a fork from the snapshot in a directory, and wait until it runs. Raises OSError."""
     with socket.socket(socket.AF_UNIX) as connection:
         connection.settimeout(timeout_s)
-        connection.connect(str(snapshot / SOCKET))
+        with short_path(snapshot / SOCKET) as address:
+            connection.connect(address)
         connection.sendall(msgspec.json.encode(request))
         connection.shutdown(socket.SHUT_WR)
         data = connection.makefile("rb").read()

@@ -31,7 +31,7 @@ from minik8s.cluster.processes.process_identity import uptime_s
 from minik8s.cluster.processes.supervisor_state import TaskState, log_path, read_state
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.kit.time.clock import Clock, SystemClock
-from minik8s.node.disks import driver_socket, loop_devices
+from minik8s.node.disks import loop_devices
 
 _FIRST_PAUSE_S, _LOOK_EVERY_S = 0.005, 0.05  # Most conditions of a start are reached soon after the one before.
 _WATCH_S = 5.0  # after this time, the deadline and the components are checked, even if nodes still change
@@ -120,9 +120,7 @@ class StartupWaiter:
         """Return why volumes are directories; "" if they can be disks. Called once, for a new cluster."""
         if self.cluster.engine != "oci" or not self.cluster.nodes:
             return "pods are not containers"
-        why = driver_socket.socket_path_error(self.directory) or loop_devices.why_loop_mounts_unsupported(
-            self.directory
-        )
+        why = loop_devices.why_loop_mounts_unsupported(self.directory)
         if why:
             self.progress.print_line(f"volumes are directories without a size limit, as disks are not available: {why}")
         return why

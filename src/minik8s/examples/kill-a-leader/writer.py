@@ -7,11 +7,11 @@ It never repeats a request. Slow and failed requests are reported on the standar
 import sys
 import time
 
-from lightkube import Client
+from lightkube import Client, KubeConfig
 from lightkube.models.meta_v1 import ObjectMeta
 from lightkube.resources.core_v1 import ConfigMap
 
-client = Client()
+client = Client(KubeConfig.from_env(), trust_env=False)  # A proxy in HTTPS_PROXY could not reach this machine.
 for number in range(1, 201):
     name = f"write-{number:03}"
     began = time.monotonic()

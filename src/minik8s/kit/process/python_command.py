@@ -2,6 +2,6 @@
 
 import sys
 
-PYTHON = (sys.executable, "-P")
+PYTHON = (sys.executable, "-P", *(("-X", "utf8") if sys.flags.utf8_mode else ()))
 """Add `-c` or `-m`. With `-P`, files in the working directory, such as a user's operator.py, do not replace modules of
-the standard library."""
+the standard library. Children encode paths as this process does."""

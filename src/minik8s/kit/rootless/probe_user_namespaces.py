@@ -34,8 +34,10 @@ def _main() -> None:
             rootless_namespaces.create_pid_namespace(gate, os.open("/proc/self/ns/net", os.O_RDONLY))
             for name in ("lower", "upper", "work", "all"):
                 (scratch / name).mkdir()
-            layers = ",".join(f"{name}dir={scratch / name}" for name in ("lower", "upper", "work"))
-            kernel.mount("overlay", scratch / "all", "overlay", data=f"{layers},userxattr")
+            os.chdir(scratch)  # Its path may have commas and colons, which the options of an overlay cannot.
+            kernel.mount(
+                "overlay", scratch / "all", "overlay", data="lowerdir=lower,upperdir=upper,workdir=work,userxattr"
+            )
             kernel.unmount(scratch / "all")
             (scratch / "work/work").chmod(0o700)
         except OSError as error:

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from pathlib import Path
 from socket import AF_UNIX, socket
 
+from minik8s.kit.net.long_socket_paths import short_path
 from minik8s.kit.process.listener import close_servers
 from minik8s.kit.process.run import StartError
 from minik8s.kit.rpc.limits import RpcLimits
@@ -65,7 +66,8 @@ class RpcServer:
         scratch = path.with_name(f".{secrets.token_hex(3)}")
         listening = socket(AF_UNIX)
         try:
-            listening.bind(str(scratch))
+            with short_path(scratch) as address:
+                listening.bind(address)
             scratch.chmod(0o600)
             inode = scratch.stat().st_ino
             server = await asyncio.get_running_loop().create_unix_server(

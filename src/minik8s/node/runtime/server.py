@@ -22,6 +22,7 @@ from prometheus_client import CollectorRegistry, Counter
 
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.data.lazy_mapping import LazyMapping
+from minik8s.kit.net.long_socket_paths import short_path
 from minik8s.kit.process.health import Check
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
@@ -44,7 +45,6 @@ from minik8s.wire.cri import api_pb2 as cri
 
 log = get_logger(__name__)
 
-SOCKET_PATH_BYTES_MAX = 107  # the size of sun_path without the terminating zero
 
 _METHODS = [method for service in cri.DESCRIPTOR.services_by_name.values() for method in service.methods]
 _METHODS_BY_PATH = {method_path(method): method for method in _METHODS}
@@ -200,8 +200,6 @@ class RuntimeServer:
 
 def _lock_root_directory(config: Config) -> int:
     """Locks the root directory for this process and removes an old socket. Returns the file descriptor of the lock."""
-    if len(os.fsencode(config.listen)) > SOCKET_PATH_BYTES_MAX:
-        raise StartError(f"the socket's path is longer than {SOCKET_PATH_BYTES_MAX} bytes: {config.listen}")
     try:
         config.root.mkdir(parents=True, exist_ok=True, mode=0o700)
         config.listen.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
@@ -213,8 +211,8 @@ def _lock_root_directory(config: Config) -> int:
     except OSError as error:
         os.close(lock)
         raise StartError(f"another runtime is using --root {config.root}; stop it, or set another --root") from error
-    with socket.socket(socket.AF_UNIX) as probe:
-        if probe.connect_ex(str(config.listen)) == 0:
+    with socket.socket(socket.AF_UNIX) as probe, short_path(config.listen) as address:
+        if probe.connect_ex(address) == 0:
             os.close(lock)
             raise StartError(f"another process is listening on {config.listen}; set another --listen")
     config.listen.unlink(missing_ok=True)

@@ -264,7 +264,8 @@ async def test_device_plugin_with_an_unsupported_api_version_is_rejected(tmp_pat
 
 
 @scenario
-async def test_too_long_socket_path_disables_device_plugins_without_an_error(tmp_path):
-    kubelet = DevicePluginManager(tmp_path / ("x" * 100))
+async def test_unusable_folder_disables_device_plugins_without_an_error(tmp_path):
+    (tmp_path / "file").touch()
+    kubelet = DevicePluginManager(tmp_path / "file")
     await kubelet.run()
     assert kubelet.capacity() == {}

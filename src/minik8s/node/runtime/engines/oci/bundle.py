@@ -1,5 +1,6 @@
 """Creates the OCI bundle of a container from its CRI configuration, image and sandbox. spec.py renders config.json."""
 
+import functools
 import json
 import os
 import re
@@ -105,7 +106,7 @@ def cgroup_path(home: Path) -> str:
 
 
 def _namespace_paths(security: LinuxContainerSecurityContext, sandbox: OciSandbox, target: str) -> dict[str, str]:
-    joined = sandbox.namespace_paths()
+    joined = {kind: _without_commas(path, sandbox.home.parent) for kind, path in sandbox.namespace_paths().items()}
     match security.namespace_options.pid:
         case NamespaceMode.CONTAINER:
             joined["pid"] = ""
@@ -114,6 +115,16 @@ def _namespace_paths(security: LinuxContainerSecurityContext, sandbox: OciSandbo
         case NamespaceMode.NODE:
             joined.pop("pid", None)
     return joined
+
+
+def _without_commas(path: str, sandboxes: Path) -> str:
+    """Returns a path of a namespace that runc accepts. It is valid while this process runs."""
+    return f"{_descriptor_path(sandboxes)}/{Path(path).relative_to(sandboxes)}" if "," in path else path
+
+
+@functools.cache
+def _descriptor_path(directory: Path) -> str:
+    return f"{Path('/proc/self').resolve()}/fd/{os.open(directory, os.O_PATH)}"
 
 
 def _seccomp_profile(

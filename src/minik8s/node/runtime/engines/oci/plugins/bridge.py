@@ -1,6 +1,7 @@
 """The CNI plugin `bridge`: connects pods to a network bridge on the node. DEL and CHECK are the same as in ptp.py."""
 
 from collections.abc import Iterator, Sequence
+from pathlib import Path
 
 from msgspec.structs import replace
 
@@ -29,7 +30,8 @@ def add(call: PluginCall) -> Document:
     hairpin = [f"link set {plugged} type bridge_slave hairpin on"] if configuration.get("hairpinMode") else []
     gateway = _gateway_address_commands(bridge, answer.addresses) if is_gateway else ()
     veth.run_ip_commands(
-        [f"link set {bridge} up", *gateway, create, f"link set {plugged} master {bridge} up", *hairpin]
+        [f"link set {bridge} up", *gateway, create, f"link set {plugged} master {bridge} up", *hairpin],
+        cwd=Path(call.netns).parent,
     )
     own = [veth.add_address_command(str(each.own), call.interface) for each in answer.addresses]
     veth.run_ip_commands([*own, f"link set {call.interface} up", *veth.route_commands(call, answer)], call.netns)

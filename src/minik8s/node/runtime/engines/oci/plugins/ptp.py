@@ -4,6 +4,7 @@ All traffic passes the node's firewall rules.
 """
 
 from collections.abc import Iterator, Sequence
+from pathlib import Path
 
 from msgspec.structs import replace
 
@@ -20,7 +21,9 @@ def add(call: PluginCall) -> Document:
     answer = parse_plugin_result(call.manage_addresses(call.configuration))
     create, interfaces = veth.veth_pair_command(call, answer.addresses)
     veth.enable_ip_forwarding(answer.addresses)
-    veth.run_ip_commands([create, *_node_side_commands(veth.host_interface_name(call), answer.addresses)])
+    veth.run_ip_commands(
+        [create, *_node_side_commands(veth.host_interface_name(call), answer.addresses)], cwd=Path(call.netns).parent
+    )
     veth.run_ip_commands(
         [*_pod_side_commands(call.interface, answer.addresses), *veth.route_commands(call, answer)], call.netns
     )

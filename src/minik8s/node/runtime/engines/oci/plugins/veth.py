@@ -28,7 +28,10 @@ def derive_mac_address(address: str, kind: str = "0a:58") -> str:
 
 
 def veth_pair_command(call: PluginCall, addresses: Sequence[PodAddress]) -> tuple[str, list[Document]]:
-    """Returns the command that creates both interfaces, and their description for CNI results."""
+    """Returns the command that creates both interfaces, and their description for CNI results.
+
+    Run it in the directory of the pod's namespace, as a batch of `ip` cannot quote every path.
+    """
     mtu = f"mtu {int(call.configuration['mtu'])} " if call.configuration.get("mtu") else ""
     own = str(addresses[0].own.ip)
     here, there = (
@@ -36,7 +39,7 @@ def veth_pair_command(call: PluginCall, addresses: Sequence[PodAddress]) -> tupl
         {"name": call.interface, "mac": derive_mac_address(own), "sandbox": call.netns},
     )
     command = f"link add {here['name']} {mtu}address {here['mac']} type veth "
-    command += f"peer name {there['name']} {mtu}address {there['mac']} netns {call.netns}"
+    command += f"peer name {there['name']} {mtu}address {there['mac']} netns ./{Path(call.netns).name}"
     return command, [here, there]
 
 
@@ -52,13 +55,13 @@ def route_commands(call: PluginCall, answer: PluginResult) -> list[str]:
     return [f"route add {network} via {gateway} dev {call.interface}" for network, gateway in ways if gateway]
 
 
-def run_ip_commands(commands: Iterable[str], netns: str = "") -> None:
+def run_ip_commands(commands: Iterable[str], netns: str = "", *, cwd: Path | None = None) -> None:
     """Runs `ip` commands in a network namespace, or on the node. Raises CniError with the error message of `ip`."""
 
     def work() -> "subprocess.CompletedProcess[str]":
         if netns:
             kernel.enter_namespace(Path(netns))
-        return _run_ip("-batch", "-", input_text="\n".join(commands))
+        return _run_ip("-batch", "-", input_text="\n".join(commands), cwd=cwd)
 
     done = kernel.call_in_new_thread(work) if netns else work()
     if done.returncode:
@@ -110,9 +113,9 @@ def enable_ip_forwarding(addresses: Iterable[PodAddress]) -> None:
             place.write_text("1")
 
 
-def _run_ip(*arguments: str, input_text: str = "") -> "subprocess.CompletedProcess[str]":
+def _run_ip(*arguments: str, input_text: str = "", cwd: Path | None = None) -> "subprocess.CompletedProcess[str]":
     return subprocess.run(
-        ["ip", *arguments], input=input_text, capture_output=True, text=True, env={"PATH": PATH}, check=False
+        ["ip", *arguments], input=input_text, capture_output=True, text=True, env={"PATH": PATH}, cwd=cwd, check=False
     )
 
 

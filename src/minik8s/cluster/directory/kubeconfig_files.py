@@ -1,0 +1,34 @@
+"""Chooses the kubeconfig file that has the context of a cluster."""
+
+import os
+import stat
+from pathlib import Path
+
+from minik8s.cluster.directory.cluster import Cluster
+from minik8s.kubectl.connection.kubeconfig import user_kubeconfig_path
+
+
+def kubeconfig_path(cluster: Cluster, directory: Path) -> Path:
+    """Return the requested file, or one in the cluster's directory if that is read-only. Raises KubeconfigError."""
+    requested = requested_kubeconfig_path(cluster)
+    return directory / "kubeconfig" if _is_read_only(requested) else requested
+
+
+def kubeconfig_flag(cluster: Cluster, directory: Path) -> str:
+    """Return the --kubeconfig with which kubectl finds the context; "" if it needs none. Raises KubeconfigError."""
+    file = kubeconfig_path(cluster, directory)
+    return str(file) if file != requested_kubeconfig_path(cluster) and file.exists() else cluster.kubeconfig
+
+
+def requested_kubeconfig_path(cluster: Cluster) -> Path:
+    """Return the file of --kubeconfig, or else the user's. Raises KubeconfigError."""
+    return Path(cluster.kubeconfig) if cluster.kubeconfig else user_kubeconfig_path()
+
+
+def _is_read_only(file: Path) -> bool:
+    """Whether a file must not be replaced. Its mode counts for root, too."""
+    try:
+        mode = file.stat().st_mode
+    except OSError:
+        return False  # It is created, or writing it reports the error.
+    return stat.S_ISCHR(mode) or stat.S_ISFIFO(mode) or not mode & 0o222 or not os.access(file, os.W_OK)
