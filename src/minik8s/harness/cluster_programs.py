@@ -10,6 +10,7 @@ from minik8s.harness.leases import ProgramLeases
 from minik8s.harness.program import ProgramSupervisor, ProgramUnderTest
 from minik8s.install.local_pod import LocalPodEnvironment
 from minik8s.install.operator_runner import fill_placeholders
+from minik8s.kit.net.proxy_bypass import bypass_proxy
 from minik8s.kubectl.connection import kubeconfig
 from minik8s.testing.cluster_handle import ClusterHandle
 from minik8s.testing.exit_guard import VARIABLE
@@ -43,6 +44,7 @@ def prepare_programs(
                 )
                 own = {"KUBECONFIG": str(path), "TMPDIR": str(directory / "tmp")}
                 environment = os.environ | setup.environment | own
+                environment |= bypass_proxy(environment)
             previous = replace_command_arguments(line, *setup.previous_release) if setup.previous_release else []
             line, previous = (
                 [fill_placeholders(word, environment["KUBECONFIG"]) for word in each] for each in (line, previous)

@@ -30,6 +30,7 @@ from minik8s.install.installation_plan import InstallationPlan, ReplacedContaine
 from minik8s.install.manifest_lookup import Document, jobs_naming
 from minik8s.install.sandbox import ProgramSandbox, open_sandbox, why_no_sandbox
 from minik8s.kit.crypto.tls import unverified_context
+from minik8s.kit.net.proxy_bypass import bypass_proxy
 from minik8s.node.kubelet.probes.http_get import request_headers
 from minik8s.node.kubelet.spec import env
 from minik8s.node.kubelet.spec.configmap_secret_refs import ObjectReference
@@ -269,6 +270,7 @@ class LocalPodEnvironment:
             self.environment["PYTHONPATH"] = search_path
         self.environment |= {"KUBERNETES_SERVICE_HOST": api.hostname, "KUBERNETES_SERVICE_PORT": str(api.port)}
         self.environment |= {"HOSTNAME": name, "KUBECONFIG": str(self._write_kubeconfig())}
+        self.environment |= bypass_proxy(self.environment, [api.hostname, ".svc", ".cluster.local"])
 
     def _prepare_mounts(self, hostname: str, program: str, variables: Mapping[str, str]) -> dict[Path, Path]:
         """Return the paths in the container with their places on this machine, which are created if necessary."""
