@@ -2,6 +2,7 @@
 
 import shutil
 import subprocess
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -96,6 +97,8 @@ def start_snapshot_process(
         )
     except BaseException:
         supervisor.terminate()
+        with suppress(OSError):
+            supervisor.stdin.close()  # Otherwise it would wait for its next cluster.
         supervisor.wait()
         raise
     return supervisor
