@@ -43,6 +43,7 @@ class CopyPlan:
     node_autoscaler: str  # the name of the program that adds nodes to the source; "" if there is no sign of one
     operator_pods: Mapping[tuple[str, str], str]  # namespace and name of a pod → the custom kind that controls it
     missing_kinds: tuple[SourceKind, ...]  # kinds that decide verdicts, of which the source does not tell
+    invalid: tuple[CopyNote, ...] = ()  # those of `left_out` that the source has, but that cannot be stored
 
     def of_kind(self, kind: str) -> list[Document]:
         """Return the objects of a built-in kind."""

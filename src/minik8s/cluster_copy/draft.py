@@ -23,6 +23,7 @@ class CopyDraft:
         self.changed: list[CopyNote] = []
         self.left_out: list[CopyNote] = []
         self.source_time = rfc3339(source.taken_at.timestamp() if source.taken_at else 0)
+        self._names_by_uid: dict[tuple[SourceKind, str], tuple[str, str]] = {}
         self._forms = StoredForms()
         self._objects: defaultdict[SourceKind, dict[tuple[str, str], Document]] = defaultdict(dict)
         # The definitions come first, as they add the kinds of other objects.
@@ -87,6 +88,8 @@ class CopyDraft:
     def _add(self, document: Document) -> Document | None:
         try:
             stored, removed = self._forms.stored_form(without_source_addresses(document), self.source_time)
+            if stored["kind"] in WORKLOAD_KINDS:
+                self._claim_uid(stored)
             if kind_of(stored) == BUILT_IN_KINDS["CustomResourceDefinition"]:
                 self._forms.add_definition(stored)
         except UnstorableObjectError as error:
@@ -96,3 +99,10 @@ class CopyDraft:
             self.note_change(stored, f"invalid or hidden values are removed: {', '.join(removed)}")
         self._objects[kind_of(stored)][namespace_of(stored), name_of(stored)] = stored
         return stored
+
+    def _claim_uid(self, workload: Document) -> None:
+        """Raise UnstorableObjectError for a second workload with one UID. They would fight over their pods for ever."""
+        name = namespace_of(workload), name_of(workload)
+        first = self._names_by_uid.setdefault((kind_of(workload), workload["metadata"]["uid"]), name)
+        if first != name:
+            raise UnstorableObjectError(f"it shares its UID with {'/'.join(first)}")

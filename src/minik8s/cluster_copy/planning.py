@@ -13,6 +13,7 @@ from minik8s.cluster_copy.sources.contents import SourceContents
 def plan_copy(contents: SourceContents) -> CopyPlan:
     """Return the plan for a copy. The contents are not changed."""
     draft = CopyDraft(contents)
+    invalid = tuple(draft.left_out)
     already_broken, missing_kinds = list(broken_objects(draft)), source_facts.missing_kinds(draft)
     for repair in REPAIRS:
         repair(draft)
@@ -26,4 +27,5 @@ def plan_copy(contents: SourceContents) -> CopyPlan:
         node_autoscaler=source_facts.node_autoscaler(draft),
         operator_pods=source_facts.operator_pods(draft),
         missing_kinds=missing_kinds,
+        invalid=invalid,
     )

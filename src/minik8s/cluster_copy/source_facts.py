@@ -6,10 +6,17 @@ from minik8s.cluster_copy.documents import annotations_of, controller_of, is_act
 from minik8s.cluster_copy.draft import BUILT_IN_KINDS, CopyDraft
 from minik8s.cluster_copy.sources.contents import SourceKind, kind_of
 
-_DECIDING_KINDS = (
+_EXPECTED_KINDS = (
     *("Node", "Pod", "Deployment", "StatefulSet", "DaemonSet", "PodDisruptionBudget", "Service", "ResourceQuota"),
     *("PersistentVolumeClaim", "PersistentVolume", "MutatingWebhookConfiguration", "ValidatingWebhookConfiguration"),
 )
+DECIDING_KINDS = (
+    *_EXPECTED_KINDS,
+    *("ReplicaSet", "ReplicationController", "HorizontalPodAutoscaler", "Namespace", "LimitRange", "PriorityClass"),
+    *("RuntimeClass", "StorageClass", "CSINode", "CSIDriver", "ValidatingAdmissionPolicy", "MutatingAdmissionPolicy"),
+    *("ValidatingAdmissionPolicyBinding", "MutatingAdmissionPolicyBinding"),
+)
+"""If the source has such objects and the copy lacks them, a verdict is incomplete."""
 _KARPENTER, _CLUSTER_AUTOSCALER = "Karpenter", "Cluster Autoscaler"
 _IMAGE_VERSION = re.compile(r"[:@][^/]*$")
 
@@ -18,7 +25,7 @@ def missing_kinds(draft: CopyDraft) -> tuple[SourceKind, ...]:
     """Return the deciding kinds that could not be read, or that the source neither has nor is known to lack."""
     return tuple(
         BUILT_IN_KINDS[kind]
-        for kind in _DECIDING_KINDS
+        for kind in _EXPECTED_KINDS
         if BUILT_IN_KINDS[kind] in draft.source.unreadable_kinds or not (draft.of_kind(kind) or draft.is_complete(kind))
     )
 

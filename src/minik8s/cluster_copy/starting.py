@@ -11,7 +11,7 @@ from minik8s.api.nodes.simulation import LOST
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.clients.health import check_readyz
 from minik8s.cluster.directory.certificates import ClusterCertificates
-from minik8s.cluster.directory.cluster import NODES_PER_PROCESS, Cluster
+from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.requested_settings import RequestedSettings
 from minik8s.cluster.faults.clock_skip import ClusterClock
 from minik8s.cluster.processes.supervisor_state import read_state
@@ -19,6 +19,7 @@ from minik8s.cluster_copy.copy_plan import CopyNote, CopyPlan
 from minik8s.cluster_copy.differences import COMPARED_KINDS, differences
 from minik8s.cluster_copy.documents import annotations_of
 from minik8s.cluster_copy.errors import CopyError
+from minik8s.cluster_copy.sources.limits import check_nodes
 
 _REQUEST_S, _BUSY_S_MAX = 120.0, 180.0
 _LOOK_EVERY_S, _IDLE_LOOKS = 0.03, 12
@@ -29,8 +30,7 @@ _SETTLING_S = 900.0  # longer than default tolerations and progress deadlines; s
 def copy_settings(plan: CopyPlan, settings: RequestedSettings) -> RequestedSettings:
     """Return the settings of the cluster for a plan. Raises CopyError."""
     nodes = len(plan.of_kind("Node"))
-    if nodes > NODES_PER_PROCESS:
-        raise CopyError(f"the source has {nodes} nodes, and a copy can have {NODES_PER_PROCESS}")
+    check_nodes(nodes)
     return replace(
         settings,
         stores=1,

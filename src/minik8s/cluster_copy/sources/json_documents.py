@@ -17,6 +17,7 @@ from minik8s.cluster_copy.sources.parsed_documents import (
 _SEPARATORS = re.compile(r"[\s,:]*")
 _NEXT_DOCUMENT = re.compile(r"\n(?=[{\[])")
 _LAST_TOKEN = re.compile(r"[\w\\.+-]*+\s*+\Z")
+_WINDOW_MIN = 2**20
 _NOT_JSON = "it is not valid JSON"
 # `int` raises ValueError for NaN and Infinity, which JSON does not have.
 _decode = json.JSONDecoder(strict=False, parse_constant=int).raw_decode
@@ -27,6 +28,10 @@ def parse_json_documents(text: str, limits: SourceLimits) -> Iterator[ParsedDocu
     return _JsonParser(text, limits).documents()
 
 
+class _TooLargeError(ValueError):
+    """A value does not end within the limit for an object."""
+
+
 class _JsonParser:
     """Walks through the outermost objects and arrays itself, and lets the library parse the values within them."""
 
@@ -35,6 +40,7 @@ class _JsonParser:
         self._lines = LineCounter(text)
         self._offset = 0
         self._damaged = 0
+        self._window, self._window_offset = "", 0
 
     def documents(self) -> Iterator[ParsedDocument]:
         while first := self._peek():
@@ -48,7 +54,7 @@ class _JsonParser:
                 else:
                     raise ValueError(_NOT_JSON)
             except (ValueError, RecursionError) as error:
-                problem = CUT_OFF if _is_at_end_of_text(error) else _NOT_JSON
+                problem = CUT_OFF if _is_at_end_of_text(error) else _problem(error)
                 document.items.append(ParsedItem(self._lines.line_at(self._offset), problem=problem))
                 if not self._skip_to(_NEXT_DOCUMENT):
                     self._offset = len(self._text)
@@ -76,19 +82,34 @@ class _JsonParser:
             line = self._lines.line_at(self._offset)
             try:
                 document.items.append(ParsedItem(line, self._parse_value()))
-            except (ValueError, RecursionError):
+            except (ValueError, RecursionError) as error:
                 # In indented JSON, the item ends with the next brace that is indented like its first one.
                 indent = self._text[self._text.rfind("\n", 0, self._offset) + 1 : self._offset]
                 if not indent.isspace() or not self._skip_to(re.compile(rf"\n{indent}\}}")):
                     raise
-                document.items.append(ParsedItem(line, problem=_NOT_JSON))
+                document.items.append(ParsedItem(line, problem=_problem(error)))
             self._limits.check_objects(len(document.items))
         self._offset += 1
 
     def _parse_value(self) -> Any:
+        """The library only sees a window of the text, as a parsed value takes many times the memory of its text."""
         self._peek()
-        value, self._offset = _decode(self._text, self._offset)
-        return value
+        size = self._limits.object_bytes_max
+        while True:
+            is_last = self._window_offset + len(self._window) == len(self._text)
+            try:
+                value, end = _decode(self._window, self._offset - self._window_offset)
+            except json.JSONDecodeError as error:
+                if is_last or not _is_at_end_of_text(error):
+                    raise
+            else:
+                if is_last or end < len(self._window):
+                    self._offset = self._window_offset + end
+                    return value
+            if self._window and self._window_offset == self._offset:
+                raise _TooLargeError
+            self._window_offset = self._offset
+            self._window = self._text[self._offset : self._offset + max(2 * size, _WINDOW_MIN)]  # with its indentation
 
     def _peek(self) -> str:
         """Move to the next token, and return its first character; "" at the end."""
@@ -104,6 +125,10 @@ class _JsonParser:
         if match:
             self._offset = match.end()
         return match is not None
+
+
+def _problem(error: Exception) -> str:
+    return "it is larger than the limit for an object" if isinstance(error, _TooLargeError) else _NOT_JSON
 
 
 def _is_at_end_of_text(error: Exception) -> bool:

@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 
+from minik8s.cluster.directory.cluster import NODES_PER_PROCESS
 from minik8s.cluster_copy.errors import CopyError
 
 _MIB = 1024**2
@@ -50,6 +51,12 @@ class SourceLimits:
 
 
 DEFAULT_LIMITS = SourceLimits()
+
+
+def check_nodes(count: int) -> None:
+    """Raise CopyError if a source has more nodes than a copy can simulate."""
+    if count > NODES_PER_PROCESS:
+        raise CopyError(f"the source has {count} nodes, and a copy can have {NODES_PER_PROCESS}")
 
 
 def _exceeded(name: str, problem: str) -> CopyError:

@@ -6,6 +6,7 @@ values, in the annotation that `kubectl apply` writes.
 """
 
 import contextlib
+import re
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 from http import HTTPStatus
@@ -23,7 +24,7 @@ from minik8s.cluster_copy.sources.copied_kinds import (
     CopiedResource,
     is_left_out,
 )
-from minik8s.cluster_copy.sources.limits import DEFAULT_LIMITS, SourceLimits
+from minik8s.cluster_copy.sources.limits import DEFAULT_LIMITS, SourceLimits, check_nodes
 from minik8s.cluster_copy.sources.object_collection import ObjectCollection, UnusableObjectError
 from minik8s.cluster_copy.sources.source_connection import SourceConnection, status_code
 from minik8s.kubectl.connection.clientconfig import resolve_server_access
@@ -32,6 +33,7 @@ from minik8s.kubectl.connection.errors import CommandError, ServerStatusError
 from minik8s.kubectl.connection.session import GLOBAL_FLAGS
 
 _WITHOUT_HELM_RELEASES = ",".join(f"{key}!={value}" for key, value in HELM_RELEASE_LABELS.items())
+_OLDEST_MINOR = 21  # Older clusters have their budgets in another API version.
 _WORKLOAD_KINDS = ("Pod", "ReplicationController", "PodDisruptionBudget")
 _WORKLOAD_GROUPS = ("apps", "batch")
 _BUILT_IN_KINDS = frozenset(resource.kind for resource in COPIED_RESOURCES)
@@ -68,8 +70,12 @@ class _ClusterReader:
 
     def read(self, description: str) -> SourceContents:
         version = self._read_version()
+        if (minor := re.match(r"v?1\.(\d+)", version)) and int(minor[1]) < _OLDEST_MINOR:
+            raise CopyError(f"it runs Kubernetes {version}, and a copy needs 1.{_OLDEST_MINOR} or newer")
         for resource in COPIED_RESOURCES:
             self._read_resource(resource)
+            if resource.kind == NODE:
+                check_nodes(sum(kind_of(document) == NODE for document in self._objects))
             if resource.kind in (NODE, POD) and resource.kind not in self._complete:
                 raise CopyError(
                     f"its {resource.plural} cannot be listed ({self._unreadable.get(resource.kind, 'not found')}). "
