@@ -210,11 +210,13 @@ function services(view, pods) {
   const {timeline, atMs} = view;
   /** @type {Map<string, {name: string, isReady: boolean}[]>} */
   const endpoints = new Map();
+  // The endpoints of a lost node stay ready until the node controller notices.
+  const lost = new Set(timeline.list("Node", atMs).filter(({value}) => value.metadata?.annotations?.["fake.minik8s.io/lost"] === "true").map(({item}) => item.name));
   for (const {item, value} of timeline.list("EndpointSlice", atMs)) {
     const service = value.metadata?.labels?.["kubernetes.io/service-name"];
     for (const endpoint of value.endpoints ?? []) {
       const name = endpoint.targetRef?.name ?? endpoint.addresses?.[0] ?? "";
-      group(endpoints, `${item.namespace}/${service}`).push({name, isReady: endpoint.conditions?.ready !== false});
+      group(endpoints, `${item.namespace}/${service}`).push({name, isReady: endpoint.conditions?.ready !== false && !lost.has(endpoint.nodeName)});
     }
   }
   const listed = timeline.list("Service", atMs);

@@ -30,7 +30,7 @@ export function summarySections(view, moments, problems, failures) {
       summary && h("h2", {}, view.isServed ? "What does not work now" : "What did not work at the end"),
       h("ul", {}, ...problems.slice(0, PROBLEMS_MAX).map((problem) => problemItem(view, problem))),
       problems.length > PROBLEMS_MAX && h("p.more", {}, `${problems.length - PROBLEMS_MAX} more problems`)),
-    h("dl.facts", {key: "facts"}, ...facts(moments, failures, endMs - startMs, longest, view.isServed)),
+    h("dl.facts", {key: "facts"}, ...facts(moments, failures, endMs - startMs, longest, view.isServed, view.timeline.document.members.length > 0)),
   ];
 }
 
@@ -54,8 +54,8 @@ function problemItem(view, {text, detail, sinceMs, object, causes: chain, count}
     detail && h("p.detail", {}, detail), causes(view, chain.slice(-1)));
 }
 
-/** @param {Moment[]} moments @param {number} failures @param {number} lastsMs @param {number} longestMs @param {boolean} isServed */
-function facts(moments, failures, lastsMs, longestMs, isServed) {
+/** @param {Moment[]} moments @param {number} failures @param {number} lastsMs @param {number} longestMs @param {boolean} isServed @param {boolean} hasStore */
+function facts(moments, failures, lastsMs, longestMs, isServed, hasStore) {
   const count = (/** @type {string[]} */ ...types) => moments.reduce((sum, each) => sum + (types.includes(each.type) ? each.count : 0), 0);
   /** @type {[string, string | number, boolean][]} */
   const listed = [
@@ -66,5 +66,5 @@ function facts(moments, failures, lastsMs, longestMs, isServed) {
     [failures === 1 ? "failed request" : "failed requests", failures, true],
     ["longest stop of writes", longestMs ? duration(longestMs) : "none", longestMs > 0],
   ];
-  return listed.map(([name, value, isBad]) => h("div", {class: isBad && value ? "bad" : ""}, h("dt", {}, name), h("dd", {}, value)));
+  return listed.filter(([, value]) => hasStore || (value && value !== "none")).map(([name, value, isBad]) => h("div", {class: isBad && value ? "bad" : ""}, h("dt", {}, name), h("dd", {}, value)));
 }
