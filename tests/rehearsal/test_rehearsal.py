@@ -17,6 +17,7 @@ from minik8s.rehearsal.errors import RehearsalError
 from minik8s.rehearsal.rehearsal import Rehearsal
 from minik8s.rehearsal.setup.source import RenderedVersions
 from minik8s.testing.exit_guard import VARIABLE, processes_with_mark
+from tests.rehearsal.charts import use_helm, write_chart
 from tests.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -26,8 +27,7 @@ EXCLUSIVE = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLa
 
 def rehearse(directory: Path, *arguments: str | Path) -> "subprocess.CompletedProcess[str]":
     command = [sys.executable, "-c", "from minik8s.cli.entry import run; run()", "rehearse", "--runs=1", *arguments]
-    environment = os.environ | {"PATH": f"{directory}:{os.environ['PATH']}"}
-    return subprocess.run(command, cwd=directory, env=environment, capture_output=True, text=True, check=False)
+    return subprocess.run(command, cwd=directory, capture_output=True, text=True, check=False)
 
 
 def findings(done: "subprocess.CompletedProcess[str]") -> dict[str, dict[str, Any]]:
@@ -111,20 +111,52 @@ def test_a_restart_finds_a_surge_that_fits_no_node_and_a_volume_that_cannot_foll
     }
 
 
-def test_an_upgrade_finds_a_service_that_drops_its_pods_and_a_rollback_hook_that_never_ends(tmp_path: Path) -> None:
+def test_an_upgrade_finds_a_service_that_drops_its_pods_and_a_rollback_hook_that_never_ends(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    use_helm(monkeypatch)
     pod = {"restartPolicy": "Never", "serviceAccountName": "gone", "containers": [{"name": "undo", "image": "undo"}]}
     hook = manifest("batch/v1", "Job", "shop", "undo", spec={"template": {"spec": pod}})
     hook["metadata"]["annotations"] = {"helm.sh/hook": "pre-rollback"}
     for version in "12":
-        (chart := tmp_path / version).mkdir()
-        (chart / "Chart.yaml").write_text("name: web")
-        write(chart / "rendered", deployment("shop", 2, {"version": version}), service("shop", version=version), hook)
-    (helm := tmp_path / "helm").write_text('#!/bin/sh\n[ "$1" = show ] || cat "$3/rendered"\n')
-    helm.chmod(0o755)
+        write_chart(
+            tmp_path / version, deployment("shop", 2, {"version": version}), service("shop", version=version), hook
+        )
     found = findings(rehearse(tmp_path, "2", "upgrade", "--from=1", "--json"))
     assert found.keys() == {"upgrade:outage:deployment/shop/web", "upgrade:blocked:job/shop/undo"}
     assert "remove version from `spec.selector`" in found["upgrade:outage:deployment/shop/web"]["change"]
     assert "gone" in found["upgrade:blocked:job/shop/undo"]["cause"]
+
+
+def test_all_finds_the_faults_of_values_and_of_the_next_version(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    use_helm(monkeypatch)
+    web = deployment("shop", 1)
+    web["spec"]["template"]["spec"]["containers"][0]["envFrom"] = [{"secretRef": {"name": "web"}}]
+    optional = "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: a{{ if .Values.stats.enabled }}_b{{ end }}\n"
+    chart = write_chart(
+        tmp_path / "chart",
+        web,
+        manifest("v1", "Secret", "shop", stringData={"password": "{{ randAlpha 12 }}"}),
+        manifest("v1", "ConfigMap", "shop", immutable=True, data={"version": "{{ .Chart.Version }}"}),
+        manifest("monitoring.example.com/v1", "ServiceMonitor", "shop"),
+        manifest("storage.k8s.io/v1", "StorageClass", "", "standard", provisioner="example.com/disks"),
+        optional
+        + '  labels: {{ toYaml .Values.podLabels }}\n{{ if .Values.tls }}{{ fail "name a certificate" }}{{ end }}',
+        values={"stats": {"enabled": False, "isFast": False}, "tls": False, "podLabels": {}},
+    )
+    (chart / "ci").mkdir()
+    write(chart / "ci/a-values.yaml", {"stats": {"enabled": True}, "a": 1, "b": 2, "c": 3})
+    done = rehearse(tmp_path, chart, "--all", "--nodes=1", "--set-string=colour=1", "--json", "--report=page.html")
+    assert {name: (found["template"], found["events"]) for name, found in findings(done).items()} == {
+        "upgrade-self:refused:configmap/shop/web": ("web/templates/all.yaml", ["upgrade-self next-version"]),
+        "values:refused:value/stats.enabled": ("web/templates/all.yaml", ["values switches", "values ci"]),
+        "values:refused:value/podLabels": (None, ["values examples"]),
+    }
+    remarks = {remark["kind"] for remark in json.loads(done.stdout)["remarks"]}
+    assert remarks == {"one-replica", "replaced-values", "old-configuration", "never-in-sync", "ignored-value"}
+    assert 'href="page.html"' in (tmp_path / "page-overview.html").read_text()
 
 
 def test_the_example_chart_has_no_finding_in_any_event(tmp_path: Path) -> None:
@@ -152,7 +184,7 @@ def test_a_source_that_never_becomes_ready_gets_its_cause_and_no_verdict(tmp_pat
 
 
 def test_a_bug_before_the_events_is_a_message_with_its_place() -> None:
-    source = RenderedVersions([(RenderedSource([], []), False)], "shop")
+    source = RenderedVersions([(RenderedSource([], []), None)], "shop")
     node_without_kind = {"metadata": {"name": "Invalid Name"}}
     with pytest.raises(RehearsalError, match=r"failed unexpectedly.* KeyError: 'kind' \(\w+\.py, line \d+\)"):
         Rehearsal(source, [node_without_kind]).run()

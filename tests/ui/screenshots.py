@@ -57,4 +57,4 @@ if __name__ == "__main__":
         take(opened, target)
         take_demo(opened, Path(scratch) / "demo.html", target)
         take_finding(opened, "fix-an-operator", "finding.html", target / "sweep.png", 752)
-        take_finding(opened, "rehearse-a-chart", "finding-2.html", target / "rehearsal.png", 1044)
+        take_finding(opened, "rehearse-a-chart", "finding-2.html", target / "rehearsal.png", 724)

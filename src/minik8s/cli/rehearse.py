@@ -2,6 +2,7 @@
 
 import signal
 import sys
+import tempfile
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -11,13 +12,14 @@ import click
 from click.core import ParameterSource
 
 from minik8s.cli.options.extra_config import parse_extra_config
-from minik8s.cli.options.option_types import DURATION, exit_with_message_on_error
+from minik8s.cli.options.option_types import DURATION, exit_with_message_on_error, option_group
 from minik8s.cli.options.source_limits import source_limit
 from minik8s.cli.sweep_config_file import SweepConfigFile
 from minik8s.cli.verdict_command import INTERRUPTED, check_verdict_flags, exit_code, verdict_flags
 
 _EXISTING = click.Path(exists=True, path_type=Path)
 _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
+_FURTHER_VALUE_FLAGS = {"--set-string": "VALUE", "--set-json": "JSON", "--set-file": "FILE", "--set-literal": "VALUE"}
 _NODES_MAX = 250
 
 
@@ -37,11 +39,13 @@ class _CommandWithProgram(click.Command):
 
 def _separate_source_from_event(context: click.Context) -> None:
     """A live cluster is named by a flag, so that the first argument is the event. Raises click.UsageError."""
+    from minik8s.rehearsal.setup.source_locations import is_remote_chart
+
     values = context.params
     source = values["source"]
     if values["context"] or values["kubeconfig"]:
         if context.get_parameter_source("source") is ParameterSource.COMMANDLINE:
-            if source.exists() and source.name not in _event_names():
+            if Path(source).exists() and source not in _event_names():
                 raise click.UsageError(
                     f"name either {source} or a cluster. To try it on a cluster, use `apply {source}`"
                 )
@@ -49,7 +53,7 @@ def _separate_source_from_event(context: click.Context) -> None:
         values["source"] = None
     elif source is None:
         raise click.UsageError("name a chart, manifests or a dump as SOURCE, or a cluster with --context")
-    elif not source.exists():
+    elif not (source == "-" or Path(source).exists() or is_remote_chart(source)):
         hint = ". To rehearse on a copy of your cluster, add --context NAME" if str(source) in _event_names() else ""
         raise click.UsageError(f"there is no file or directory {source}{hint}")
 
@@ -61,8 +65,20 @@ def _event_names() -> Collection[str]:
 
 
 @click.command(cls=_CommandWithProgram)
-@click.argument("source", type=click.Path(path_type=Path), required=False)
+@click.argument("source", type=click.Path(allow_dash=True), required=False)
 @click.argument("event", nargs=-1, metavar="[EVENT [TARGET]]")
+@click.option(
+    "--all",
+    "has_all",
+    is_flag=True,
+    help="Also try the values that the chart offers, upgrades to itself, and with --from an upgrade with "
+    "--reuse-values.  [default: only if you name these events]",
+)
+@click.option(
+    "--version",
+    default="",
+    help="Version of a chart that comes from a repository or a registry.  [default: the newest]",
+)
 @click.option(
     "--context",
     metavar="NAME",
@@ -89,6 +105,18 @@ def _event_names() -> Collection[str]:
     metavar="KEY=VALUE",
     help="Value for the chart, as for `helm --set`. May be repeated.  [default: none]",
 )
+@option_group(
+    *(
+        click.option(flag, multiple=True, metavar=f"KEY={value}", help="As for helm. May be repeated.  [default: none]")
+        for flag, value in _FURTHER_VALUE_FLAGS.items()
+    )
+)
+@click.option(
+    "--wait",
+    is_flag=True,
+    help="Let the hooks that follow a change wait until the workloads are ready, as `helm --wait` does.  "
+    "[default: start them at once]",
+)
 @click.option("--release", default="", metavar="NAME", help="Name of the Helm release.  [default: that of the chart]")
 @click.option(
     "-n",
@@ -100,9 +128,10 @@ def _event_names() -> Collection[str]:
 @click.option(
     "--from",
     "previous",
-    type=_EXISTING,
+    type=click.Path(),
     metavar="OLD",
-    help="The previous version of SOURCE. It is upgraded to SOURCE, and rolled back.  [default: try no upgrade]",
+    help="The previous version of SOURCE: a path, a git revision, or a chart or version in a repository. "
+    "It is upgraded to SOURCE, and rolled back.  [default: try no upgrade]",
 )
 @click.option(
     "--from-values",
@@ -141,7 +170,7 @@ def _event_names() -> Collection[str]:
 @click.option(
     "--runs",
     type=click.IntRange(1, 100),
-    help="How often all events are tried. The scheduler places pods anew in each run.  [default: 3, and 1 for the copy "
+    help="How often the events are tried that depend on where pods are placed.  [default: 3, and 1 for the copy "
     "of a cluster]",
 )
 @click.option(
@@ -172,7 +201,8 @@ def _event_names() -> Collection[str]:
     type=click.Path(dir_okay=False, path_type=Path),
     metavar="FILE.html",
     help="Write an HTML page for each finding, which shows the zones, nodes and pods during the event: FILE.html for "
-    "the first one, FILE-2.html for the second one and so on.  [default: only print the findings]",
+    "the first one, FILE-2.html for the second one and so on. FILE-overview.html has the whole report.  "
+    "[default: only print the findings]",
 )
 @verdict_flags("rehearse", noun="rehearsal", test_case="event")
 @click.option("--program", multiple=True, hidden=True)
@@ -189,15 +219,16 @@ def command(
 ) -> None:
     """Find out whether a chart or your cluster survives a node upgrade, the loss of a zone, and a new version.
 
-    SOURCE is a Helm chart, a kustomization or manifests. It is installed in a simulated cluster, which needs no image.
-    Then each event is performed in a copy of that cluster. The events are upgrade-nodes, lose, restart, scale, upgrade
-    and reinstall. The event drain is only tried if you name it.
+    SOURCE is a Helm chart (a path, repo/chart or oci://...), a kustomization, manifests, or - for the standard input.
+    It is installed in a simulated cluster, which needs no image. Then each event is performed in a copy of that
+    cluster. The events are upgrade-nodes, lose, restart, scale, upgrade and reinstall. --all adds install, upgrade-self
+    and values. The event drain is only tried if you name it.
 
     If SOURCE is the dump of a cluster, or if you name a cluster with --context, the events are performed on a copy of
     that cluster. There, the event `apply CHART` installs a chart or manifests.
 
     \b
-    minik8s rehearse charts/web -f production.yaml
+    minik8s rehearse charts/web --all -f production.yaml
     minik8s rehearse charts/web --from web-1.4.0.tgz upgrade
     minik8s rehearse deploy/ lose local-a
     minik8s rehearse database.yaml --install config/default -- bin/manager
@@ -220,9 +251,11 @@ def command(
     ):
         check_verdict_flags(file, save, accept)
         try:
-            with _single_interrupt():
+            with _single_interrupt(), tempfile.TemporaryDirectory(prefix="minik8s-source-") as scratch:
                 only = parse_event(event)
-                rehearsal = RehearsalFlags(**flags).rehearsal(only, file.accepted, has_pages=report is not None)
+                rehearsal = RehearsalFlags(scratch=Path(scratch), **flags).rehearsal(
+                    only, file.accepted, has_pages=report is not None
+                )
                 if save:
                     file.save(click.get_current_context())
                     click.echo(f"wrote {file.path}", err=True)

@@ -1,8 +1,9 @@
 """Turns the flags of `minik8s rehearse` into a rehearsal: it renders the source, and describes nodes and operator."""
 
+import re
 import shutil
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import click
@@ -23,6 +24,7 @@ from minik8s.rehearsal.rehearsal import Rehearsal
 from minik8s.rehearsal.setup.nodes import DEFAULT_CAPACITY, DEFAULT_ZONES, described_nodes, uniform_nodes
 from minik8s.rehearsal.setup.outside_servers import refuse_outside_servers
 from minik8s.rehearsal.setup.source import RenderedVersions, render_versions
+from minik8s.rehearsal.setup.source_locations import locate_previous, locate_source
 from minik8s.rehearsal.verdict.findings import EventName
 
 _RUNS = 3
@@ -32,15 +34,23 @@ _RUNS = 3
 class RehearsalFlags:
     """The flags that say what is rehearsed, and in which cluster."""
 
-    source: Path | None
+    scratch: Path  # for sources that are not local files
+    source: str | None
+    version: str
+    has_all: bool
+    wait: bool
     context: str | None
     kubeconfig: Path | None
     source_limits: Mapping[str, str]
     values: Sequence[Path]
     set_values: Sequence[str]
+    set_string: Sequence[str]
+    set_json: Sequence[str]
+    set_file: Sequence[str]
+    set_literal: Sequence[str]
     release: str
     namespace: str
-    previous: Path | None
+    previous: str | None
     previous_values: Sequence[Path]
     given: Sequence[Path]
     nodes: int | None
@@ -55,8 +65,10 @@ class RehearsalFlags:
 
     def rehearsal(self, only: EventName | None, accepted: Mapping[str, str], *, has_pages: bool) -> Rehearsal:
         """Read all files, and return the rehearsal. Raises InstallError, RehearsalError, ValueError."""
-        if self.source is None or is_dump(self.source, parse_source_limits(self.source_limits)):
-            return self._rehearsal_on_copy(only, accepted, has_pages=has_pages)
+        is_applying = bool(only and only.kind == APPLY.name)
+        path = locate_source(self.source, "" if is_applying else self.version, self.scratch) if self.source else None
+        if path is None or is_dump(path, parse_source_limits(self.source_limits)):
+            return self._rehearsal_on_copy(path, only, accepted, has_pages=has_pages)
         if self.previous_values and not self.previous:
             raise click.UsageError("--from-values needs --from")
         nodes, operator = self._nodes(), self._operator()
@@ -64,7 +76,8 @@ class RehearsalFlags:
         present = [*given, *(operator.installation.documents if operator.installation else ())]
         secrets = secrets_in(self.given)
         secrets.add(present)
-        source = render_versions(self.source, self._release(present), self.previous, self.previous_values)
+        previous = locate_previous(self.previous, str(self.source), self.scratch) if self.previous else None
+        source = render_versions(path, self._release(present), previous, self.previous_values, waits=self.wait)
         others = [*present, *(each for version, _ in source.sources for each in version.objects)]
         refuse_outside_servers(given, others, self.namespace, has_programs=bool(operator.programs))
         return Rehearsal(
@@ -73,6 +86,7 @@ class RehearsalFlags:
             operator,
             adds_nodes=not (self.nodes or self.node_file),
             only=only,
+            has_all=self.has_all,
             runs=self.runs or _RUNS,
             recover_s=self.recover_s,
             accepted=accepted,
@@ -81,20 +95,22 @@ class RehearsalFlags:
             secrets=secrets,
         )
 
-    def _rehearsal_on_copy(self, only: EventName | None, accepted: Mapping[str, str], *, has_pages: bool) -> Rehearsal:
+    def _rehearsal_on_copy(
+        self, dump: Path | None, only: EventName | None, accepted: Mapping[str, str], *, has_pages: bool
+    ) -> Rehearsal:
         """Read a dump or a live cluster, and return the rehearsal on its copy. Raises CopyError, too."""
-        chart = Path(only.target) if only and only.kind == APPLY.name and only.target else None
-        self._refuse_flags_for_charts(has_chart=chart is not None)
-        if chart and not chart.exists():
-            raise ValueError(f"there is no file or directory {chart}")
+        applied = only.target if only and only.kind == APPLY.name else ""
+        self._refuse_flags_for_charts(has_chart=bool(applied))
+        chart = locate_source(applied, self.version, self.scratch) if applied else None
         _print_to_stderr(f"reading {self.source or 'the cluster'}")
         limits = parse_source_limits(self.source_limits)
-        plan = plan_copy(
-            read_dump(self.source, limits) if self.source else read_live_cluster(self.kubeconfig, self.context, limits)
-        )
-        versions = RenderedVersions([(RenderedSource([], []), False)], "default")
+        plan = plan_copy(read_dump(dump, limits) if dump else read_live_cluster(self.kubeconfig, self.context, limits))
+        versions = RenderedVersions([(RenderedSource([], []), None)], "default")
         if chart:
-            versions = render_versions(chart, self._release(plan.objects))
+            release = self._release(plan.objects)
+            if re.fullmatch(r"v?1\.\d+(\.\d+[\w.+-]*)?", version := plan.source.kubernetes_version or ""):
+                release = replace(release, kubernetes_version=version)
+            versions = render_versions(chart, release, waits=self.wait)
         secrets = SharedSecretRedactor()
         return Rehearsal(
             versions,
@@ -122,17 +138,21 @@ class RehearsalFlags:
         }
         if flag := next((flag for flag, value in of_clusters.items() if value), ""):
             raise click.UsageError(f"{flag} cannot be used with the copy of a cluster")
-        if not has_chart and (self.values or self.set_values or self.release or self.namespace != "default"):
+        if not has_chart and (
+            self._release(()).value_flags or self.version or self.release or self.namespace != "default"
+        ):
             raise click.UsageError(
                 "on the copy of a cluster, --values, --set, --release and --namespace are only for `apply CHART`"
             )
 
     def _release(self, present: Sequence[Document]) -> HelmRelease:
+        typed = {"string": self.set_string, "json": self.set_json, "file": self.set_file, "literal": self.set_literal}
         return HelmRelease(
             name=self.release,
             namespace=self.namespace,
             values=self.values,
             set_values=self.set_values,
+            flags=[f"--set-{kind}={value}" for kind, values in typed.items() for value in values],
             api_versions=api_versions_of(present),
         )
 

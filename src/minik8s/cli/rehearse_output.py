@@ -15,7 +15,7 @@ from minik8s.rehearsal.reports.pages import write_pages
 from minik8s.rehearsal.reports.text import format_report
 from minik8s.rehearsal.verdict.findings import EventName, RehearsalResult
 
-_NOT_REPEATED = ("program", "save", "accept", "junit", "is_json", "report")
+_NOT_REPEATED = ("program", "save", "accept", "junit", "is_json", "report", "has_all")
 
 
 class RehearsalOutput(NamedTuple):
@@ -52,5 +52,7 @@ class RehearsalOutput(NamedTuple):
             if is_given and isinstance(option, click.Option) and name not in _NOT_REPEATED:
                 value = values[name].path if name == "file" else to_command_line_value(values[name])
                 for each in value if isinstance(value, list) else [value]:
-                    words += [max(option.opts, key=len), str(each)]
+                    is_hidden = self.result.copy and name.startswith("set_")  # It may become a variable.
+                    text = f"{str(each).partition('=')[0]}=(hidden)" if is_hidden else str(each)
+                    words += [max(option.opts, key=len), *([] if option.is_flag else [text])]
         return [*words, "--", *values["program"]] if values["program"] else words

@@ -1,13 +1,15 @@
 """Renders a Helm chart with the installed helm, as `helm install` or `helm upgrade` would in a cluster."""
 
+import io
 import re
 import shutil
+import tarfile
 import tempfile
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple
+from typing import IO, NamedTuple
 
 from minik8s.api.releases import NEWEST
 from minik8s.install.errors import InstallError
@@ -24,7 +26,7 @@ _NO_VERSION = re.compile(
 _SOURCE = re.compile(rb"(?m)^---\n# Source: (.*)$")
 _CRDS_FOLDER = re.compile(rb"[^/]+(/charts/[^/]+)*/crds/")
 _RELEASE_NAME_MAX = 53
-_CONNECTION_FLAGS = ("apiserver", "context", "token", "as-user", "ca-file", "tls-server-name")
+_REMOTE_SCHEMA = re.compile(rb'"\$ref"\s*:\s*"https?:')
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -41,6 +43,14 @@ class HelmRelease:
     """What the cluster serves in addition to the built-in kinds, as `group/version` and `group/version/Kind`."""
     kubernetes_version: str = f"1.{NEWEST}.0"
     is_upgrade: bool = False
+    flags: Sequence[str] = ()
+    """Further flags that `helm template`, `helm install` and `helm upgrade` share, such as `--set-string=a=1`."""
+
+    @property
+    def value_flags(self) -> list[str]:
+        """The flags that give Helm the values."""
+        files = [f"--values={file}" for file in self.values]
+        return [*files, *(f"--set={value}" for value in self.set_values), *self.flags]
 
 
 class RenderedSource(NamedTuple):
@@ -54,8 +64,8 @@ class RenderedSource(NamedTuple):
 
 def render_chart(path: Path, release: HelmRelease) -> RenderedSource:
     """Return the objects of a chart's directory or archive. Raises InstallError, CommandError."""
-    helm, chart = _find_helm(path), str(path.absolute())
-    line = _template_command(path, release)
+    helm, chart = find_helm(path), str(path.absolute())
+    line = [*_template_command(path, release), "--include-crds"]
     served = {*_built_in_api_versions(), *release.api_versions}
 
     def render_with(own: set[str]) -> RenderedSource:
@@ -71,18 +81,42 @@ def render_chart(path: Path, release: HelmRelease) -> RenderedSource:
     return rendered if created == expected else render_with(created)
 
 
-def render_chart_in_cluster(path: Path, release: HelmRelease, kubeconfig: Path) -> RenderedSource:
-    """Return the objects of a chart for a running cluster, which is not changed. Raises InstallError, CommandError.
+def render_templates(path: Path, release: HelmRelease) -> list[tuple[str, Document]]:
+    """Return the objects of a chart's templates, each after the name of its file. Raises InstallError."""
+    served = ",".join(sorted({*_built_in_api_versions(), *release.api_versions}))
+    output = run_renderer(path, [*_template_command(path, release), f"--api-versions={served}"])
+    parts, objects = _SOURCE.split(output), []
+    for source, text in zip(parts[1::2], parts[2::2], strict=True):
+        template = source.decode(errors="replace")
+        try:
+            objects += [(template, document) for document in manifests.parse(text, template)]
+        except CommandError as error:
+            raise InstallError(str(error).partition("; if you choose to ignore")[0]) from error
+    return objects
 
-    Only then does `lookup` find objects, and `.Capabilities` lack the API versions that Kubernetes has removed. But
-    Helm fails if the cluster lacks one of the chart's kinds. It keeps its cache beside the kubeconfig.
-    """
-    line = [*_template_command(path, release), "--dry-run=server", "--take-ownership", "--disable-openapi-validation"]
-    line += ["--validate"] if is_helm_3(path) else []
-    # These flags prevail over variables such as HELM_KUBEAPISERVER, which name the user's own cluster.
-    line += [f"--kubeconfig={kubeconfig}", *(f"--kube-{name}=" for name in _CONNECTION_FLAGS)]
-    with_cache = ["/usr/bin/env", f"KUBECACHEDIR={kubeconfig.parent / 'helm-cache'}", *line]
-    return _split_by_folder(run_renderer(path, with_cache), path)
+
+def is_refusal_by_chart(error: InstallError) -> bool:
+    """Whether Helm has stopped at the chart's own `required`, `fail` or schema."""
+    return "execution error at (" in str(error) or "meet the specifications of the schema" in str(error)
+
+
+def has_remote_schema(path: Path) -> bool:
+    """Whether Helm would download a part of the schema of the values, for a chart or one of its subcharts."""
+    for file in [*path.rglob("values.schema.json"), *path.rglob("*.tgz")] if path.is_dir() else [path]:
+        with suppress(OSError), file.open("rb") as content:
+            if _names_remote_schema(file.name, content):
+                return True
+    return False
+
+
+def _names_remote_schema(name: str, content: IO[bytes]) -> bool:
+    if not name.endswith(".tgz"):
+        return name.endswith("values.schema.json") and bool(_REMOTE_SCHEMA.search(content.read()))
+    with suppress(tarfile.TarError, EOFError), tarfile.open(fileobj=content) as archive:  # Helm reports the damage.
+        for member in archive:
+            if member.isfile() and _names_remote_schema(member.name, archive.extractfile(member) or io.BytesIO()):
+                return True
+    return False
 
 
 def lacks_version(path: Path) -> bool:
@@ -120,7 +154,7 @@ def copy_chart(source: Path, target: Path) -> None:
 def is_helm_3(path: Path) -> bool:
     """Whether the helm that renders a chart is older than Helm 4."""
     with suppress(InstallError):
-        return run_renderer(path, [_find_helm(path), "version", "--short"]).startswith(b"v3.")
+        return run_renderer(path, [find_helm(path), "version", "--short"]).startswith(b"v3.")
     return False
 
 
@@ -142,7 +176,8 @@ def api_versions_of(documents: Iterable[Document]) -> set[str]:
     return found
 
 
-def _find_helm(path: Path) -> str:
+def find_helm(path: Path) -> str:
+    """Return the helm that is to handle a chart. Raises InstallError."""
     if helm := shutil.which("bin/helm") or shutil.which("helm"):
         return helm
     raise InstallError(
@@ -151,9 +186,9 @@ def _find_helm(path: Path) -> str:
 
 
 def _template_command(path: Path, release: HelmRelease) -> list[str]:
-    line = [_find_helm(path), "template", release.name or default_release_name(path), str(path.absolute())]
-    line += ["--include-crds", f"--namespace={release.namespace}", f"--kube-version={release.kubernetes_version}"]
-    line += [*(f"--values={file}" for file in release.values), *(f"--set={each}" for each in release.set_values)]
+    line = [find_helm(path), "template", release.name or default_release_name(path), str(path.absolute())]
+    line += [f"--namespace={release.namespace}", f"--kube-version={release.kubernetes_version}"]
+    line += release.value_flags
     return [*line, "--is-upgrade"] if release.is_upgrade else line
 
 

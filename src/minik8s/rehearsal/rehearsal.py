@@ -3,7 +3,7 @@
 import os
 import threading
 import traceback
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
@@ -11,6 +11,8 @@ from http.client import HTTPException
 from pathlib import Path
 from time import monotonic
 from typing import TypeVar
+
+from msgspec.structs import replace
 
 from minik8s.cluster.clients.store_members import StoreCallError
 from minik8s.cluster.directory.cluster import ClusterError
@@ -41,10 +43,11 @@ from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
 from minik8s.rehearsal.setup.base_cluster import BaseCluster, base_cluster
 from minik8s.rehearsal.setup.source import RenderedVersions, SourceVersions, secrets_to_hide
 from minik8s.rehearsal.setup.versions import SourceVersion
-from minik8s.rehearsal.verdict.copy_limits import describe_copy_limits
+from minik8s.rehearsal.verdict.copy_limits import depends_on_invention, describe_copy_limits, unread_parts
 from minik8s.rehearsal.verdict.findings import CopiedSource, EventName, EventOutcome, RehearsalResult
 from minik8s.rehearsal.verdict.judgement import judge
 from minik8s.rehearsal.verdict.not_modelled import describe_not_modelled
+from minik8s.rehearsal.verdict.problems import Problem, Remark, RemarkKind
 from minik8s.testing.cluster_handle import ClusterHandle, KubectlError
 from minik8s.testing.exit_guard import kill_at_exit
 from minik8s.testing.fault_injection import Fork
@@ -53,6 +56,8 @@ from minik8s.testing.snapshots import ClusterSnapshot
 T = TypeVar("T")
 CLUSTER_FAILURES = (StoreCallError, ClusterError, FaultError, StartupError, HTTPException, OSError)
 """What a fork can raise on a busy machine. It says nothing about the source."""
+_Installation = tuple[InstalledSource, ClusterSnapshot[Fork]]
+_IDS_OF_ALL = ("install:", "upgrade-self:", "values:", "upgrade:refused:release/")
 _ATTEMPTS = 2
 _NODE_ROUNDS = 4
 _PROGRESS_EVERY_S = 5.0
@@ -73,8 +78,10 @@ class Rehearsal:
     adds_nodes: bool = True
     """Whether nodes are added if the pods of the source do not fit on `nodes`."""
     only: EventName | None = None
+    has_all: bool = False
+    """Whether the events of `--all` are tried, too."""
     runs: int = 3
-    """How often the source is installed. Each installation places its pods anew, and gets all events."""
+    """How often the source is installed. Each installation places its pods anew."""
     clusters: int = 2 * len(os.sched_getaffinity(0)) + 2
     recover_s: float = 10.0
     accepted: Mapping[str, str] = field(default_factory=dict)
@@ -98,6 +105,8 @@ class Rehearsal:
             base = stack.enter_context(base_cluster(self.source, self.nodes, self.operator, self.copy))
             result = _RehearsalRuns(self, base, mark).perform_all(stack)
         result.conclude(self.accepted, has_all_events=self.only is None)
+        if not self.has_all:
+            result.obsolete = [name for name in result.obsolete if not name.startswith(_IDS_OF_ALL)]
         result.lasted_s = monotonic() - begun_s
         return result
 
@@ -145,13 +154,16 @@ class _RehearsalRuns:
         if settings.copy:
             installed, first = self._copied(settings.copy), None
         else:
-            installed, first = self._install_on_enough_nodes(stack)
+            first = self._install_on_enough_nodes(stack)
+            installed = first[0]
             result.installed = describe_installation(installed.state)
             has_programs = bool(settings.operator.programs)
             result.not_modelled += describe_not_modelled(
                 installed.versions, installed.state, self._added_nodes, has_programs=has_programs
             )
-        self._events = plan_events(installed, settings.only)
+            if installed.versions.current.chart and not (settings.has_all or settings.only):
+                result.not_modelled.append("Other values and the chart's next version were not tried. Add --all.")
+        self._events = plan_events(installed, settings.only, has_all=settings.has_all)
         settings.report(result.installed)
         with self._forks, ThreadPoolExecutor(min(settings.runs, settings.clusters), "minik8s-rehearsal-run") as threads:
             runs = [
@@ -174,15 +186,14 @@ class _RehearsalRuns:
         installed = self._settings.copied_source(self._base.versions)
         summary = [*summary_lines(plan, self._base.differences)]
         lacks_budgets = any(kind.name == "PodDisruptionBudget" for kind in plan.missing_kinds)
-        unread = [each.place for each in plan.source.skipped]
-        unread += (str(kind) for kind in plan.missing_kinds if kind in plan.source.unreadable_kinds)
+        unread = unread_parts(plan)
         self._result.installed = summary[0]
         self._result.copy = CopiedSource(plan.node_autoscaler, plan.already_broken, summary, lacks_budgets, unread)
         self._result.not_modelled += describe_copy_limits(plan, self._base.versions.current)
         self._result.not_modelled += () if self._settings.only else describe_omitted_events(installed)
         return installed
 
-    def _install_on_enough_nodes(self, stack: ExitStack) -> tuple[InstalledSource, ClusterSnapshot[Fork]]:
+    def _install_on_enough_nodes(self, stack: ExitStack) -> _Installation:
         """Try the installation, until the cluster has the nodes that it needs. Raises RehearsalError."""
         for rounds_left in reversed(range(_NODE_ROUNDS)):
             try:
@@ -194,7 +205,7 @@ class _RehearsalRuns:
         raise AssertionError
 
     def _report_progress(self, runs: Sequence[Future[None]]) -> None:
-        begun_s, planned = monotonic(), len(self._events) * len(runs)
+        begun_s, planned = monotonic(), sum(len(self._events_of(run)) for run in range(len(runs)))
         while wait(runs, _PROGRESS_EVERY_S).not_done:
             if tried := len(self._result.outcomes) + len(self._result.not_tried):
                 left_s = (monotonic() - begun_s) / tried * (planned - tried)
@@ -202,23 +213,32 @@ class _RehearsalRuns:
         for each in runs:
             each.result()
 
-    def _perform_run(self, run: int, saved: ClusterSnapshot[Fork] | None) -> None:
-        """Perform all events of a run. `saved` is its installation, if that has been made."""
-        own = [name for name, each in self._events.items() if each.is_source_installed and not self._settings.copy]
-        others = (name for name in self._events if name not in own)
-        tasks = [self._forks.submit(self._try_event, name, run, self._base.snapshot) for name in others]
+    def _events_of(self, run: int) -> dict[EventName, PlannedEvent]:
+        return {name: event for name, event in self._events.items() if event.is_repeated or not run}
+
+    def _perform_run(self, run: int, made: _Installation | None) -> None:
+        """Perform all events of a run. `made` is its installation, if it has one already."""
+        events = self._events_of(run)
+        own = [name for name, event in events.items() if event.is_source_installed and not self._settings.copy]
+        others = (name for name in events if name not in own)
+        tasks = [self._forks.submit(self._try_event, [name], run, self._base.snapshot) for name in others]
         with ExitStack() as stack:
 
-            def start_snapshot() -> ClusterSnapshot[Fork]:
-                return stack.enter_context(saved or self._install(stack)[1])
+            def start_snapshot() -> _Installation:
+                installed, saved = made or self._install(stack)
+                return installed, stack.enter_context(saved)
 
-            if own and (snapshot := self._attempt(f"run {run + 1}", start_snapshot)):
-                tasks += [self._forks.submit(self._try_event, name, run, snapshot) for name in own]
+            if own and (started := self._attempt(f"run {run + 1}", start_snapshot)):
+                (installed, snapshot), equal = started, dict[Hashable, list[EventName]]()
+                for name in own:
+                    signature = events[name].signature
+                    equal.setdefault(signature(installed.state) if signature else name, []).append(name)
+                tasks += [self._forks.submit(self._try_event, names, run, snapshot) for names in equal.values()]
             wait(tasks)
         for each in tasks:
             each.result()
 
-    def _install(self, stack: ExitStack) -> tuple[InstalledSource, ClusterSnapshot[Fork]]:
+    def _install(self, stack: ExitStack) -> _Installation:
         """Install the source in a new fork, and save its state until the end of `stack`."""
         with self._base.snapshot.fork() as fork:
             with self._rehearsed(fork, is_empty=True) as cluster:
@@ -226,27 +246,42 @@ class _RehearsalRuns:
             installed = InstalledSource(self._base.versions, cluster.state, self._ignored, self._settings.adds_nodes)
             return installed, stack.enter_context(fork.snapshot().saved())
 
-    def _try_event(self, name: EventName, run: int, snapshot: ClusterSnapshot[Fork]) -> None:
+    def _try_event(self, names: Sequence[EventName], run: int, snapshot: ClusterSnapshot[Fork]) -> None:
+        """Perform the first of some equal events. Its outcome counts for all."""
+        name = names[0]
         event, is_copy = self._events[name], bool(self._settings.copy)
 
         def perform() -> EventOutcome:
             with snapshot.fork() as fork, self._rehearsed(fork, is_empty=not event.is_source_installed) as cluster:
                 event.perform(cluster)
-                problems, remarks = judge(cluster.recording, self._ignored)
-                if is_copy:
-                    problems = [hide_environment_in_problem(each, cluster.workloads) for each in problems]
-                timeline = record_timeline(fork, is_copy=is_copy) if problems and self._settings.has_pages else b""
+                problems, remarks = self._judge(cluster)
+                has_page = problems and self._settings.has_pages and cluster.recording.steps
+                timeline = record_timeline(fork, is_copy=is_copy) if has_page else b""
             return EventOutcome(name, event.condition, run, problems, frozenset(remarks), timeline)
 
-        if outcome := self._attempt(str(name), perform):
-            self._result.outcomes.append(outcome)
+        # Ctrl-C also ends a helm that renders, which is no fault of the chart.
+        if (outcome := self._attempt(str(name), perform)) and not self._cancelled.is_set():
+            self._result.outcomes += [outcome._replace(event=equal) for equal in names]
+
+    def _judge(self, cluster: RehearsedCluster) -> tuple[list[Problem], set[Remark]]:
+        problems, remarks = judge(cluster.recording, self._ignored)
+        if chart := self._base.versions.current.chart:
+            files = [chart.templates.get((found.subject.kind, found.subject.name), "") for found in problems]
+            problems = [replace(found, template=file) for found, file in zip(problems, files, strict=True)]
+        if plan := self._settings.copy:
+            doubtful = [found for found in problems if depends_on_invention(found, plan)]
+            remarks |= {Remark(RemarkKind.INVENTED, found.subject, "no invented node fits it") for found in doubtful}
+            problems = [
+                hide_environment_in_problem(found, cluster.workloads) for found in problems if found not in doubtful
+            ]
+        problems += (found for found in cluster.observations if isinstance(found, Problem))
+        return problems, remarks | {found for found in cluster.observations if isinstance(found, Remark)}
 
     @contextmanager
     def _rehearsed(self, fork: ClusterHandle, *, is_empty: bool) -> Iterator[RehearsedCluster]:
         """Record what happens in a fork. An empty one gets the nodes that the first installation has added."""
         with observe_fork(fork, self._settings.operator, self._mark, self._cancelled) as observer:
-            is_copy, kubeconfig = bool(self._settings.copy), Path(fork.kubeconfig)
-            writer = ObjectWriter(observer.api, self._base.served, self._schemas, kubeconfig, is_copy=is_copy)
+            is_copy, writer = bool(self._settings.copy), ObjectWriter(observer.api, self._base.served, self._schemas)
             cluster = RehearsedCluster(observer, writer, self._settings.recover_s, is_copy=is_copy)
             try:
                 if is_empty and self._added_nodes:

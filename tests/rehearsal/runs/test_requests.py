@@ -1,7 +1,7 @@
 """Which requests the actions of events send. No cluster runs."""
 
 from collections.abc import Callable
-from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -11,7 +11,6 @@ from minik8s.rehearsal.observation.cluster_state import Document, reference_to
 from minik8s.rehearsal.runs.node_actions import drain
 from minik8s.rehearsal.runs.object_writer import ObjectWriter
 from minik8s.rehearsal.setup.base_cluster import create_missing_namespace
-from minik8s.rehearsal.setup.versions import Installer
 from tests.rehearsal.objects import document, nodes, pod, state
 
 
@@ -35,11 +34,11 @@ class ClusterWithTolerantPod:
         self.state, self.writer = state([pod("web-0", "node-0")]), self
         self.evicted: list[str] = []
 
-    def evict(self, evicted: Document) -> str:
+    def evict(self, evicted: Document) -> tuple[str, bool]:
         self.evicted.append(evicted["metadata"]["name"])
         replacement = evicted | {"metadata": evicted["metadata"] | {"uid": f"replacement-{len(self.evicted)}"}}
         self.state.apply({str(reference_to(evicted)): replacement})
-        return ""
+        return "", False
 
     def wait(self, is_done: Callable[[], bool], retry: Callable[[], bool]) -> bool:
         for _ in range(10):
@@ -60,11 +59,19 @@ def test_a_drain_does_not_evict_a_replacement_that_returns_to_its_node() -> None
     assert cluster.evicted == ["web-0"]
 
 
-@pytest.mark.parametrize("is_copy", [False, True])
-def test_helm_4_only_forces_conflicts_in_a_copy(is_copy: bool) -> None:
-    api, served = RecordingApi(), {("v1", "Service"): DiscoveredResource("", "v1", "Service", "services", "", True)}
-    ObjectWriter(api, served, {}, Path(), is_copy=is_copy).create(document("v1", "Service", "web"), Installer.HELM_4)
-    assert ["force=true" in each for each in api.writes] == [is_copy]
+@pytest.mark.parametrize(("api_version", "evicted"), [("apps/v1", []), ("apps.kruise.io/v1alpha1", ["agent-0"])])
+def test_a_drain_only_skips_the_daemonsets_of_kubernetes(api_version: str, evicted: list[str]) -> None:
+    cluster = ClusterWithTolerantPod()
+    cluster.state = state([pod("agent-0", "node-0", document(api_version, "DaemonSet", "agent"))])
+    drain(cluster, nodes()[0])
+    assert cluster.evicted == evicted
+
+
+@pytest.mark.parametrize(("status", "is_final"), [(429, False), (500, True)])
+def test_only_an_eviction_that_is_postponed_is_repeated(status: int, is_final: bool) -> None:
+    api = SimpleNamespace(send=lambda *_: (status, {"message": "no"}))
+    writer = ObjectWriter(api, {("v1", "Pod"): DiscoveredResource("", "v1", "Pod", "pods", "", True)}, {})
+    assert writer.evict(pod("web-0", "node-0")) == ("no", is_final)
 
 
 @pytest.mark.parametrize(("name", "writes"), [("default", []), ("shop", ["POST /api/v1/namespaces"])])

@@ -1,13 +1,16 @@
 """How rendered objects are prepared for a cluster in which no program runs."""
 
+from pathlib import Path
+
 import pytest
 
 from minik8s.api.kinds import ALL
-from minik8s.install.helm_charts import RenderedSource
+from minik8s.install.helm_charts import HelmRelease, RenderedSource
 from minik8s.kubectl.connection.discovery import DiscoveredResource
 from minik8s.node.runtime.engines.fake.engine import FakeEngine
 from minik8s.rehearsal.errors import RehearsalError
-from minik8s.rehearsal.setup.versions import Installer, SourceVersion, TargetOfSource, definitions_of, prepare_version
+from minik8s.rehearsal.setup.chart import HelmChart
+from minik8s.rehearsal.setup.versions import SourceVersion, TargetOfSource, definitions_of, prepare_version
 from tests.rehearsal.objects import document
 
 WEBHOOKS = "admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration"
@@ -18,8 +21,8 @@ SERVED = {
 
 
 def prepared(*objects: dict, is_chart: bool = False, has_programs: bool = False) -> SourceVersion:
-    cluster, installer = TargetOfSource(SERVED, (), has_programs), Installer.HELM_4 if is_chart else Installer.KUBECTL
-    return prepare_version(RenderedSource([], [*objects]), cluster, "release", installer)
+    cluster, chart = TargetOfSource(SERVED, (), has_programs), HelmChart(Path(), HelmRelease()) if is_chart else None
+    return prepare_version(RenderedSource([], [*objects]), cluster, "release", chart)
 
 
 def test_no_webhook_that_could_reach_a_real_server_is_kept() -> None:
@@ -86,7 +89,7 @@ def test_only_a_chart_has_hooks(is_chart: bool) -> None:
 
 def test_the_tests_of_a_chart_cannot_prevent_its_installation() -> None:
     test = document("batch/v1beta1", "CronJob", "check", metadata={"annotations": {"helm.sh/hook": "test-success"}})
-    assert prepared(test, is_chart=True) == SourceVersion([], [], installer=Installer.HELM_4)
+    assert prepared(test, is_chart=True)[:2] == ([], [])
 
 
 def test_neither_a_runtime_nor_the_deadline_of_a_job_prevents_an_installation() -> None:

@@ -122,7 +122,7 @@ def test_the_values_of_environment_variables_are_hidden_wherever_they_stand() ->
     hidden = hide_environment([changed])[0]
     assert "marked" not in str(hidden)
     assert hidden["spec"]["containers"][0]["env"] == [{"name": "TOKEN", "value": "(hidden)"}, reference]
-    assert hidden["metadata"]["annotations"]["team"] == "shop"
+    assert hidden["metadata"]["annotations"]["team"] == "(hidden)"
 
 
 def test_no_findings_in_a_source_that_was_cut_off_is_no_pass() -> None:

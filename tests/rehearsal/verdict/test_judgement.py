@@ -53,8 +53,7 @@ def test_a_drain_that_evicts_all_pods_names_what_has_allowed_it(budgets: list, c
 @pytest.mark.parametrize(
     ("budgets", "arguments", "is_finding"),
     [
-        ([budget(minAvailable=1)], ["--draft-selection"], False),
-        ([budget(minAvailable=1)], ["--raft-port=8300"], True),
+        ([budget(minAvailable=1)], ["--raft-port=8300"], False),
         ([budget(minAvailable="30%")], [], False),
         ([budget(minAvailable=2)], [], True),  # The budget did not allow the loss of the second pod.
         ([budget(minAvailable="51%")], [], True),
@@ -62,7 +61,7 @@ def test_a_drain_that_evicts_all_pods_names_what_has_allowed_it(budgets: list, c
         ([], [], True),
     ],
 )
-def test_a_majority_that_the_budget_gives_up_is_a_remark_unless_the_pods_have_a_quorum(
+def test_a_majority_that_the_budget_gives_up_is_a_remark_whatever_the_pods_run(
     budgets: list, arguments: list[str], is_finding: bool
 ) -> None:
     before = web("StatefulSet", 3, SPREAD) + budgets

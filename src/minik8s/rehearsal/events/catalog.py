@@ -8,16 +8,20 @@ from minik8s.rehearsal.errors import RehearsalError
 from minik8s.rehearsal.events.apply_chart import APPLY
 from minik8s.rehearsal.events.drain_node import DRAIN
 from minik8s.rehearsal.events.event import InstalledSource, PlannedEvent
+from minik8s.rehearsal.events.install_release import INSTALL
 from minik8s.rehearsal.events.lose_nodes import LOSE
+from minik8s.rehearsal.events.offered_values import VALUES
 from minik8s.rehearsal.events.reinstall_release import REINSTALL
 from minik8s.rehearsal.events.restart_workload import RESTART
 from minik8s.rehearsal.events.scale_to_maximum import SCALE
 from minik8s.rehearsal.events.upgrade_nodes import UPGRADE_NODES
 from minik8s.rehearsal.events.upgrade_release import UPGRADE
+from minik8s.rehearsal.events.upgrade_to_itself import UPGRADE_SELF
 from minik8s.rehearsal.verdict.findings import EventName
 from minik8s.rehearsal.verdict.not_modelled import format_names
 
-EVENTS = {each.name: each for each in (UPGRADE_NODES, DRAIN, LOSE, RESTART, SCALE, UPGRADE, REINSTALL, APPLY)}
+_KINDS = (INSTALL, UPGRADE_NODES, DRAIN, LOSE, RESTART, SCALE, UPGRADE, REINSTALL, UPGRADE_SELF, VALUES, APPLY)
+EVENTS = {kind.name: kind for kind in _KINDS}
 SERIES_MAX = 10
 """In a copy, a longer series of events is only tried if it is named. Each event needs a fork of the whole cluster."""
 
@@ -30,10 +34,12 @@ def check_event_kind(name: str) -> None:
         raise RehearsalError(f"there is no event `{name}`; {hint}")
 
 
-def plan_events(installed: InstalledSource, only: EventName | None = None) -> dict[EventName, PlannedEvent]:
+def plan_events(
+    installed: InstalledSource, only: EventName | None = None, *, has_all: bool = False
+) -> dict[EventName, PlannedEvent]:
     """Return the default events, or those that `only` names. Raises RehearsalError if it names none."""
     planned = _all_events(installed, only)
-    defaults = {name: each for name, each in planned.items() if each.is_default}
+    defaults = {name: each for name, each in planned.items() if each.is_default and (has_all or not each.needs_all)}
     if only is None:
         long = _long_series(installed)
         return {name: each for name, each in defaults.items() if (name.kind, each.series) not in long}

@@ -12,7 +12,7 @@ from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
 def _plan(installed: InstalledSource) -> Iterator[PlannedEvent]:
     for node in installed.state.of_kind("Node"):
         name = node["metadata"]["name"]
-        yield PlannedEvent(name, f"{name} is drained", partial(_drain, node), is_default=False)
+        yield PlannedEvent(name, f"{name} is drained", partial(_drain, node), is_default=False, is_repeated=True)
 
 
 def _drain(node: Document, cluster: RehearsedCluster) -> None:

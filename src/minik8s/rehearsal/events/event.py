@@ -1,7 +1,7 @@
 """What each kind of event provides, and what it is planned from."""
 
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Hashable, Iterable
 from typing import NamedTuple
 
 from minik8s.rehearsal.observation.cluster_state import ClusterState, Document, ObjectName
@@ -42,6 +42,12 @@ class PlannedEvent(NamedTuple):
     """Whether it begins in a cluster with the source. If not, it installs a version itself."""
     series: str = ""
     """What it does, if there is such an event for each node or workload: «the loss of each node»."""
+    needs_all: bool = False
+    """Whether it is only tried with `--all`, or if it is named."""
+    is_repeated: bool = False
+    """Whether its result depends on where pods are placed, so that each run tries it."""
+    signature: Callable[[ClusterState], Hashable] | None = None
+    """Of the events that have the same signature in an installation, one stands for all."""
 
 
 class EventKind(NamedTuple):

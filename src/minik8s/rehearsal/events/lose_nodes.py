@@ -1,14 +1,17 @@
 """The event `lose`: a node or a zone stops responding. Later, the node is replaced, and the zone comes back."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from functools import partial
 
 from minik8s.rehearsal.events.event import EventKind, InstalledSource, PlannedEvent
-from minik8s.rehearsal.observation.cluster_state import Document
+from minik8s.rehearsal.observation.cluster_state import ClusterState, Document
 from minik8s.rehearsal.observation.recording import StepKind
+from minik8s.rehearsal.observation.workloads import has_ended, workload_of
 from minik8s.rehearsal.runs.node_actions import delete_node, set_lost, start_replacement
 from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
-from minik8s.rehearsal.setup.nodes import zones_of
+from minik8s.rehearsal.setup.nodes import HOSTNAME_LABEL, ZONE_LABEL, zones_of
+
+_LABELS_OF_ONE = {ZONE_LABEL, HOSTNAME_LABEL, "statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index"}
 
 
 def _plan(installed: InstalledSource) -> Iterator[PlannedEvent]:
@@ -17,10 +20,23 @@ def _plan(installed: InstalledSource) -> Iterator[PlannedEvent]:
     alone_in = {names[0]: zone for zone, names in zones.items() if len(names) == 1}
     for name, node in nodes.items() if len(nodes) > 1 else ():
         subject = f"{name}, the only node of the zone {alone_in[name]}," if name in alone_in else name
-        yield PlannedEvent(name, f"{subject} is lost", partial(_lose_node, node), series="the loss of each node")
+        perform, series = partial(_lose_node, node), "the loss of each node"
+        signature = partial(_load_of, name) if installed.has_default_nodes and len(alone_in) == len(nodes) else None
+        yield PlannedEvent(name, f"{subject} is lost", perform, series=series, is_repeated=True, signature=signature)
     for zone, names in zones.items() if len(zones) > 1 else ():
         perform = partial(_lose_zone, zone, [nodes[name] for name in names])
-        yield PlannedEvent(zone, f"the zone {zone} is lost", perform, is_default=len(names) > 1)
+        yield PlannedEvent(zone, f"the zone {zone} is lost", perform, is_default=len(names) > 1, is_repeated=True)
+
+
+def _load_of(name: str, state: ClusterState) -> Hashable:
+    """Return what sets one of the default nodes apart: its workloads, or its name if anything could ask for it."""
+    specs = [pod["spec"] for pod in state.of_kind("Pod")]
+    selectors = {key for spec in specs for key in spec.get("nodeSelector", ())}
+    selectors |= {key for service in state.of_kind("Service") for key in service["spec"].get("selector", ())}
+    has_affinity = any("nodeAffinity" in spec.get("affinity", ()) for spec in specs)
+    if has_affinity or state.of_kind("PersistentVolume") or selectors & _LABELS_OF_ONE:
+        return name
+    return tuple(sorted(workload_of(pod, state) for pod in state.pods_on(name) if not has_ended(pod)))
 
 
 def _lose_node(node: Document, cluster: RehearsedCluster) -> None:

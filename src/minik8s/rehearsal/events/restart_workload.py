@@ -28,7 +28,12 @@ def _plan(installed: InstalledSource) -> Iterator[PlannedEvent]:
             and reference not in installed.ignored
         ):
             perform = partial(_restart, reference, may_add_node=installed.has_default_nodes)
-            yield PlannedEvent(names[reference], f"{reference} is restarted", perform, series=_SERIES)
+            pod = workload.pods[0]
+            is_repeated = bool(claims_of(pod)) and reference.kind == "Deployment"  # Its volume must follow the pod.
+            is_repeated |= not installed.has_default_nodes  # The user's nodes can be full.
+            yield PlannedEvent(
+                names[reference], f"{reference} is restarted", perform, series=_SERIES, is_repeated=is_repeated
+            )
 
 
 def _restart(reference: ObjectName, cluster: RehearsedCluster, *, may_add_node: bool) -> None:

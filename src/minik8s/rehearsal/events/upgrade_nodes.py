@@ -12,8 +12,15 @@ from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
 def _plan(installed: InstalledSource) -> Iterator[PlannedEvent]:
     if not installed.responding_nodes:
         return
-    yield PlannedEvent("with-spare", "all nodes are replaced in turn, with a spare node", _replace_with_spare)
-    yield PlannedEvent("without-spare", "all nodes are replaced in turn, without a spare node", _replace_without_spare)
+    yield PlannedEvent(
+        "with-spare", "all nodes are replaced in turn, with a spare node", _replace_with_spare, is_repeated=True
+    )
+    yield PlannedEvent(
+        "without-spare",
+        "all nodes are replaced in turn, without a spare node",
+        _replace_without_spare,
+        is_repeated=True,
+    )
 
 
 def _replace_with_spare(cluster: RehearsedCluster) -> None:

@@ -35,9 +35,10 @@ class StepKind(Enum):
 class FailedAction(msgspec.Struct, frozen=True):
     """Something that a step could not do with an object, although the cluster had come to rest."""
 
-    verb: str  # evict, create, update, delete; or `wait` if a hook or a deletion did not end; `start` or `adopt` a hook
+    verb: str  # evict, create, update, delete; or `wait` if a hook or a deletion did not end; `start` a hook; `helm`
     object: ObjectName
-    message: str = ""  # the response of the API server; for `start`, the object that the hook lacks
+    message: str = ""  # the response of the API server; for `start`, what the hook lacks; or the error of Helm
+    fields: tuple[str, ...] = ()  # the immutable ones that an update has changed, if the response does not name them
 
 
 class Moment(msgspec.Struct, frozen=True):
@@ -57,6 +58,9 @@ class RecordedStep(msgspec.Struct):
     moments: list[Moment] = []
     has_waited: bool = False
     """Whether the step has lasted until all workloads were complete, or until nothing changed any more."""
+    objects: list[Document] = []
+    """The rendered objects that the step installs, if they are to be checked as a whole."""
+    is_upgrade: bool = False
 
 
 class Recording(msgspec.Struct):

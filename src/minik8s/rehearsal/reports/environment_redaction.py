@@ -6,12 +6,20 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from minik8s.api.nodes.simulation import LOST, SIMULATED
 from minik8s.rehearsal.observation.cluster_state import Document
 from minik8s.rehearsal.observation.workloads import Workloads
 from minik8s.rehearsal.verdict.problems import Explanation, Problem
 
 _HIDDEN = "(hidden)"
-_LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
+_HARMLESS_ANNOTATIONS = frozenset(
+    {
+        *(LOST, SIMULATED, "deployment.kubernetes.io/revision", "volume.kubernetes.io/selected-node"),
+        *("kubectl.kubernetes.io/default-container", "kubectl.kubernetes.io/restartedAt"),
+        *("meta.helm.sh/release-name", "meta.helm.sh/release-namespace", "helm.sh/hook", "helm.sh/resource-policy"),
+    }
+)
+"""Any other annotation may hold a whole object, also in a packed form."""
 _QUOTED_BY_API_SERVER = re.compile(r'(?<="value":")(?:[^"\\]|\\.)*')
 _ORDINARY_WORD = re.compile(r".{0,5}|[A-Za-z][a-z]*")
 """Values such as `true` and `memory` are also words of explanations. They are only hidden where they are quoted."""
@@ -32,7 +40,7 @@ def hide_environment_in_problem(problem: Problem, workloads: Workloads) -> Probl
 
 
 def hide_environment(value: Any) -> Any:
-    """Return a JSON value without the values of environment variables, and without annotations that repeat them.
+    """Return a JSON value without the values of environment variables, and of annotations that may repeat them.
 
     The data of ConfigMaps is hidden too, as `envFrom` turns it into variables.
     """
@@ -53,8 +61,8 @@ def _private_values(pod: Document) -> Iterator[str]:
 
 
 def _hide_field(key: str, value: Any) -> Any:
-    if key == _LAST_APPLIED:
-        return value and _HIDDEN  # In a patch, None removes the annotation.
+    if key == "annotations" and isinstance(value, dict):  # In a patch, None removes an annotation.
+        return {name: text if name in _HARMLESS_ANNOTATIONS else text and _HIDDEN for name, text in value.items()}
     if key in ("data", "binaryData") and isinstance(value, dict):
         return {name: _HIDDEN if isinstance(each, str) else hide_environment(each) for name, each in value.items()}
     return _hide_values(value) if _is_environment(key) else hide_environment(value)

@@ -14,7 +14,12 @@ def result_as_json(result: RehearsalResult, command: RepeatCommand) -> dict[str,
         "seconds": round(result.lasted_s, 1),
         "findings": [_finding_as_json(each, command) for each in result.findings],
         "remarks": [
-            {"kind": each.kind.name.lower().replace("_", "-"), "object": "/".join(each.subject), "summary": each.kind}
+            {
+                "kind": each.kind.name.lower().replace("_", "-"),
+                "object": "/".join(each.subject),
+                "summary": each.kind,
+                "detail": each.detail,
+            }
             for each in sorted(result.remarks)
         ],
         "accepted": [_finding_as_json(each, command) | {"reason": reason} for each, reason in result.accepted],
@@ -45,6 +50,7 @@ def _finding_as_json(found: RehearsalFinding, command: RepeatCommand) -> dict[st
         "runs": found.runs,
         "cause": found.problem.explanation.cause,
         "change": found.problem.explanation.change,
+        "template": found.problem.template or None,
         "ends_with_more_nodes": found.problem.needs_node,
         "depends_on_node_autoscaler": found.node_autoscaler or None,
         "depends_on_operator_of": "/".join(found.problem.operator_resource or ()) or None,

@@ -1,15 +1,17 @@
-"""The HTML pages of `minik8s rehearse --report`: one for each finding, with the zones, nodes and pods as they move."""
+"""The HTML pages of `minik8s rehearse --report`: an overview, and the moving nodes and pods of each finding."""
 
 import shlex
 from collections.abc import Callable
+from html import escape
 from pathlib import Path
+from urllib.parse import quote
 
 import msgspec
 
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.harness.pages import numbered_page, write_finding_page
 from minik8s.rehearsal.reports.environment_redaction import hide_environment
-from minik8s.rehearsal.reports.text import RepeatCommand, format_finding
+from minik8s.rehearsal.reports.text import RepeatCommand, format_finding, format_report, summary_lines
 from minik8s.rehearsal.verdict.findings import RehearsalResult
 from minik8s.rehearsal.verdict.problems import Problem
 from minik8s.testing.cluster_handle import ClusterHandle
@@ -17,6 +19,13 @@ from minik8s.timeline.collect import collect_timeline
 from minik8s.timeline.document import InitialPageFocus, Timeline, encode
 
 _PAGES_OF_A_COPY = 20
+_OVERVIEW = """<!doctype html>
+<html lang="en"><meta charset="utf-8"><meta name="color-scheme" content="light dark"><title>minik8s rehearse</title>
+<body style="font: 16px/1.5 system-ui, sans-serif; max-width: 70rem; margin: 2rem auto; padding: 0 1rem">
+<h1>{headline}</h1>
+<ul style="list-style: none; padding: 0">{items}</ul>
+<pre style="white-space: pre-wrap; font-size: 14px">{report}</pre>
+"""
 
 
 def record_timeline(fork: ClusterHandle, *, is_copy: bool = False) -> bytes:
@@ -30,18 +39,37 @@ def record_timeline(fork: ClusterHandle, *, is_copy: bool = False) -> bytes:
 
 def write_pages(file: Path, result: RehearsalResult, command: RepeatCommand, hide: Callable[[str], str]) -> list[Path]:
     """Write the pages, and return their paths. `hide` removes the values of Secrets from a text. Raises OSError."""
-    written = []
+    written, links = [], {}
     for number, found in enumerate(result.findings[: _PAGES_OF_A_COPY if result.copy else None], 1):
         if found.outcome.timeline:
             timeline = _focus_on(found.problem, msgspec.json.decode(found.outcome.timeline, type=Timeline))
             title, summary = shlex.join(command(found.outcome.event)[:5]), format_finding(found, number, command)
             written.append(numbered_page(file, number))
             write_finding_page(written[-1], timeline, hide(title), hide(summary))
-    return written
+            links[written[-1].name] = hide(f"{number}. {found.summary}")
+    overview = file.with_stem(f"{file.stem}-overview")
+    overview.parent.mkdir(parents=True, exist_ok=True)
+    items = "".join(f'<li><a href="{quote(name)}">{escape(text)}</a></li>' for name, text in links.items())
+    headline, report = next(summary_lines(result)), hide(format_report(result, command))
+    overview.write_text(
+        _OVERVIEW.format(headline=escape(headline), items=items, report=escape(report)), encoding="utf-8"
+    )
+    return [*written, overview]
 
 
 def _focus_on(problem: Problem, timeline: Timeline) -> Timeline:
     """Return the timeline so that its page opens at the moment of the problem, and begins with the event."""
     steps = [each.at_ms for each in timeline.marks if each.type == "fault"]
     focus = InitialPageFocus(at_ms=min(problem.at_s * 1000, timeline.end_ms))
-    return msgspec.structs.replace(timeline, start_ms=max(timeline.start_ms, min(steps, default=0) - 1000), focus=focus)
+    end_ms = timeline.end_ms
+    if problem.needs_node:  # The nodes that were added afterwards are no part of the event.
+        end_ms = min((at_ms for at_ms in steps if at_ms >= problem.at_s * 1000), default=end_ms)
+    return msgspec.structs.replace(
+        timeline,
+        start_ms=max(timeline.start_ms, min(steps, default=0) - 1000),
+        end_ms=end_ms,
+        changes=[change for change in timeline.changes if change.at_ms <= end_ms],
+        marks=[mark for mark in timeline.marks if mark.at_ms < end_ms and mark.type != "election"],
+        members=[],  # The store of a fork says nothing about the source.
+        focus=focus,
+    )

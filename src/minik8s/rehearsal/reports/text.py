@@ -60,6 +60,8 @@ def format_finding(found: RehearsalFinding, number: int, command: RepeatCommand)
         lines.append(f"It depends on the operator of {resource}, which may react, and may undo a change of yours.")
     if found.lacks_budgets:
         lines.append("The source does not tell which PodDisruptionBudgets exist. One of yours may change this.")
+    if found.problem.template:
+        lines.append(f"Template: {found.problem.template}")
     if explanation.change:
         lines.append(f"Change: {explanation.change}")
     lines += list_with_heading(
@@ -73,7 +75,11 @@ def remark_lines(remarks: set[Remark], *, is_copy: bool = False) -> Iterator[str
     """Yield a line for each kind of remark, with its objects. For a copy, all that stay down are named."""
     for kind in RemarkKind:
         if names := {str(each.subject) for each in remarks if each.kind is kind}:
-            if is_copy and kind is RemarkKind.STAYS_DOWN:
+            if details := [
+                f"{each.subject}: {each.detail}" for each in sorted(remarks) if each.kind is kind and each.detail
+            ]:
+                yield from list_with_heading(f"{kind}:", details)
+            elif is_copy and kind is RemarkKind.STAYS_DOWN:
                 yield from (f"{kind}:", *(f"  {name}" for name in sorted(names)))
             else:
                 yield f"{kind}: {format_names(names)}."

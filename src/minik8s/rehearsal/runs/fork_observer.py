@@ -1,5 +1,6 @@
 """Follows the objects of a fork in its store, and moves its time."""
 
+import ssl
 import threading
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
@@ -18,6 +19,7 @@ from minik8s.harness.cluster_programs import prepare_programs
 from minik8s.harness.cluster_setup import ClusterSetup
 from minik8s.harness.leases import ProgramLeases
 from minik8s.harness.program import ProgramSupervisor
+from minik8s.kit.crypto import tls
 from minik8s.rehearsal.errors import RehearsalError
 from minik8s.rehearsal.observation.cluster_state import Changes, Document
 from minik8s.rehearsal.runs.idle_wait import wait_until_idle
@@ -29,6 +31,7 @@ _NOT_RECORDED = (
     *("flowschemas/", "prioritylevelconfigurations/", "apiextensions.k8s.io/", "apiregistration.k8s.io/"),
 )
 """Heartbeats, and large objects that no verdict depends on."""
+_HELM_RELEASE = "/sh.helm.release.v1."
 _PROGRAM_QUIET_S = 0.3
 _CATCH_UP_S = 0.001
 _FAILED_STARTS = 3
@@ -60,8 +63,6 @@ class ForkObserver:
 
     def changes_when_idle(self, quiet_s: float) -> Changes:
         """Wait until nothing has happened for this real time, and return the changes since the last call."""
-        if self._cancelled.is_set():
-            raise RehearsalError("the rehearsal was interrupted")
         wait_until_idle(self._processes, self._is_working, max(quiet_s, _PROGRAM_QUIET_S * self.has_programs))
         revision, changes, deadline_s = self._revision(), self._watch.changes, monotonic() + REQUEST_S
         while max(self._first_revision, changes[-1].revision if changes else 0) < revision:
@@ -71,6 +72,16 @@ class ForkObserver:
         new = changes[self._returned :]
         self._returned += len(new)
         return _StoredObjects({each.key: each.value for each in new})
+
+    def raise_if_cancelled(self) -> None:
+        """Raise RehearsalError if the rehearsal was interrupted."""
+        if self._cancelled.is_set():
+            raise RehearsalError("the rehearsal was interrupted")
+
+    def access(self) -> tuple[str, ssl.SSLContext]:
+        """Return the URL of the fork's API server, and the credentials of its administrator."""
+        identity = ClusterCertificates(self._fork.record, self._fork.directory / "pki").admin_identity()
+        return self._fork.url, tls.client_context(identity)
 
     def mark(self, text: str) -> None:
         """Note on the fork's timeline what is done to it."""
@@ -84,6 +95,7 @@ class ForkObserver:
 
     def _is_working(self) -> bool:
         """Whether an object has changed since the last call, or a program is starting. Raises RehearsalError."""
+        self.raise_if_cancelled()
         new = self._watch.changes[self._noticed :]
         self._noticed += len(new)
         if self.has_programs:
@@ -117,7 +129,11 @@ class _StoredObjects(Mapping[str, Document | None]):
     """Objects by their keys, which are decoded when they are read. So a long recording needs far less memory."""
 
     def __init__(self, values: Mapping[str, bytes]) -> None:
-        self._values = {key: value for key, value in values.items() if not key.startswith(_NOT_RECORDED)}
+        self._values = {
+            key: value
+            for key, value in values.items()
+            if not key.startswith(_NOT_RECORDED) and _HELM_RELEASE not in key
+        }
 
     def __getitem__(self, key: str) -> Document | None:
         return msgspec.json.decode(value) if (value := self._values[key]) else None

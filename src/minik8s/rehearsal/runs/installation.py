@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from minik8s.rehearsal.errors import RehearsalError
-from minik8s.rehearsal.observation.cluster_state import Document
+from minik8s.rehearsal.observation.cluster_state import Document, ObjectName
 from minik8s.rehearsal.runs.node_actions import add_nodes_while_they_help
 from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
 from minik8s.rehearsal.runs.release_actions import install
@@ -32,7 +32,9 @@ def install_until_ready(cluster: RehearsedCluster, version: SourceVersion, name:
         cluster.wait_until_complete()
     if failures := cluster.recording.steps[-1].moments[-1].failures:
         headline = f"{name} cannot be installed"
-        causes = [(f"{each.object}: ", explain_failure(each, cluster.state)) for each in failures]
+        causes = [
+            (f"{_with_template(each.object, version)}: ", explain_failure(each, cluster.state)) for each in failures
+        ]
     else:
         headline = f"{name} does not become ready"
         incomplete = {reference: each for reference, each in cluster.workloads.items() if not each.is_complete}
@@ -44,3 +46,8 @@ def install_until_ready(cluster: RehearsedCluster, version: SourceVersion, name:
         have_helped = len(cluster.unschedulable_pods) < waiting
         raise SourceNotReady("\n".join([f"{headline}, so there is no verdict:", *lines]), nodes if have_helped else [])
     cluster.restart_recording()
+
+
+def _with_template(name: ObjectName, version: SourceVersion) -> str:
+    template = version.chart.templates.get((name.kind, name.name)) if version.chart else None
+    return f"{name} ({template})" if template else str(name)

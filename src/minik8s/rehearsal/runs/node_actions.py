@@ -29,14 +29,18 @@ def drain(cluster: RehearsedCluster, node: Document) -> None:
     cluster.observe()
     listed = {pod["metadata"]["uid"] for pod in cluster.state.pods_on(name) if _is_evicted_by_drain(pod)}
     refusals: dict[ObjectName, str] = {}
+    given_up: set[ObjectName] = set()
 
     def remaining() -> list[Document]:
         return [pod for pod in cluster.state.pods_on(name) if pod["metadata"]["uid"] in listed and not has_ended(pod)]
 
     def evict() -> bool:
-        answers = {reference_to(pod): cluster.writer.evict(pod) for pod in remaining() if not is_terminating(pod)}
-        refusals.update(answers)
-        return not all(answers.values())
+        pods = [pod for pod in remaining() if not is_terminating(pod) and reference_to(pod) not in given_up]
+        for pod in pods:
+            refusals[reference_to(pod)], is_final = cluster.writer.evict(pod)
+            if is_final:
+                given_up.add(reference_to(pod))
+        return not all(refusals[reference_to(pod)] for pod in pods)
 
     if not cluster.wait(lambda: not remaining(), retry=evict):
         blocking = remaining()
@@ -97,5 +101,6 @@ def add_nodes_while_they_help(cluster: RehearsedCluster) -> list[Document]:
 
 
 def _is_evicted_by_drain(pod: Document) -> bool:
-    is_of_daemonset = (controller_of(pod) or {}).get("kind") == "DaemonSet"
+    owner = controller_of(pod) or {}
+    is_of_daemonset = (owner.get("apiVersion"), owner.get("kind")) == ("apps/v1", "DaemonSet")
     return not (is_of_daemonset or is_mirror_pod(pod) or has_ended(pod))

@@ -11,6 +11,7 @@ from minik8s.rehearsal.observation.workload_tracker import WorkloadTracker
 from minik8s.rehearsal.observation.workloads import Workloads, scheduling_failure
 from minik8s.rehearsal.runs.fork_observer import ForkObserver
 from minik8s.rehearsal.runs.object_writer import ObjectWriter
+from minik8s.rehearsal.verdict.problems import Observation
 
 _QUIET_S, _REST_S = 0.008, 0.25
 """For how long in real time a fork must be idle before its time is moved, and before it counts as at rest."""
@@ -25,12 +26,14 @@ class RehearsedCluster:
         self, observer: ForkObserver, writer: ObjectWriter, recover_s: float, *, is_copy: bool = False
     ) -> None:
         """`recover_s`: how long in real time an operator's program may take to react, as its timers are not skipped."""
-        self.writer, self._observer, self._is_copy = writer, observer, is_copy
+        self.writer, self.observer, self._is_copy = writer, observer, is_copy
         self._rest_s = recover_s if observer.has_programs else _REST_S
         self.state = ClusterState(observer.all_objects())
         if observer.has_programs:
             self.state.apply(observer.changes_when_idle(_QUIET_S))
         self._skips = self._progress = 0
+        self.observations: list[Observation] = []
+        """What the event has learned from renderings and dry runs, which leave no trace in the recording."""
         self.restart_recording()
 
     def restart_recording(self) -> None:
@@ -58,23 +61,24 @@ class RehearsedCluster:
         """The pods for which the scheduler has found no node."""
         return [pod for each in self._tracker.harmed for pod in self.workloads[each].pods if scheduling_failure(pod)]
 
-    def begin_step(self, kind: StepKind, text: str, nodes: Sequence[str] = ()) -> None:
+    def begin_step(self, kind: StepKind, text: str, nodes: Sequence[str] = ()) -> RecordedStep:
         """Begin the next step of the event. `text` is a clause, such as «node-0 is drained»."""
         if kind in (StepKind.RELEASE, StepKind.REMOVAL):
             self._tracker.forget_usual_pods()
         self._skips = 0
         self.recording.steps.append(RecordedStep(kind, text, tuple(nodes)))
-        self._observer.mark(text)
+        self.observer.mark(text)
+        return self.recording.steps[-1]
 
     def observe(self, quiet_s: float = _QUIET_S) -> None:
         """Wait until the cluster has reacted to all that has happened, and record this moment."""
-        changes = self._observer.changes_when_idle(quiet_s)
+        changes = self.observer.changes_when_idle(quiet_s)
         self._progress += self._tracker.apply(changes).has_progress
-        self.recording.steps[-1].moments.append(Moment(self._observer.clock.now_s(), changes))
+        self.recording.steps[-1].moments.append(Moment(self.observer.clock.now_s(), changes))
 
     def record_failures(self, failures: Sequence[FailedAction]) -> None:
         """Record what the step could not do in the state of the last moment."""
-        self.recording.steps[-1].moments.append(Moment(self._observer.clock.now_s(), {}, tuple(failures)))
+        self.recording.steps[-1].moments.append(Moment(self.observer.clock.now_s(), {}, tuple(failures)))
 
     def wait(self, is_done: Callable[[], bool], *, retry: Callable[[], bool] = bool, at_most_s: float = inf) -> bool:
         """Let time pass until a condition holds, and return whether it does.
@@ -83,7 +87,7 @@ class RehearsedCluster:
         of Kubernetes. `retry` is called at each moment, and returns whether it has changed something.
         """
         self.observe()
-        end_s, progress, without_progress_s = self._observer.clock.now_s() + at_most_s, self._progress, 0.0
+        end_s, progress, without_progress_s = self.observer.clock.now_s() + at_most_s, self._progress, 0.0
         while True:
             if retry():
                 self.observe()
@@ -92,7 +96,7 @@ class RehearsedCluster:
             if progress != self._progress:
                 progress, without_progress_s = self._progress, 0.0
             patient_s = patience_s(self.workloads[each] for each in self._tracker.incomplete)
-            left_s = min(end_s - self._observer.clock.now_s(), patient_s - without_progress_s)
+            left_s = min(end_s - self.observer.clock.now_s(), patient_s - without_progress_s)
             if left_s > 0:
                 without_progress_s += self._skip(left_s, without_progress_s)
                 continue
@@ -112,10 +116,10 @@ class RehearsedCluster:
 
     def pass_time(self, seconds: float) -> None:
         """Let this much of the cluster's time pass, whatever happens meanwhile."""
-        end_s = self._observer.clock.now_s() + seconds
+        end_s = self.observer.clock.now_s() + seconds
         self.wait(lambda: self.is_complete, at_most_s=seconds)
-        if (left_s := end_s - self._observer.clock.now_s()) > 0:
-            self._observer.clock.skip(left_s)
+        if (left_s := end_s - self.observer.clock.now_s()) > 0:
+            self.observer.clock.skip(left_s)
             self.observe()
 
     def _skip(self, at_most_s: float, without_progress_s: float) -> float:
@@ -123,9 +127,9 @@ class RehearsedCluster:
         self._skips += 1
         if self._skips > _SKIPS_MAX:
             raise RehearsalError("the cluster does not come to rest: its pods are replaced again and again")
-        due_s = self._observer.clock.seconds_until_next_timer()
+        due_s = self.observer.clock.seconds_until_next_timer()
         # The check for lost nodes is periodic, and so is no timer.
         by_s = max(min(max(min(due_s, _SKIP_FIRST_S), 3 * without_progress_s), at_most_s, _SKIP_MAX_S), _SKIP_MIN_S)
-        self._observer.clock.skip(by_s)
+        self.observer.clock.skip(by_s)
         self.observe()
         return by_s

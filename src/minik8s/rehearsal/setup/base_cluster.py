@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
-from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import quote
 
@@ -14,17 +13,27 @@ from minik8s.cluster_copy.copy_plan import CopyNote, CopyPlan
 from minik8s.harness.cluster_setup import ClusterSetup
 from minik8s.harness.preparation import prepare
 from minik8s.install import apply_objects
-from minik8s.install.helm_charts import api_versions_of
+from minik8s.install.helm_charts import HelmRelease, api_versions_of
+from minik8s.install.manifest_lookup import CRD
 from minik8s.kubectl.connection.discovery import DiscoveredResource
 from minik8s.rehearsal.errors import RehearsalError
-from minik8s.rehearsal.observation.cluster_state import Document
+from minik8s.rehearsal.observation.cluster_state import Document, reference_to
 from minik8s.rehearsal.setup.source import RenderedVersions, SourceVersions
-from minik8s.rehearsal.setup.versions import ServedKinds, TargetOfSource, definitions_of
+from minik8s.rehearsal.setup.versions import (
+    ServedKinds,
+    TargetOfSource,
+    defined_kind,
+    definitions_of,
+    object_path,
+    stand_in_definitions,
+    with_namespace,
+)
 from minik8s.testing.cluster import Cluster
 from minik8s.testing.cluster_handle import KubectlError
 from minik8s.testing.fault_injection import Fork
 from minik8s.testing.snapshots import ClusterSnapshot
 
+_DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 _SETTINGS = {
     "nodes.missing": "ignore",  # Hooks, operators and users create the Secrets that a chart lacks.
     "nodes.startup-seconds": "30",  # A new node must pull the image first.
@@ -54,24 +63,31 @@ def base_cluster(
     `operator` has what is installed first. With `copy`, the cluster is not empty, but the copy of another one.
     """
     sources = [source for source, _ in rendered.sources]
+    of_charts = [document for source, chart in rendered.sources if chart for document in source.objects]
+    without_templates = [source._replace(objects=[]) if chart else source for source, chart in rendered.sources[::-1]]
     with ExitStack() as stack:
         with _new_cluster(dict(operator.extra_config), copy) as cluster:
             api = apply_objects.admin_client(cluster)
             for node in nodes:
                 _create(api, "/api/v1/nodes", node)
             create_missing_namespace(api, rendered.namespace)
-            try:
-                apply_objects.apply(cluster, definitions_of(sources), rendered.namespace)
-            except KubectlError as error:
-                message = str(error).partition("--filename=-: ")[2] or error
-                raise RehearsalError(f"the cluster refuses a CustomResourceDefinition: {message}") from error
+            _define(cluster, definitions_of(without_templates))
+            if not copy:
+                _delete_namesakes(api, of_charts, rendered.namespace)
             prepare(cluster, operator)
+            stand_ins = stand_in_definitions(of_charts, definitions_of(sources))
+            if stand_ins:
+                present = api.get(_DEFINITIONS, apply_objects.REQUEST_S)["items"]
+                stand_ins = stand_in_definitions(of_charts, [*definitions_of(sources), *present])
+                _define(cluster, stand_ins)
             defined = {name for name in api_versions_of(definitions_of(sources)) if name.count("/") == 1}
             served = _discover(api, {each["apiVersion"] for source in sources for each in source.objects} | defined)
             classes = api.get("/apis/storage.k8s.io/v1/storageclasses", apply_objects.REQUEST_S)["items"]
             given = [each["metadata"]["name"] for each in classes if each["provisioner"] != DISKS]
             target = TargetOfSource(served, given, bool(operator.programs), "scheduler.config" in operator.extra_config)
-            versions = rendered.prepared(target, Path(cluster.kubeconfig))
+            versions = rendered.prepared(target._replace(stand_ins={*map(defined_kind, stand_ins)}))
+            if copy and (chart := versions.current.chart):
+                _give_to_release(api, served, versions.current.objects, chart.release, copy.invented)
             saved = stack.enter_context(cluster.snapshot().saved())
         yield BaseCluster(stack.enter_context(saved), served, versions, cluster.differences if copy else ())
 
@@ -81,6 +97,47 @@ def create_missing_namespace(api: ApiClient, name: str) -> None:
     status, _ = api.send("GET", f"/api/v1/namespaces/{quote(name, safe='')}", None, apply_objects.REQUEST_S)
     if status != 200:
         _create(api, "/api/v1/namespaces", {"kind": "Namespace", "metadata": {"name": name}})
+
+
+def _define(cluster: Cluster, definitions: list[Document]) -> None:
+    try:
+        apply_objects.apply(cluster, definitions, "default")
+    except KubectlError as error:
+        message = str(error).partition("--filename=-: ")[2] or error
+        raise RehearsalError(f"the cluster refuses a CustomResourceDefinition: {message}") from error
+
+
+def _delete_namesakes(api: ApiClient, documents: Sequence[Document], namespace: str) -> None:
+    """Delete the add-ons of minik8s that a chart brings itself, such as the roles of the metrics server."""
+    for document in documents:
+        kind = ALL.get((document["apiVersion"], document["kind"]))
+        place = document["metadata"].get("namespace") or namespace
+        if (
+            kind
+            and kind.name not in ("Namespace", "APIService", CRD)
+            and (place == "kube-system" or not kind.namespaced)
+        ):
+            resource = DiscoveredResource(kind.group, kind.version, kind.name, kind.plural, "", kind.namespaced)
+            path = object_path(
+                with_namespace(document, place, resource), {(document["apiVersion"], kind.name): resource}
+            )
+            api.send("DELETE", path, None, apply_objects.REQUEST_S)
+
+
+def _give_to_release(
+    api: ApiClient,
+    served: ServedKinds,
+    documents: Sequence[Document],
+    release: HelmRelease,
+    invented: Sequence[CopyNote],
+) -> None:
+    """Let Helm adopt those objects of a chart that a copy has invented. Their real owner is not known."""
+    owner = {"meta.helm.sh/release-name": release.name, "meta.helm.sh/release-namespace": release.namespace}
+    patch = {"metadata": {"annotations": owner, "labels": {"app.kubernetes.io/managed-by": "Helm"}}}
+    names = {note[:3] for note in invented}
+    for document in documents:
+        if reference_to(document) in names:
+            api.send("PATCH", object_path(document, served), patch, apply_objects.REQUEST_S)
 
 
 def _new_cluster(settings: dict[str, str], copy: CopyPlan | None) -> Cluster:

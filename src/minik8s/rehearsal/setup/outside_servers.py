@@ -4,7 +4,7 @@ A webhook of the source is only kept if its Service selects pods: these are simu
 their readiness. The objects of `--given` are applied unchanged, so they are refused instead.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from ipaddress import ip_address
 from urllib.parse import urlsplit
@@ -46,6 +46,30 @@ def without_outside_servers(
         else:
             kept.append(each)
     return kept, uncalled
+
+
+def called_services(documents: Iterable[Document]) -> set[tuple[str, str]]:
+    """Return the namespace and the name of each Service that one of these objects makes the API server call."""
+    configs = [config for document in documents for config in webhook_client_configs(document)]
+    return {_service_of(config) for config in configs if config.get("service")}
+
+
+def confine_to_cluster(document: Document, called: Collection[tuple[str, str]]) -> Document:
+    """Return an object that Helm writes with only the webhooks of the `called` Services, which must select pods.
+
+    In a cluster, a chart can render other objects than those that were checked before. Raises RehearsalError.
+    """
+    if _is_service(document) and namespace_and_name(document, "") in called and not _selects_pods(document):
+        raise RehearsalError(f"a webhook calls the {reference_to(document)}, which would lead out of the cluster")
+    if document["kind"] not in WEBHOOK_CONFIGURATIONS:
+        return document
+    webhooks = document.get("webhooks") or ()
+    return document | {"webhooks": [hook for hook in webhooks if _service_of(hook.get("clientConfig") or {}) in called]}
+
+
+def _service_of(config: Document) -> tuple[str, str]:
+    service = config.get("service") or {}
+    return service.get("namespace", ""), service.get("name", "")
 
 
 def refuse_outside_servers(

@@ -2,8 +2,8 @@
 
 from collections.abc import Collection, Mapping, Sequence
 from copy import deepcopy
-from enum import Enum, auto
 from typing import NamedTuple
+from urllib.parse import quote
 
 from minik8s.api.kinds import ALL
 from minik8s.install.helm_charts import RenderedSource, helm_hooks
@@ -11,26 +11,17 @@ from minik8s.install.manifest_lookup import CRD, WEBHOOK_CONFIGURATIONS, api_gro
 from minik8s.kubectl.connection.discovery import DiscoveredResource
 from minik8s.rehearsal.errors import RehearsalError
 from minik8s.rehearsal.observation.cluster_state import Document, reference_to
+from minik8s.rehearsal.setup.chart import HelmChart
 from minik8s.rehearsal.setup.outside_servers import without_outside_servers
 
 ServedKinds = Mapping[tuple[str, str], DiscoveredResource]
 """(apiVersion, kind) → its resource."""
+_BUILT_IN_GROUPS = {version.rpartition("/")[0] for version, _ in ALL}
 _FIRST = ("Namespace", "PriorityClass", "StorageClass", "PersistentVolume")
 _SIMULATED_HANDLER, _DEFAULT_SCHEDULER = "fake", "default-scheduler"
 _POD_SPEC_PATHS = {"Pod": "spec", "CronJob": "spec jobTemplate spec template spec"}
 _OWN_FINALIZERS = ("kubernetes.io/", "foregroundDeletion", "orphan")
 _WITH_PODS = ("DaemonSet", "Pod", "ReplicationController", "ReplicaSet", "Deployment", "StatefulSet", "Job", "CronJob")
-
-
-class Installer(Enum):
-    """The program that would install a version. Each writes objects in its own way."""
-
-    KUBECTL = auto()
-    """It creates and patches objects, and the API server refuses unknown fields."""
-    HELM_3 = auto()
-    """It creates and patches objects, and the API server drops unknown fields."""
-    HELM_4 = auto()
-    """It uses server-side apply, which refuses unknown fields, repeated keys of lists, and conflicts."""
 
 
 class TargetOfSource(NamedTuple):
@@ -40,22 +31,27 @@ class TargetOfSource(NamedTuple):
     classes: Collection[str] = ()  # the StorageClasses that the user has given
     has_programs: bool = False
     has_scheduler_config: bool = False  # whether the user has given the scheduler a file, which may name profiles
+    stand_ins: Collection[tuple[str, str]] = ()  # the groups and kinds whose definitions were invented
 
 
 class SourceVersion(NamedTuple):
-    """One version of the source. The objects have their namespaces, and are in the order of their creation."""
+    """One version of the source. The objects have their namespaces, and are in the order of their creation.
+
+    Those of a chart are only a preview: Helm renders it anew for each command.
+    """
 
     objects: Sequence[Document]
     hooks: Sequence[Document] = ()
     unknown_kinds: frozenset[str] = frozenset()
-    """The kinds whose objects are left out, as the cluster has no definition of them."""
+    """The kinds whose objects are not checked, as the cluster has no definition of them."""
     uncalled: frozenset[str] = frozenset()
     """The webhooks and APIServices that are left out."""
     dropped_finalizers: frozenset[str] = frozenset()
     """The finalizers that are left out, as only a program could remove them."""
     replaced_schedulers: frozenset[str] = frozenset()
     """The schedulers that do not run, so that the default one places their pods."""
-    installer: Installer = Installer.KUBECTL
+    chart: HelmChart | None = None
+    target: TargetOfSource = TargetOfSource({})
 
 
 def definitions_of(sources: Sequence[RenderedSource]) -> list[Document]:
@@ -66,42 +62,66 @@ def definitions_of(sources: Sequence[RenderedSource]) -> list[Document]:
         for each in (*source.crds, *source.objects)
         if each["kind"] == CRD
     }
-    return [
-        each | {"spec": {name: value for name, value in each["spec"].items() if name != "conversion"}}
-        if isinstance(each.get("spec"), dict)
-        else each  # The API server will say what is wrong with it.
-        for each in found.values()
-    ]
+    return [*map(_without_conversion, found.values())]
+
+
+def stand_in_definitions(documents: Sequence[Document], definitions: Sequence[Document]) -> list[Document]:
+    """Return a definition without a schema for each custom kind that lacks one. Helm refuses unknown kinds."""
+    versions: dict[tuple[str, str], set[str]] = {}
+    defined = {*map(defined_kind, definitions)}
+    for document in documents:
+        group, _, version = document["apiVersion"].rpartition("/")
+        if is_custom_group(group) and (group, document["kind"]) not in defined:
+            versions.setdefault((group, document["kind"]), set()).add(version)
+    return [_stand_in(group, kind, sorted(names)) for (group, kind), names in versions.items()]
+
+
+def defined_kind(definition: Document) -> tuple[str, str]:
+    """Return the group and the kind that a CustomResourceDefinition defines."""
+    spec = definition.get("spec") or {}
+    return spec.get("group", ""), (spec.get("names") or {}).get("kind", "")
+
+
+def adapt_to_simulation(document: Document, cluster: TargetOfSource) -> Document:
+    """Return an object without what would only fail because its programs, disks and runtimes are simulated."""
+    document = _with_shared_storage(_for_simulated_nodes(_without_conversion(document)), cluster.classes)
+    if cluster.has_programs:
+        return document
+    document = _without_finalizers(document, _foreign_finalizers(document))
+    return document if cluster.has_scheduler_config else _with_default_scheduler(document)
 
 
 def prepare_version(
     source: RenderedSource,
     cluster: TargetOfSource,
     namespace: str,
-    installer: Installer,
+    chart: HelmChart | None = None,
     others: Sequence[Document] = (),
 ) -> SourceVersion:
     """Return a version without its CustomResourceDefinitions and the tests of a chart. Raises RehearsalError.
 
     `others` are the objects of all versions.
     """
-    served, is_chart = cluster.served, installer is not Installer.KUBECTL
-    documents = [each for each in source.objects if each["kind"] != CRD and not (is_chart and _is_test(each))]
+    served, is_chart = cluster.served, chart is not None
+    documents = [each for each in source.objects if each["kind"] != CRD and not (is_chart and is_test(each))]
     unknown = [each for each in documents if (each["apiVersion"], each["kind"]) not in served]
-    if removed := next((each for each in unknown if has_removed_version(each, served)), None):
+    removed = next((each for each in unknown if not is_custom_group(api_group_of(each))), None)
+    if removed and not chart:  # A chart may choose another version when Helm asks the cluster.
         raise _removed_version_error(removed)
     classes = {*cluster.classes, *(each["metadata"]["name"] for each in documents if each["kind"] == "StorageClass")}
+    cluster = cluster._replace(classes=classes)
+    if chart:
+        unknown = [each for each in documents if (api_group_of(each), each["kind"]) in cluster.stand_ins]
     known = [
-        _with_namespace(_with_shared_storage(_for_simulated_nodes(each), classes), namespace, resource)
+        with_namespace(each, namespace, resource)
         for each in documents
         if (resource := served.get((each["apiVersion"], each["kind"])))
     ]
     finalizers = set() if cluster.has_programs else {name for each in known for name in _foreign_finalizers(each)}
-    known = [_without_finalizers(each, finalizers) for each in known]
     schedulers = set()
     if not (cluster.has_programs or cluster.has_scheduler_config):
         schedulers = {*map(_scheduler_of, known)} - {_DEFAULT_SCHEDULER}
-        known = [_with_default_scheduler(each) for each in known]
+    known = [adapt_to_simulation(each, cluster) for each in known]
     try:
         kept, uncalled = without_outside_servers(known, others, namespace)
     except (AttributeError, KeyError, TypeError) as error:
@@ -114,19 +134,46 @@ def prepare_version(
         frozenset(uncalled),
         frozenset(finalizers),
         frozenset(schedulers),
-        installer,
+        chart,
+        cluster,
     )
 
 
-def has_removed_version(document: Document, served: ServedKinds) -> bool:
-    """Whether the cluster does not serve an object that only Kubernetes itself could have served."""
-    if document["kind"] == CRD or (document["apiVersion"], document["kind"]) in served:
-        return False
-    group = api_group_of(document)
-    return "." not in group or group in {version.rpartition("/")[0] for version, _ in ALL}
+def object_path(document: Document, served: ServedKinds) -> str:
+    """Return the path of an object in the API."""
+    _, namespace, name = reference_to(document)
+    resource = served[document["apiVersion"], document["kind"]]
+    group = f"/apis/{resource.api_version}" if resource.group else "/api/v1"
+    place = f"/namespaces/{quote(str(namespace), safe='')}" if resource.is_namespaced else ""
+    return f"{group}{place}/{resource.plural}/{quote(str(name), safe='')}"
 
 
-def _is_test(document: Document) -> bool:
+def is_custom_group(group: str) -> bool:
+    """Whether a CustomResourceDefinition could add kinds to an API group."""
+    return "." in group and group not in _BUILT_IN_GROUPS
+
+
+def _stand_in(group: str, kind: str, versions: Sequence[str]) -> Document:
+    plural, schema = f"{kind.lower()}s", {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
+    served = [
+        {"name": name, "served": True, "storage": name == versions[0], "schema": {"openAPIV3Schema": schema}}
+        for name in versions
+    ]
+    return {
+        "apiVersion": "apiextensions.k8s.io/v1",
+        "kind": CRD,
+        "metadata": {"name": f"{plural}.{group}", "annotations": {"api-approved.kubernetes.io": "unapproved"}},
+        "spec": {"group": group, "scope": "Namespaced", "names": {"kind": kind, "plural": plural}, "versions": served},
+    }
+
+
+def _without_conversion(document: Document) -> Document:
+    if document["kind"] != CRD or not isinstance(document.get("spec"), dict):
+        return document
+    return document | {"spec": {name: value for name, value in document["spec"].items() if name != "conversion"}}
+
+
+def is_test(document: Document) -> bool:
     """Whether only `helm test` creates an object."""
     hooks = helm_hooks(document)
     return bool(hooks) and all(each.startswith("test") for each in hooks)
@@ -202,7 +249,8 @@ def _with_default_scheduler(document: Document) -> Document:
     return document
 
 
-def _with_namespace(document: Document, namespace: str, resource: DiscoveredResource) -> Document:
+def with_namespace(document: Document, namespace: str, resource: DiscoveredResource) -> Document:
+    """Return an object in the namespace that it gets when it is installed in `namespace`."""
     metadata = {name: value for name, value in document["metadata"].items() if name != "namespace"}
     place = {"namespace": document["metadata"].get("namespace") or namespace} if resource.is_namespaced else {}
     return document | {"metadata": metadata | place}

@@ -3,9 +3,11 @@
 from collections.abc import Iterator
 
 from minik8s.cluster_copy.copy_plan import CopyPlan
+from minik8s.cluster_copy.source_facts import DECIDING_KINDS
 from minik8s.install.manifest_lookup import WEBHOOK_CONFIGURATIONS
 from minik8s.rehearsal.setup.versions import SourceVersion
 from minik8s.rehearsal.verdict.not_modelled import format_names
+from minik8s.rehearsal.verdict.problems import Problem
 
 _WITHOUT = {
     "PersistentVolume": "a volume may keep its pod from moving in your cluster",
@@ -13,6 +15,21 @@ _WITHOUT = {
     "ResourceQuota": "a quota may refuse a replacement pod in your cluster",
 }
 """A kind that the source may lack → what the verdict then cannot know."""
+
+
+def unread_parts(plan: CopyPlan) -> list[str]:
+    """Return the parts of a source that its copy lacks, although they can decide a verdict."""
+    parts = [skipped.place for skipped in plan.source.skipped]
+    parts += (str(kind) for kind in plan.source.unreadable_kinds if kind.name in DECIDING_KINDS)
+    parts += (
+        f"{note.kind} {note.qualified_name} ({note.reason})" for note in plan.invalid if note.kind in DECIDING_KINDS
+    )
+    return parts
+
+
+def depends_on_invention(problem: Problem, plan: CopyPlan) -> bool:
+    """Whether a pod fits no node of a copy that had to invent nodes, whose labels are not known."""
+    return problem.lacks_node and any(note.kind == "Node" for note in plan.invented)
 
 
 def describe_copy_limits(plan: CopyPlan, applied: SourceVersion) -> Iterator[str]:
@@ -36,4 +53,4 @@ def describe_copy_limits(plan: CopyPlan, applied: SourceVersion) -> Iterator[str
     if applied.uncalled:
         yield f"These webhooks and APIServices are not applied: {format_names(applied.uncalled)}."
     if applied.unknown_kinds:
-        yield f"Objects of these kinds are not applied, as nothing defines them: {format_names(applied.unknown_kinds)}."
+        yield f"Objects of these kinds are not checked, as nothing defines them: {format_names(applied.unknown_kinds)}."

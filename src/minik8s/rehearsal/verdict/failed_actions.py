@@ -1,5 +1,6 @@
 """Judges what an event could not do: evictions, writes, hooks and deletions. Pure."""
 
+import re
 from collections.abc import Iterator
 
 from minik8s.api.syntax.selectors import label_selector_matches
@@ -12,6 +13,8 @@ from minik8s.rehearsal.verdict.why_answers import as_sentence, explain
 
 _KEEP_THE_FIELD = "Give this field the same value in both versions. Often it has a label with the chart's version."
 _REMOVE_THE_FIELD = "Correct or remove this field. Helm 4 and kubectl refuse unknown fields, and Helm 3 drops them."
+_FOREIGN = re.compile(r'(\w+) "([^"]+)" in namespace "([^"]*)" exists and cannot be imported')
+_QUOTED_OBJECT = re.compile(r"\{.{300,}\}", re.DOTALL)
 _ADVICE = {
     "unknown field": _REMOVE_THE_FIELD,
     "field not declared in schema": _REMOVE_THE_FIELD,
@@ -19,12 +22,13 @@ _ADVICE = {
     "Apply failed with": "Leave this field out of the chart, because another program sets it. Otherwise Helm 4 needs "
     "`--force-conflicts`.",
     "when `immutable` is set": "Give this object the same data in both versions, or another name. If the data is "
-    "random, keep it with `lookup`. Helm only runs `lookup` if --given defines all kinds that the chart lacks.",
+    "random, keep it with `lookup`.",
     "field is immutable": _KEEP_THE_FIELD,
     "may not change once set": _KEEP_THE_FIELD,
     "updates to statefulset spec for fields other than": "Keep `spec.selector`, `spec.serviceName`, "
     "`spec.podManagementPolicy` and `spec.volumeClaimTemplates` the same in both versions, also their labels.",
-    "already exists": "Add `before-hook-creation` to the annotation `helm.sh/hook-delete-policy` of this hook.",
+    "already exists": "Render it only once. If it is a hook, add `before-hook-creation` to its deletion policy.",
+    "no endpoints available": "The webhook is not ready yet. Create this object in a later hook, and use `--wait`.",
 }
 """Words of a refusal → what to change."""
 
@@ -40,8 +44,10 @@ def check_failed_actions(moment: JudgedMoment) -> Iterator[Problem]:
             yield Problem(
                 ProblemKind.BLOCKED, subject, f"a drain never ends: a pod of {subject} {obstacle}", explanation
             )
-        elif failure.verb == "adopt":
-            yield Problem(ProblemKind.REFUSED, subject, f"Helm refuses {subject} when {moment.step.text}", explanation)
+        elif failure.verb == "helm":
+            yield Problem(
+                ProblemKind.REFUSED, _refused_by_helm(failure), f"Helm fails when {moment.step.text}", explanation
+            )
         elif failure.verb == "start":
             effect = f"the hook {subject} never starts when {moment.step.text}"
             yield Problem(ProblemKind.BLOCKED, subject, effect, explanation)
@@ -54,10 +60,12 @@ def check_failed_actions(moment: JudgedMoment) -> Iterator[Problem]:
 
 def explain_failure(failure: FailedAction, state: ClusterState) -> Explanation:
     """Return why an action has failed."""
-    if failure.verb == "adopt":
+    if failure.verb == "helm":
+        change = "Give this object another name, or use `--take-ownership`." if _FOREIGN.search(failure.message) else ""
+        return Explanation(as_sentence(f"Helm says: {shorten(failure.message)}"), change)
+    if failure.fields:
         return Explanation(
-            "The previous version has left it as a hook, so it does not belong to the release.",
-            "Give it another name in the new version, or upgrade with `--take-ownership`.",
+            f"The new version changes the immutable `{'`, `'.join(failure.fields[:3])}`.", _KEEP_THE_FIELD
         )
     if failure.verb == "start":
         return Explanation(
@@ -70,7 +78,11 @@ def explain_failure(failure: FailedAction, state: ClusterState) -> Explanation:
     if document and failure.verb == "evict" and "budget" in failure.message.lower():
         return explain(budgets_of(document, state) or [document], state)
     change = next((advice for words, advice in _ADVICE.items() if words in failure.message), "")
-    cause = f"The API server responds: {failure.message}" if failure.message else f"{failure.object} is still there"
+    cause = (
+        f"The API server responds: {shorten(failure.message)}"
+        if failure.message
+        else f"{failure.object} is still there"
+    )
     return Explanation(as_sentence(cause), change)
 
 
@@ -81,6 +93,16 @@ def budgets_of(pod: Document, state: ClusterState) -> list[Document]:
         for budget in state.of_kind("PodDisruptionBudget", pod["metadata"]["namespace"])
         if label_selector_matches(budget["spec"].get("selector"), labels_of(pod))
     ]
+
+
+def shorten(message: str) -> str:
+    """Return a message without the whole objects that the API server quotes in it."""
+    return _QUOTED_OBJECT.sub("{…}", message)
+
+
+def _refused_by_helm(failure: FailedAction) -> ObjectName:
+    foreign = _FOREIGN.search(failure.message)
+    return ObjectName(foreign[1], foreign[3], foreign[2]) if foreign else failure.object
 
 
 def _find_object(reference: ObjectName, state: ClusterState) -> Document | None:

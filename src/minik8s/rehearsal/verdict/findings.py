@@ -136,11 +136,13 @@ class RehearsalResult:
 def _findings_of(outcomes: Sequence[EventOutcome]) -> list[RehearsalFinding]:
     """Return the findings, the worst first."""
     findings: dict[str, RehearsalFinding] = {}
-    runs = Counter(kind for kind, _ in {(each.event.kind, each.run) for each in outcomes})
+    runs = Counter(event for event, _ in {(each.event, each.run) for each in outcomes})
     for outcome in outcomes:
         for problem in outcome.problems:
-            new = RehearsalFinding(problem, outcome, runs[outcome.event.kind])
+            new = RehearsalFinding(problem, outcome, runs[outcome.event])
             findings.setdefault(new.id, new).runs_by_event.setdefault(outcome.event, set()).add(outcome.run)
+    for finding in findings.values():
+        finding.runs = max(finding.seen, *(runs[event] for event in finding.runs_by_event))
     return sorted(findings.values(), key=lambda each: ([*ProblemKind].index(each.problem.kind), -each.seen))
 
 
@@ -161,7 +163,8 @@ def _grouped_by_change(findings: Iterable[RehearsalFinding]) -> list[RehearsalFi
         change = each.problem.explanation.change
         names_a_field = "`" in change
         subject = each.problem.subject
-        first = groups.setdefault((subject.namespace if names_a_field else subject, change or each.id), each)
+        key = (subject.namespace if names_a_field else subject, change or each.problem.explanation.cause)
+        first = groups.setdefault(each.problem.shared_claim or key, each)
         if first is not each:
             first.alike.append(each)
     return [*groups.values()]

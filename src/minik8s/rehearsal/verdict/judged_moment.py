@@ -16,6 +16,8 @@ class UsualState(NamedTuple):
     workloads: Workloads
     services: Mapping[ObjectName, Sequence[ObjectName]]
     """Service → the workload of each of its ready endpoints."""
+    settings: Mapping[ObjectName, dict[str, str]]
+    """Each Secret and ConfigMap → its data."""
 
 
 class JudgedMoment(NamedTuple):
@@ -71,4 +73,5 @@ def _usual_state(state: ClusterState) -> UsualState:
         service: [workload_of(document, state) for pod in sorted(pods) if (document := state.get(pod))]
         for service, pods in ready_endpoints(state).items()
     }
-    return UsualState(workloads_of(state), services)
+    settings = [*state.of_kind("Secret"), *state.of_kind("ConfigMap")]
+    return UsualState(workloads_of(state), services, {reference_to(item): item.get("data") or {} for item in settings})

@@ -14,6 +14,8 @@ from minik8s.rehearsal.verdict.leftovers import check_leftovers
 from minik8s.rehearsal.verdict.outages import check_ready_pods, check_services
 from minik8s.rehearsal.verdict.problems import Observation, Problem, ProblemKind, Remark, RemarkKind
 from minik8s.rehearsal.verdict.stuck_workloads import check_stuck_workloads
+from minik8s.rehearsal.verdict.upgrades import check_changed_settings
+from minik8s.rehearsal.verdict.wiring import check_installed_objects
 
 CHECKS: tuple[Callable[[JudgedMoment], Iterable[Observation]], ...] = (
     check_control_plane,
@@ -22,6 +24,8 @@ CHECKS: tuple[Callable[[JudgedMoment], Iterable[Observation]], ...] = (
     check_services,
     check_ready_pods,
     check_leftovers,
+    check_installed_objects,
+    check_changed_settings,
 )
 _RANKS = {kind: rank for rank, kind in enumerate(ProblemKind)}
 

@@ -6,7 +6,7 @@ from minik8s.install.manifest_lookup import WEBHOOK_CONFIGURATIONS, is_built_in
 from minik8s.rehearsal.observation.cluster_state import ClusterState, Document, reference_to
 from minik8s.rehearsal.observation.service_endpoints import ready_endpoints
 from minik8s.rehearsal.observation.workloads import workloads_of
-from minik8s.rehearsal.setup.source import SourceVersions
+from minik8s.rehearsal.setup.source import SKIP_SCHEMA, SourceVersions
 
 _LISTED_MAX = 6
 
@@ -17,7 +17,7 @@ def describe_not_modelled(
     """Yield a sentence for each thing that differs from a real cluster."""
     current = versions.current
     yield "No image runs. Each pod becomes ready after a fixed time, whatever it depends on."
-    yield "A pod starts even if a Secret or a ConfigMap is missing, unless a hook lacks one of its own chart."
+    yield "A pod starts even if a Secret or a ConfigMap from outside of the source is missing."
     yield "Nothing is known about data, quorums, open connections or load."
     yield "No autoscaler adds nodes. Each claim gets a disk in one zone, unless it is ReadWriteMany."
     if invented_nodes:
@@ -29,12 +29,12 @@ def describe_not_modelled(
     if current.uncalled:
         yield f"These webhooks and APIServices are left out: {format_names(current.uncalled)}."
     if current.unknown_kinds:
-        yield f"Objects of these kinds are left out, as nothing defines them: {format_names(current.unknown_kinds)}."
+        yield f"Objects of these kinds are not checked, as nothing defines them: {format_names(current.unknown_kinds)}."
     if current.dropped_finalizers:
         yield f"These finalizers are left out, as no program removes them: {format_names(current.dropped_finalizers)}."
     if current.replaced_schedulers:
         yield f"The default scheduler places the pods of these schedulers: {format_names(current.replaced_schedulers)}."
-    custom = {each["kind"] for each in current.objects if not is_built_in(each)}
+    custom = {each["kind"] for each in current.objects if not is_built_in(each)} - current.unknown_kinds
     if custom and not has_programs:
         yield f"No operator acts on the objects of these kinds: {format_names(custom)}."
     if cron_jobs := [reference_to(each).qualified_name for each in state.of_kind("CronJob")]:
@@ -43,10 +43,12 @@ def describe_not_modelled(
         yield f"These Services have no endpoint after the installation, and are not judged: {format_names(unused)}."
     if idle := [str(name) for name, each in workloads_of(state).items() if name.kind != "Job" and not each.pods]:
         yield f"These workloads have no pod on these nodes, and are not judged: {format_names(idle)}."
+    if current.chart and SKIP_SCHEMA in current.chart.release.flags:
+        yield "The schema of the values is not checked, as Helm would download a part of it."
     if versions.previous:
-        yield "Both versions use the newer CustomResourceDefinitions."
+        yield "Both versions use the newer CustomResourceDefinitions, except those in a chart's templates."
     else:
-        yield "No upgrade was tried. Name the previous version with --from."
+        yield "No upgrade from an earlier version was tried. Name one with --from."
 
 
 def format_names(names: Collection[str], at_most: int = _LISTED_MAX) -> str:

@@ -1,12 +1,10 @@
 """Judges the moments in which a Service has no ready endpoint, or a workload has lost most of its pods. Pure."""
 
-import json
 import math
-import re
 from collections import Counter
 from collections.abc import Iterator
 
-from minik8s.rehearsal.observation.cluster_state import Document, ObjectName
+from minik8s.rehearsal.observation.cluster_state import Document, ObjectName, labels_of
 from minik8s.rehearsal.observation.recording import StepKind
 from minik8s.rehearsal.observation.service_endpoints import ready_endpoints
 from minik8s.rehearsal.observation.workloads import Workload
@@ -18,8 +16,6 @@ from minik8s.rehearsal.verdict.problems import Observation, Problem, ProblemKind
 _NOT_JUDGED = (StepKind.REMOVAL, StepKind.MORE_NODES)
 _ROLLOUTS = (StepKind.ROLLOUT, StepKind.RELEASE)
 _DRAINS = (StepKind.DRAIN, StepKind.NODE_CHANGE)
-_QUORUM = re.compile(r"(?<![a-z])(k?raft|quorum|consensus|election|initial[-_]cluster)(?![a-z])", re.IGNORECASE)
-"""Words in the ports, arguments, variables or volumes of a pod whose application needs most of its members."""
 
 
 def check_services(moment: JudgedMoment) -> Iterator[Observation]:
@@ -34,6 +30,10 @@ def check_services(moment: JudgedMoment) -> Iterator[Observation]:
         effect = f"{service} {'stays without a' if moment.is_final else 'has no'} ready endpoint{_when(moment)}"
         if explanation := explain_selector(service, reference, moment):
             yield Problem(ProblemKind.OUTAGE, reference, effect, explanation)
+        elif moment.is_copy and pods > 1 and _selects_runtime_label(service, moment.workloads[reference], moment):
+            yield Remark(RemarkKind.RUNTIME_LABEL, service)
+        elif reference.kind == "DaemonSet" and moment.step.kind in _DRAINS:  # No budget could hold them back.
+            yield Remark(RemarkKind.STARTING_DAEMONS, reference)
         elif usual.total() > 1 and not _is_recreated(moment.workloads[reference], moment):
             explanation = explain_lost_pods(reference, moment) if pods > 1 else explain_shared_service(usual, moment)
             yield Problem(ProblemKind.OUTAGE, reference, effect, explanation)
@@ -52,6 +52,8 @@ def check_ready_pods(moment: JudgedMoment) -> Iterator[Observation]:
             continue
         if _is_recreated(workload, moment):
             yield Remark(RemarkKind.RECREATE, reference)
+        elif count == 1 and _stops_only_pod_first(workload, moment):
+            yield Remark(RemarkKind.MAX_UNAVAILABLE, reference)
         elif count == 1:
             yield Remark(RemarkKind.ONE_REPLICA, reference)
         elif workload.ready and reference.kind in ("Deployment", "ReplicaSet", "ReplicationController"):
@@ -69,9 +71,9 @@ def _lost_majority(reference: ObjectName, missing: int, count: int, moment: Judg
 
 
 def _is_within_chosen_budget(workload: Workload, usual: Workload, moment: JudgedMoment) -> bool:
-    """Whether a drain leaves the ready pods that the author has asked for, and nothing in them points to a quorum."""
+    """Whether a drain leaves the ready pods that the author has asked for."""
     pod = usual.pods[0]
-    if moment.step.kind not in _DRAINS or _QUORUM.search(json.dumps(pod["spec"])):
+    if moment.step.kind not in _DRAINS:
         return False
     minimums = [_min_available(budget, workload.desired) for budget in budgets_of(pod, moment.state)]
     return 0 < max(minimums, default=0) <= workload.ready
@@ -81,6 +83,20 @@ def _min_available(budget: Document, replicas: int) -> int:
     """Return the `minAvailable` of a PodDisruptionBudget as a number of pods, or 0 if it has none."""
     amount: int | str = budget["spec"].get("minAvailable") or 0
     return math.ceil(replicas * int(amount.removesuffix("%")) / 100) if isinstance(amount, str) else amount
+
+
+def _selects_runtime_label(service: ObjectName, workload: Workload, moment: JudgedMoment) -> bool:
+    """Whether a Service needs a label that the template lacks, so that no new pod of a copy ever gets it."""
+    document = moment.state.get(service)
+    if not (document and workload.document):
+        return False
+    return not document["spec"]["selector"].items() <= labels_of(workload.document["spec"]["template"]).items()
+
+
+def _stops_only_pod_first(workload: Workload, moment: JudgedMoment) -> bool:
+    rolling = (workload.document or {}).get("spec", {}).get("strategy", {}).get("rollingUpdate", {})
+    limit = rolling.get("maxUnavailable", 0)
+    return moment.step.kind in _ROLLOUTS and (limit == "100%" or (isinstance(limit, int) and limit > 0))
 
 
 def _is_recreated(workload: Workload, moment: JudgedMoment) -> bool:

@@ -11,11 +11,13 @@ class ProblemKind(StrEnum):
     """The kinds of findings, the worst first. The values are part of IDs."""
 
     REFUSED = "refused"
-    """The API server refuses an object of the source, or its deletion."""
+    """Helm or the API server refuses an object of the source, or its deletion."""
     BLOCKED = "blocked"
     """A drain, a hook or a deletion never ends."""
     STUCK = "stuck"
     """A workload never gets all its pods, or never finishes its rollout."""
+    BROKEN = "broken"
+    """An object of the source needs a key, a port or a pod that the source does not provide."""
     OUTAGE = "outage"
     """A Service has no ready endpoint, although it had several."""
     MAJORITY = "majority"
@@ -36,6 +38,16 @@ class RemarkKind(StrEnum):
     ON_DELETE = "With the strategy OnDelete, a rollout does not replace the pods of these"
     UNUSED_BUDGET = "These budgets select no pod, and so protect nothing, unless an operator creates their pods"
     LEFT = "These are left after the uninstallation"
+    MAX_UNAVAILABLE = "Their `maxUnavailable` lets each rollout stop the only pod of these before the new one is ready"
+    STARTING_DAEMONS = "No pod of these DaemonSets is ready if nodes are replaced faster than their pods start"
+    RUNTIME_LABEL = "These Services select a label that a program sets, so their endpoints are not judged"
+    INVENTED = "These have a problem that depends on something that the rehearsal has invented"
+    UNRESOLVED = "These only work if something outside of the source completes them"
+    REPLACED_VALUES = "An upgrade replaces values of these Secrets"
+    OLD_CONFIGURATION = "An upgrade does not replace the pods of these, so they keep an old configuration"
+    NEVER_IN_SYNC = "These never stay equal to their rendering, so Argo CD shows them as out of sync"
+    OPTIONAL_VALUE = "These values fail, perhaps because they need a further value or another form"
+    IGNORED_VALUE = "You have set these values, but they change no object"
 
 
 class Explanation(msgspec.Struct, frozen=True):
@@ -59,6 +71,10 @@ class Problem(msgspec.Struct, frozen=True):
     """Whether it lasts while a pod of the workload fits no node."""
     operator_resource: ObjectName | None = None
     """In a copy, the custom resource that the workload belongs to. Its operator does not run."""
+    shared_claim: ObjectName | None = None
+    """The claim for which its pod waits, because a pod of another workload has it on another node."""
+    template: str = ""
+    """The file of the chart that renders the object."""
 
 
 class Remark(msgspec.Struct, frozen=True, order=True):
@@ -66,6 +82,7 @@ class Remark(msgspec.Struct, frozen=True, order=True):
 
     kind: RemarkKind
     subject: ObjectName
+    detail: str = ""
 
 
 Observation = Problem | Remark

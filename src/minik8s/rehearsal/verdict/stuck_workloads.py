@@ -13,6 +13,7 @@ from minik8s.rehearsal.observation.workloads import (
     lost_nodes,
     operator_resource_of,
     scheduling_failure,
+    workload_of,
 )
 from minik8s.rehearsal.verdict.judged_moment import JudgedMoment
 from minik8s.rehearsal.verdict.problems import Explanation, Observation, Problem, ProblemKind, Remark, RemarkKind
@@ -35,7 +36,8 @@ def check_stuck_workloads(moment: JudgedMoment) -> Iterator[Observation]:
             yield Remark(RemarkKind.STAYS_DOWN if workload.desired == 1 else RemarkKind.DEGRADED, reference)
         else:
             explanation = _with_preemption(explain_workload(reference, workload, moment.state), reference, moment)
-            yield Problem(ProblemKind.STUCK, reference, _effect(reference, workload, moment), explanation)
+            effect, claim = _effect(reference, workload, moment), _shared_claim(reference, moment)
+            yield Problem(ProblemKind.STUCK, reference, effect, explanation, shared_claim=claim)
 
 
 def explain_workload(reference: ObjectName, workload: Workload, state: ClusterState) -> Explanation:
@@ -45,6 +47,19 @@ def explain_workload(reference: ObjectName, workload: Workload, state: ClusterSt
     if candidates := [*filter(None, [workload.document]), *pods[:1]]:
         return explain(candidates, state)
     return _NO_OWNER if reference.kind == "Pod" else Explanation(f"Nothing creates the pods of {reference} again.")
+
+
+def _shared_claim(reference: ObjectName, moment: JudgedMoment) -> ObjectName | None:
+    """Return the claim for one node that a waiting pod needs, and that another workload uses on another node."""
+    waiting = [pod for pod in moment.workloads[reference].pods if node_of(pod) and not is_ready(pod, ())]
+    needed_on = {claim: node_of(pod) for pod in waiting for claim in claims_of(pod)}
+    for pod in moment.state.of_kind("Pod", reference.namespace) if needed_on else ():
+        for name in needed_on.keys() & claims_of(pod):
+            claim = moment.state.get(name)
+            is_elsewhere = node_of(pod) not in ("", needed_on[name]) and workload_of(pod, moment.state) != reference
+            if is_elsewhere and claim and claim["spec"]["accessModes"] == ["ReadWriteOnce"]:
+                return name
+    return None
 
 
 def _needs_operator(reference: ObjectName, moment: JudgedMoment) -> bool:
@@ -61,8 +76,13 @@ def _with_preemption(explanation: Explanation, reference: ObjectName, moment: Ju
     names = {pod["metadata"]["name"] for pod in usual.pods} if usual else set()
     for event in moment.state.of_kind("Event", reference.namespace):
         if event.get("reason") == "Preempted" and (name := event["involvedObject"].get("name")) in names:
+            message = event.get("message", "")
+            pods = [pod for pod in moment.state.of_kind("Pod") if pod["metadata"]["uid"] in message]
             cause = f"A pod with a higher priority has preempted the pod {name}. {explanation.cause}"
-            return Explanation(cause, explanation.change)
+            if not pods:
+                return Explanation(cause, explanation.change)
+            winner = workload_of(pods[0], moment.state)
+            return Explanation(cause, f"Add room for {winner}, which has taken its place, or lower that priority.")
     return explanation
 
 

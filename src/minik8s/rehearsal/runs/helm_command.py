@@ -1,0 +1,190 @@
+"""Runs one command of the user's helm against a fork, and lets time pass where Helm would wait.
+
+Helm decides what is written, and in which order. Each write passes through here: it is adapted to the simulation, and
+its refusal is noted. The write of a hook is only answered when the hook has ended, so Helm never waits in real time.
+"""
+
+import json
+import subprocess
+import tempfile
+from collections.abc import Sequence
+from contextlib import closing
+from pathlib import Path
+from queue import Empty
+from time import monotonic
+
+from minik8s.install.helm_charts import find_helm, helm_hooks
+from minik8s.install.manifest_lookup import CRD, WEBHOOK_CONFIGURATIONS, is_built_in
+from minik8s.rehearsal.errors import RehearsalError
+from minik8s.rehearsal.observation.cluster_state import Document, ObjectName, reference_to
+from minik8s.rehearsal.observation.recording import FailedAction
+from minik8s.rehearsal.observation.workloads import has_ended
+from minik8s.rehearsal.runs.helm_proxy import JSON, HelmProxy, HelmRequest, HelmResponse, forward
+from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
+from minik8s.rehearsal.setup.outside_servers import called_services, confine_to_cluster
+from minik8s.rehearsal.setup.versions import SourceVersion, adapt_to_simulation
+from minik8s.why.cluster_objects import is_condition_true
+from minik8s.why.missing_references import references_of
+
+BETWEEN_RELEASES_S = 86400
+_POLL_S, _SILENCE_MAX_S = 0.02, 240.0
+_CONNECTION_SETTINGS = ("APISERVER", "CONTEXT", "TOKEN", "ASUSER", "ASGROUPS", "CAFILE", "TLS_SERVER_NAME")
+_LEADING_OUTSIDE = (*WEBHOOK_CONFIGURATIONS, CRD, "Service")
+_TTL = "ttlSecondsAfterFinished"
+
+
+class _EndlessWait(Exception):
+    """Helm would wait until its timeout. The argument is the FailedAction."""
+
+
+class HelmCommand:
+    """One call of helm for a version of a chart."""
+
+    def __init__(self, cluster: RehearsedCluster, version: SourceVersion) -> None:
+        assert version.chart
+        self._cluster, self._version, self._chart = cluster, version, version.chart
+        self._proxy = HelmProxy(*cluster.observer.access(), self._chart.release.kubernetes_version)
+        self._fork = self._proxy.connect()
+        self._own_called = called_services([*version.objects, *version.hooks])
+        self._called = self._own_called | called_services(cluster.state)
+        self._refusals: dict[ObjectName, FailedAction] = {}
+        self._has_written_objects = False
+        self.deleted: list[Document] = []
+
+    def run(self, arguments: Sequence[str]) -> list[FailedAction]:
+        """Return why Helm fails; nothing if it succeeds. Raises RehearsalError."""
+        with self._proxy.serving(), closing(self._fork), tempfile.TemporaryDirectory(prefix="minik8s-helm-") as name:
+            line, errors, unused = self._command_line(Path(name), arguments), Path(name, "errors"), subprocess.DEVNULL
+            # In a session of its own, Helm does not take the user's Ctrl-C for a failure of the release.
+            with (
+                errors.open("wb") as file,
+                subprocess.Popen(line, stdin=unused, stdout=unused, stderr=file, start_new_session=True) as helm,
+            ):
+                try:
+                    self._answer_writes(helm)
+                except _EndlessWait as wait:
+                    return [*wait.args]
+                finally:
+                    helm.kill()
+            if not helm.returncode:
+                return []
+            if self._proxy.failure or helm.returncode < 0:
+                raise OSError(f"helm was cut off: {self._proxy.failure or f'signal {-helm.returncode}'}")
+            output = f"\n{errors.read_text(errors='replace')}"
+        message = " ".join(output.split("\nError: ", 1)[-1].replace(self._proxy.url, "").split())
+        return sorted(self._refusals.values(), key=str) or [FailedAction("helm", self._chart.reference, message)]
+
+    def _command_line(self, directory: Path, arguments: Sequence[str]) -> list[str]:
+        kubeconfig = {
+            "clusters": [{"name": "fork", "cluster": {"server": self._proxy.url}}],
+            "contexts": [{"name": "fork", "context": {"cluster": "fork"}}],
+            "current-context": "fork",
+        }
+        (directory / "kubeconfig").write_text(json.dumps(kubeconfig))
+        # The user's variables can name their own cluster, or a database for the releases.
+        variables = [f"HELM_KUBE{name}=" for name in _CONNECTION_SETTINGS]
+        variables += ["HELM_DRIVER=secret", "HELM_QPS=1000", f"KUBECACHEDIR={directory}"]
+        flags = [f"--kubeconfig={directory / 'kubeconfig'}", f"--namespace={self._chart.release.namespace}"]
+        return ["/usr/bin/env", *variables, find_helm(self._chart.path), *arguments, *flags]
+
+    def _answer_writes(self, helm: "subprocess.Popen[bytes]") -> None:
+        last_s = monotonic()
+        while helm.poll() is None:
+            self._cluster.observer.raise_if_cancelled()
+            try:
+                request, answer = self._proxy.writes.get(timeout=_POLL_S)
+            except Empty:
+                if monotonic() - last_s > _SILENCE_MAX_S:
+                    raise RehearsalError(f"helm has written nothing for {_SILENCE_MAX_S:g} s") from None
+                continue
+            response = HelmResponse(503)
+            try:
+                response = self._delete(request) if request.method == "DELETE" else self._write(request)
+            finally:
+                answer.put(response)
+            last_s = monotonic()
+
+    def _write(self, request: HelmRequest) -> HelmResponse:
+        content_type = request.headers.get("Content-Type", "")
+        if "protobuf" in content_type:
+            return forward(self._fork, request)  # Helm's own record of the release
+        body = json.loads(request.body)
+        current = self._read(request) if request.method != "POST" else None
+        document = current or body
+        if document.get("kind") in WEBHOOK_CONFIGURATIONS:
+            self._cluster.observe()  # In a cluster, the first pods are mostly created before a webhook can refuse them.
+        if self._chart.waits and helm_hooks(body) and self._has_written_objects:
+            self._cluster.wait(lambda: self._cluster.is_complete)
+        self._has_written_objects |= not helm_hooks(body)
+        if "merge-patch" not in content_type:
+            response = forward(self._fork, request._replace(body=json.dumps(self._adapt(body)).encode()))
+        elif current:
+            response = self._patch(request, body, current)
+        else:
+            return HelmResponse(404)
+        if self._note("update" if current else "create", document, response):
+            if document["kind"] in WEBHOOK_CONFIGURATIONS:
+                self._cluster.observe()  # Otherwise chance decides whether it applies to the next write.
+            elif helm_hooks(body) and is_built_in(document) and document["kind"] in ("Job", "Pod"):
+                self._wait_for_hook(response.document)
+        return response
+
+    def _adapt(self, document: Document) -> Document:
+        document = adapt_to_simulation({"metadata": {}} | document, self._version.target)
+        if document["kind"] == "Job" and helm_hooks(document) and isinstance(document.get("spec", {}).get(_TTL), int):
+            document["spec"][_TTL] = max(document["spec"][_TTL], BETWEEN_RELEASES_S)  # Helm must still see it.
+        return confine_to_cluster(document, self._called if document["kind"] == "Service" else self._own_called)
+
+    def _patch(self, request: HelmRequest, patch: Document, current: Document) -> HelmResponse:
+        """Send a patch of Helm 3, which would otherwise undo what was adapted."""
+        if current["kind"] in _LEADING_OUTSIDE:  # Only the whole result shows where it leads.
+            separator = "&" if "?" in request.path else "?"
+            result = forward(self._fork, request._replace(path=f"{request.path}{separator}dryRun=All"))
+            if result.status >= 300:
+                return result
+            if (adapted := self._adapt(result.document)) != result.document:
+                request = HelmRequest("PUT", request.path, {"Content-Type": JSON}, json.dumps(adapted).encode())
+            return forward(self._fork, request)
+        if current["kind"] == "PersistentVolumeClaim" and current["spec"].get("storageClassName") == "":
+            patch["spec"] = {"accessModes": current["spec"]["accessModes"]} | patch.get("spec", {})
+        patch = self._adapt(patch | {"apiVersion": current["apiVersion"], "kind": current["kind"]})
+        return forward(self._fork, request._replace(body=json.dumps(patch).encode()))
+
+    def _delete(self, request: HelmRequest) -> HelmResponse:
+        document, response = self._read(request), forward(self._fork, request)
+        if document and response.status != 404 and self._note("delete", document, response):
+            self.deleted.append(document)
+            if helm_hooks(document) and self._read(request) and not self._cluster.wait(lambda: not self._read(request)):
+                raise _EndlessWait(FailedAction("wait", reference_to(document)))
+        return response
+
+    def _read(self, request: HelmRequest) -> Document | None:
+        response = forward(self._fork, HelmRequest("GET", request.path.partition("?")[0]))
+        return response.document if response.status == 200 else None
+
+    def _note(self, verb: str, document: Document, response: HelmResponse) -> bool:
+        """Return whether a write has succeeded. A refusal is kept, unless Helm repeats the write with success."""
+        reference = reference_to(document | {"metadata": {"name": ""} | document.get("metadata", {})})
+        self._refusals.pop(reference, None)
+        if response.status >= 300:
+            self._refusals[reference] = FailedAction(verb, reference, str(response.document.get("message")))
+        return response.status < 300
+
+    def _wait_for_hook(self, hook: Document) -> None:
+        cluster, reference = self._cluster, reference_to(hook)
+        spec = hook["spec"]["template"]["spec"] if hook["kind"] == "Job" else hook["spec"]
+        own = {reference_to(document): document for document in (*self._version.objects, *self._version.hooks)}
+        # Simulated pods start without their Secrets. That is only right for those that somebody else may create.
+        for needed in references_of(spec):
+            name = ObjectName(
+                "Secret" if needed.resource == "secrets" else "ConfigMap", reference.namespace, needed.name
+            )
+            if name in own and not cluster.writer.read(own[name]):
+                raise _EndlessWait(FailedAction("start", reference, str(name)))
+
+        def has_finished() -> bool:
+            current = cluster.state.get(reference) or {}
+            return has_ended(current) or is_condition_true(current, "Complete")
+
+        if not cluster.wait(has_finished):
+            raise _EndlessWait(FailedAction("wait", reference))

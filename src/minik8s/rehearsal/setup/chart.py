@@ -1,0 +1,90 @@
+"""A Helm chart with its values, and what two renderings without a cluster tell about it."""
+
+import io
+import re
+import tarfile
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from minik8s.install.helm_charts import (
+    HelmRelease,
+    RenderedSource,
+    api_versions_of,
+    find_helm,
+    is_helm_3,
+    render_templates,
+)
+from minik8s.install.render_programs import run_renderer
+from minik8s.rehearsal.observation.cluster_state import Document, ObjectName
+
+FieldPath = tuple[str, ...]
+_PATCH_VERSION = re.compile(rb"""(?m)^((?:version|appVersion):[ \t]*["']?v?(?:\d+\.){0,2})(\d+)""")
+
+
+class HelmChart(NamedTuple):
+    """A chart as the user's helm installs it."""
+
+    path: Path
+    release: HelmRelease
+    is_for_helm_3: bool = False
+    templates: Mapping[tuple[str, str], str] = {}
+    """The kind and the name of an object → the file that renders it."""
+    random_fields: frozenset[FieldPath] = frozenset()
+    """The fields that differ from one rendering to the next, as in `fields_of`."""
+    waits: bool = False
+    """Whether the hooks that follow a change wait for the workloads, as with `helm --wait`."""
+
+    @property
+    def reference(self) -> ObjectName:
+        """The subject of a finding that concerns no single object."""
+        return ObjectName("Release", self.release.namespace, self.release.name)
+
+
+def inspect_chart(path: Path, release: HelmRelease, rendered: RenderedSource) -> HelmChart:
+    """Render a chart a second time, and compare. Raises InstallError."""
+    release = replace(release, api_versions={*release.api_versions, *api_versions_of(rendered.crds)})
+    again = render_templates(path, release)
+    first, second = fields_of(rendered.objects), fields_of(document for _, document in again)
+    random = frozenset(field for field, value in first.items() if second.get(field, ...) != value)
+    templates = {kind_and_name(document): template for template, document in again}
+    return HelmChart(path, release, is_helm_3(path), templates, random)
+
+
+def with_next_version(chart: HelmChart, directory: Path) -> HelmChart:
+    """Write an archive of a chart in which both versions are raised by a patch. Raises InstallError."""
+    packed, raised = chart.path, directory / "next.tgz"
+    if packed.is_dir():
+        run_renderer(packed, [find_helm(packed), "package", str(packed.absolute()), f"--destination={directory}"])
+        packed = next(directory.glob("*.tgz"))
+    with tarfile.open(packed) as source, tarfile.open(raised, "w:gz", compresslevel=1) as target:
+        for member in filter(tarfile.TarInfo.isfile, source):
+            content = (source.extractfile(member) or io.BytesIO()).read()
+            if member.name.partition("/")[2] == "Chart.yaml":
+                content = _PATCH_VERSION.sub(lambda match: b"%s%d" % (match[1], int(match[2]) + 1), content)
+            member.size = len(content)
+            target.addfile(member, io.BytesIO(content))
+    return chart._replace(path=raised)
+
+
+def kind_and_name(document: Document) -> tuple[str, str]:
+    """Identify a rendered object, which may lack its namespace and even its name."""
+    return document["kind"], str((document.get("metadata") or {}).get("name") or "")
+
+
+def fields_of(documents: Iterable[Document]) -> dict[FieldPath, Any]:
+    """Return all single values of some objects. Each path begins with the kind and the name of its object."""
+    fields: dict[FieldPath, Any] = {}
+    for document in documents:
+        fields.update(leaves(document, kind_and_name(document), enters_lists=True))
+    return fields
+
+
+def leaves(value: Any, path: FieldPath = (), *, enters_lists: bool = False) -> Iterator[tuple[FieldPath, Any]]:
+    """Yield the innermost values of nested maps with their paths. An empty map is such a value."""
+    if value and (isinstance(value, dict) or (enters_lists and isinstance(value, list))):
+        for key, item in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from leaves(item, (*path, str(key)), enters_lists=enters_lists)
+    elif path:
+        yield path, value

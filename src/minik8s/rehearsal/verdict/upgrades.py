@@ -1,0 +1,61 @@
+"""Remarks on upgrades: Secrets that change, pods that keep old variables, and objects that never stay in sync. Pure.
+
+None of these is a finding. A chart may renew a certificate on purpose, and a program may restart the pods.
+"""
+
+from collections.abc import Iterator
+
+from minik8s.rehearsal.observation.cluster_state import Document, ObjectName, reference_to
+from minik8s.rehearsal.setup.chart import kind_and_name
+from minik8s.rehearsal.setup.versions import SourceVersion
+from minik8s.rehearsal.verdict.judged_moment import JudgedMoment
+from minik8s.rehearsal.verdict.not_modelled import format_names
+from minik8s.rehearsal.verdict.problems import Remark, RemarkKind
+from minik8s.why.missing_references import references_of
+
+
+def check_changed_settings(moment: JudgedMoment) -> Iterator[Remark]:
+    """Yield the Secrets whose values an upgrade has replaced, and the workloads that do not see new values."""
+    if not (moment.is_final and moment.step.is_upgrade):
+        return
+    changed: dict[ObjectName, set[str]] = {}
+    for name, before in moment.usual.settings.items():
+        if document := moment.state.get(name):
+            after = document.get("data") or {}
+            changed[name] = {key for key in before | after if before.get(key) != after.get(key)}
+            if name.kind == "Secret" and (replaced := changed[name] & before.keys() & after.keys()):
+                yield Remark(RemarkKind.REPLACED_VALUES, name, f"the key {format_names(replaced)}")
+    for reference, usual in moment.usual.workloads.items():
+        workload, earlier = moment.workloads.get(reference), {pod["metadata"]["uid"] for pod in usual.pods}
+        kept = (
+            [pod for pod in workload.pods if pod["metadata"]["uid"] in earlier]
+            if workload and workload.is_complete
+            else []
+        )
+        for name, key in _read_once(kept[0]) if kept else ():
+            if (keys := changed.get(name)) and (not key or key in keys):
+                yield Remark(RemarkKind.OLD_CONFIGURATION, reference, f"from {name}")
+
+
+def check_drift(version: SourceVersion) -> Iterator[Remark]:
+    """Yield the objects that a tool such as Argo CD finds to differ from their rendering again and again."""
+    autoscalers = [document for document in version.objects if document["kind"] == "HorizontalPodAutoscaler"]
+    targets = [autoscaler["spec"]["scaleTargetRef"] for autoscaler in autoscalers]
+    scaled = {(target["kind"], target["name"]) for target in targets}
+    random_fields = version.chart.random_fields if version.chart else ()
+    for document in version.objects:
+        name, reference = kind_and_name(document), reference_to(document)
+        if fields := [".".join(path[2:]) for path in random_fields if path[:2] == name]:
+            yield Remark(RemarkKind.NEVER_IN_SYNC, reference, f"each rendering changes {format_names(fields, 2)}")
+        if name in scaled and document["spec"].get("replicas") is not None:
+            yield Remark(RemarkKind.NEVER_IN_SYNC, reference, "it sets spec.replicas, which its autoscaler changes")
+
+
+def _read_once(pod: Document) -> Iterator[tuple[ObjectName, str]]:
+    """Yield the objects and keys that a pod only gets at its start: as variables, or through a `subPath`."""
+    mounts = [mount for container in pod["spec"]["containers"] for mount in container.get("volumeMounts", ())]
+    fixed = {mount["name"] for mount in mounts if mount.get("subPath")}
+    volumes = [volume for volume in pod["spec"].get("volumes", ()) if volume["name"] in fixed]
+    for reference in references_of(pod["spec"] | {"volumes": volumes}):
+        kind = "Secret" if reference.resource == "secrets" else "ConfigMap"
+        yield ObjectName(kind, pod["metadata"]["namespace"], reference.name), reference.key
