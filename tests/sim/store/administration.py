@@ -43,13 +43,14 @@ async def change_twice(actor: Client, machine: Machine) -> None:
 async def change_while_away(actor: Client, machine: Machine) -> None:
     """Let a member return to a leader that it has never heard of."""
     world = actor.world
+    if len(world.processes()) < max(3, len(world.members())):
+        return
     world.scheduler.tell(f"{machine.name} is killed, and is down during a change")
     machine.kill()
-    machine.down_until_s, before = world.loop.time() + 6, world.members()
-    await add_member(actor, machine)
-    for added in world.members():
-        if added not in before:
-            await move_leader(actor, added)
+    machine.down_until_s = world.loop.time() + 6
+    for name in [name for name in _NAMES if name not in world.machines and _are_all_sound(world)][:1]:
+        await _add(actor, name, is_learner=True)
+        await move_leader(actor, world.machines[name])
     machine.down_until_s = 0
 
 
@@ -80,8 +81,7 @@ async def disarm_alarms(actor: Client) -> None:
 
 
 async def lose_files(actor: Client, machine: Machine) -> None:
-    if not _may_damage(machine):
-        return
+    await until(lambda: _may_damage(machine), within_s=math.inf)
     folder = machine.data_dir
     segments = sorted((folder / "wal").glob("*.wal"))
     path = actor.rng.choice((folder, folder / "wal", folder / "wal", folder / "snap", segments[0], segments[-1]))
@@ -101,11 +101,13 @@ async def flip_bit(actor: Client, machine: Machine) -> None:
 async def spoil_snapshot(actor: Client, machine: Machine) -> None:
     """Damage the leader's snapshot when a follower needs it."""
     world = actor.world
+    if len(world.processes()) < max(3, len(world.members())):
+        return
     world.scheduler.tell(f"{machine.name} is killed, and falls behind")
     machine.kill()
     machine.down_until_s = math.inf
     await until(lambda: world.is_ending, within_s=math.inf)
-    if (leader := world.leader()) and _may_damage(leader.machine):
+    if (leader := world.leader()) and _are_all_sound(world):
         for path in (leader.machine.data_dir / "snap").glob("*.snap"):
             world.scheduler.tell(f"{path} of {leader.name} is damaged")
             world.scheduler.reach("a damaged snapshot of a leader")
@@ -123,6 +125,7 @@ async def damage_state(actor: Client, machine: Machine) -> None:
 
 
 async def restore_one_member(actor: Client, machine: Machine) -> None:
+    await until(lambda: _may_damage(machine), within_s=math.inf)
     backup = await take_backup(actor)
     if backup and _may_damage(machine):
         _damage(machine, "it alone is restored from a backup", forgets=True)

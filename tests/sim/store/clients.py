@@ -44,8 +44,9 @@ async def list_in_pages(client: Client) -> None:
 
 
 async def compact(client: Client) -> None:
-    await client.pause(2)
-    await _one_of(client, ("Compact", {"revision": Requests(client).revision()}))
+    await client.pause()
+    revision = client.rng.choice((client.world.history.state.kv.revision, Requests(client).revision()))
+    await _one_of(client, ("Compact", {"revision": revision}))
 
 
 async def watch(client: Client) -> None:
@@ -72,8 +73,13 @@ async def renew_late(client: Client) -> None:
         return
     await client.start("Put", **{**Requests(client).put(), "ignore_lease": False, "lease": lease.ID})
     await asyncio.sleep(client.rng.uniform(1.8, 2.6))
-    await client.start("LeaseTimeToLive", ID=lease.ID)
-    await client.start("LeaseKeepAlive", ID=lease.ID)
+    at = await client.connect()
+    await client.start("LeaseTimeToLive", at, ID=lease.ID)
+    if client.rng.random() < 0.7:
+        await client.start("LeaseKeepAlive", at, ID=lease.ID)
+    else:
+        await client.start("LeaseRevoke", at, ID=lease.ID)
+        await client.start("LeaseGrant", at, ID=lease.ID, TTL=3)
 
 
 async def contend(client: Client) -> None:
@@ -162,7 +168,7 @@ async def _lead(client: Client, leader: Any) -> None:
 async def manage_users(client: Client) -> None:
     rng, auth = client.rng, client.world.history.state.auth
     if auth.is_enabled or ROOT in auth.roles_of(ROOT):
-        await _one_of(client, Requests(client).auth_change())
+        await _one_of(client, Requests(client).auth_change(), *[("AuthEnable", {})] * (not auth.is_enabled))
         return
     at = await client.connect()
     for user, role in zip((*USERS, ROOT), (*ROLES, ROOT), strict=True):

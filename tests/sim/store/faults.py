@@ -2,12 +2,14 @@
 
 import asyncio
 import errno
+import itertools
 import math
 from collections.abc import Callable, Iterable
 
 from tests.sim.store.calls import Client
 from tests.sim.store.files import os_error
 from tests.sim.store.machines import Machine
+from tests.sim.store.requests import Requests
 from tests.waiting import until
 
 
@@ -40,6 +42,25 @@ async def fail_system_call(actor: Client, machine: Machine) -> None:
     _set_trap(actor, machine, fail)
 
 
+async def fill_disk(actor: Client, machine: Machine) -> None:
+    machine.disk.is_nearly_full = machine.was_full = True
+    try:
+        await asyncio.sleep(_lasting(actor, f"{machine.name} has no room for a snapshot"))
+    finally:
+        machine.disk.is_nearly_full = False
+
+
+async def restart_often(actor: Client, machine: Machine) -> None:
+    """Restart a member at once, each time while a request of it is on its way."""
+    world = actor.world
+    for _ in range(actor.rng.randint(1, 4)):
+        world.scheduler.tell(f"{machine.name} is killed")
+        machine.kill(cuts_power=actor.rng.random() < 0.3)
+        moment = actor.rng.choice(("asks for a read index", "asks for a read index", "forwards a write"))
+        while await world.next_moment(moment) is not machine:
+            continue
+
+
 async def stop(actor: Client, machine: Machine) -> None:
     if machine.process and not machine.process.main.cancelling():
         machine.down_until_s = actor.world.loop.time() + _lasting(actor, f"{machine.name} is stopped")
@@ -64,6 +85,25 @@ async def isolate(actor: Client, machine: Machine) -> None:
     await _partition(actor, [machine.name])
 
 
+async def leave_behind(actor: Client, machine: Machine) -> None:
+    """Cut off one member while the others write, compact and take a snapshot."""
+    world = actor.world
+    if +world.network.cuts:  # No majority would be left.
+        return
+    async with asyncio.TaskGroup() as group:
+        partition = group.create_task(_partition(actor, [machine.name], at_least_s=1))
+        for number in range(20):
+            await asyncio.sleep(0.05)
+            if (leader := world.leader()) and leader is not machine.process and not partition.done():
+                if number % 8 == 7 and actor.rng.random() < 0.5:
+                    await actor.start("Compact", leader, revision=world.history.state.kv.revision)
+                await actor.start("Put", leader, **Requests(actor).put())
+
+
+async def isolate_all(actor: Client, machine: Machine) -> None:
+    await _cut(actor, list(itertools.permutations(actor.world.machines, 2)), "all members are cut off", at_least_s=2)
+
+
 async def split(actor: Client, machine: Machine) -> None:
     await _partition(actor, sorted({machine.name, actor.rng.choice(list(actor.world.machines))}))
 
@@ -71,16 +111,21 @@ async def split(actor: Client, machine: Machine) -> None:
 async def depose_leaders(actor: Client, machine: Machine) -> None:
     """Cut off one leader after another, each with entries that few others have (figure 8 of Raft's paper)."""
     world, rng = actor.world, actor.rng
-    async with asyncio.TaskGroup() as group:
-        machine = leader.machine if (leader := world.leader()) else machine
-        for _ in range(rng.randint(2, 4)):
-            for number in range(rng.randint(1, 5)):
-                await actor.start("Put", machine.process, key=b"d", value=b"%d" % number)
-            group.create_task(_partition(actor, [machine.name]))
+    if +world.network.cuts:  # No majority would be left.
+        return
+    machine = leader.machine if (leader := world.leader()) else machine
+    for _ in range(rng.randint(2, 4)):
+        for number in range(rng.choice((0, 2, 12))):
+            await actor.start("Put", machine.process, key=b"d", value=b"%d" % number)
+        await asyncio.sleep(rng.choice((0, 0, world.settings.latency_s)))
+        partition = world.loop.spawn(_partition(actor, [machine.name], at_least_s=2))
+        try:
             machine = await world.next_moment("becomes leader")
-            if rng.random() < 0.4:
-                await stall_disk(actor, machine)
-            await asyncio.sleep(rng.choice((0, 0.005, 0.03, 0.2)))
+            if moment := rng.choice(("", "acknowledges entries", "commits")):
+                await world.next_moment(moment)
+        finally:
+            partition.cancel()
+        world.scheduler.tell("that cut ends")
 
 
 async def cut_links(actor: Client, machine: Machine) -> None:
@@ -99,10 +144,16 @@ async def delay_links(actor: Client, machine: Machine) -> None:
 
 
 async def reset_connections(actor: Client, machine: Machine) -> None:
-    await asyncio.sleep(actor.rng.random() * 3 * actor.world.settings.latency_s)
+    """Reset connections that may have carried requests, but not their replies."""
+    incoming = [(other, machine.name) for other in actor.world.machines]
+    actor.world.network.cuts.update(incoming)
+    try:
+        await asyncio.sleep(actor.rng.choice((0, 0.01, 0.05, 0.3)))
+    finally:
+        actor.world.network.cuts.subtract(incoming)
     actor.world.scheduler.tell(f"connections of {machine.name} are reset")
     for socket in machine.process.sockets if machine.process else ():
-        for end in actor.rng.sample((socket, socket.peer), actor.rng.randint(1, 2)):
+        for end in actor.rng.sample((socket, socket.peer), actor.rng.choice((1, 2, 2))):
             end.vanish()
 
 
@@ -129,27 +180,29 @@ def _set_trap(actor: Client, machine: Machine, spring: Callable[[], None]) -> No
     machine.trap = trap
 
 
-def _lasting(actor: Client, what: str) -> float:
-    duration_s = actor.rng.random() * actor.rng.choice((0.1, 1.5, 3, 5))
+def _lasting(actor: Client, what: str, at_least_s: float = 0) -> float:
+    duration_s = at_least_s + actor.rng.random() * actor.rng.choice((0.1, 1.5, 3, 5))
     actor.world.scheduler.tell(f"{what} for {duration_s:.2f} s")
     return duration_s
 
 
-async def _partition(actor: Client, side: list[str]) -> None:
+async def _partition(actor: Client, side: list[str], at_least_s: float = 0.4) -> None:
     world = actor.world
     outgoing = [(one, other) for one in side for other in world.machines if other not in side]
-    if actor.rng.random() < 0.4:  # The others notice at once.
-        for process in world.processes():
-            for socket in process.sockets:
-                if (socket.peer.loop.name, process.name) in outgoing:
-                    socket.vanish()
-    await _cut(actor, [*outgoing, *(pair[::-1] for pair in outgoing)], f"{' with '.join(side)} is cut off")
+    directions = [*outgoing, *(pair[::-1] for pair in outgoing)]
+    # These ends notice it at once. Without that, a short partition only delays the messages.
+    noticing = actor.rng.choice(([], outgoing, directions, directions))
+    for process in world.processes():
+        for socket in process.sockets:
+            if (socket.peer.loop.name, process.name) in noticing:
+                socket.vanish()
+    await _cut(actor, directions, f"{' with '.join(side)} is cut off", at_least_s)
 
 
-async def _cut(actor: Client, directions: list[tuple[str, str]], what: str) -> None:
+async def _cut(actor: Client, directions: list[tuple[str, str]], what: str, at_least_s: float = 0) -> None:
     actor.world.network.cuts.update(directions)
     try:
-        await asyncio.sleep(_lasting(actor, what))
+        await asyncio.sleep(_lasting(actor, what, at_least_s))
     finally:
         actor.world.network.cuts.subtract(directions)
 
@@ -169,6 +222,7 @@ FAULTS = {
     fault.__name__: fault
     for fault in (
         *(kill, cut_power, crash_all, crash_in_system_call, fail_system_call, stop, pause, stall_disk),
+        *(restart_often, fill_disk, isolate_all, leave_behind),
         *(isolate, split, depose_leaders, cut_links, delay_links, reset_connections),
     )
 }

@@ -71,7 +71,7 @@ class Disk:
 
     def __init__(self) -> None:
         self.root = Directory()
-        self.free_bytes = 1 << 40
+        self.is_nearly_full = False
         self.write_bytes_max = 1 << 40
         self.before_call: Callable[[str], None] = lambda call: None
         """Is called before each change and each sync. It may raise."""
@@ -238,7 +238,7 @@ class SystemCalls:
     fdatasync = fsync
 
     def fstatvfs(self, file: Descriptor) -> SimpleNamespace:
-        return SimpleNamespace(f_bavail=file.disk.free_bytes, f_frsize=1, f_blocks=1 << 40)
+        return SimpleNamespace(f_bavail=100 if file.disk.is_nearly_full else 1 << 40, f_frsize=1, f_blocks=1 << 40)
 
     def access(self, path: DiskPath, mode: int) -> bool:
         return path.exists()

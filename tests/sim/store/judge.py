@@ -4,7 +4,7 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.store import errors
 from minik8s.store.verify import history as h
-from tests.sim.store import store_model
+from tests.sim.store import member_state, store_model
 from tests.sim.store.committed_history import CHECKED_BEFORE_THE_LOG, CommittedHistory
 from tests.sim.store.messages import KEY_METHODS, operation_of
 from tests.sim.store.plan import Settings
@@ -35,10 +35,14 @@ class Judge:
                 "state machine safety", f"{process.name} applies {index} after {process.applied_index}"
             )
             return
-        revision, expected = process.member.service.mvcc.revision, self._history.at_index(index).kv.revision
-        if revision != expected:
-            what = f"after entry {index}, {process.name} has revision {revision}, and the model {expected}"
-            self._scheduler.fail("state machine safety", what)
+        machine, state = process.member.service.machine, self._history.at_index(index)
+        comparisons = [("the revision", machine.space.mvcc.revision, state.kv.revision)]
+        if index % 16 == 0 or index > process.applied_index + 4:  # such as after a snapshot or a restart
+            comparisons += member_state.comparisons(machine, state)
+        for what, actual, expected in comparisons:
+            if actual != expected:
+                details = f"after entry {index}, {process.name} has {what} {actual}, and the model {expected}"
+                self._scheduler.fail("state machine safety", details)
 
     def check_call(self, call: "Call") -> None:
         if call.is_refused and call.outcome:

@@ -60,6 +60,7 @@ class Machine:
         """Whether it has lost votes or entries."""
         self.known_index = self.created_at_index
         """No older state than this may permit a call."""
+        self.was_full = False
         self.last_exit = ""
         self._rng = random.Random(f"{world.seed} {name} {self.created_at_index}")
 
@@ -176,8 +177,9 @@ class MemberProcess(NetworkedLoop):
         world.rules.on_commit_index(self, term, commit_index)
         if applied_index != self.applied_index and world.checks_rules:
             world.judge.check_applied(self, applied_index)
-            if world.history.at_index(applied_index).auth is not world.history.at_index(self.applied_index).auth:
-                world.on_moment("changes permissions", self.machine)
+            was_on, is_on = (world.history.at_index(at).auth.is_enabled for at in (self.applied_index, applied_index))
+            if is_on and not was_on:
+                world.on_moment("enables authentication", self.machine)
             self.applied_index = applied_index
 
     def _on_exit(self, main: asyncio.Task[None]) -> None:
@@ -200,7 +202,7 @@ class MemberProcess(NetworkedLoop):
             return machine.was_removed
         # Peers that are behind take a new member for the earlier one of its name.
         is_mistaken = isinstance(error, MemberDataLost) and machine.joins and not machine.log.term
-        return machine.is_damaged or self.had_disk_error or is_mistaken
+        return machine.is_damaged or self.had_disk_error or machine.was_full or is_mistaken
 
 
 def _leaves(error: Any) -> Iterator[BaseException]:

@@ -6,15 +6,28 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from minik8s.store.services.autocompaction import Retention
+from tests.sim.store.themes import THEMES, Theme
 
 MOMENTS = (
     *("asks for votes", "votes", "becomes leader", "becomes leader", "hands over", "changes the voters"),
     *("appends an entry", "acknowledges entries", "commits", "forwards a write", "asks for a read index"),
-    *("sends a snapshot", "receives a snapshot", "changes permissions"),
+    *("sends a snapshot", "receives a snapshot", "enables authentication"),
 )
 # Each world takes one of the values for each limit. None keeps the store's own.
+_MACHINES = {
+    "duration_s": (3, 5, 8),
+    "members": (1, 2, 3, 3, 3, 3, 4, 5),
+    "latency_s": (0.0005, 0.002, 0.015),
+    "slow_packets": (0, 0, 0.01, 0.04),
+    "slow_syncs": (0, 0, 0.02, 0.1),
+    "large_values": (0, 0, 0.05, 0.6),
+    "sync_s": (0.0005, 0.003, 0.02),
+    "socket_bytes": (2000, None),
+    "write_bytes_max": (1024, None, None),
+    "pause_s": (0.15, 0.3, 0.5),
+}
 _FLAGS = {
-    "heartbeat_s": (0.1, 0.2, 0.2),
+    "heartbeat_s": (0.1, 0.2, 0.2, 0.2, 0.2),
     "request_bytes_max": (2000,),
     "operations_max": (12,),
     "quota_bytes": (None, None, None, None, -1, 6000),
@@ -46,6 +59,7 @@ _SERVICE = {"pending_max": (3, None, None, None)}
 _CONSTANTS = {
     "member._LOG_ENTRY_SLACK_BYTES": (100,),
     "raft.config._FRAME_SLACK_BYTES": (200,),
+    "backups.backup._PIECE_BYTES": (1000, None),
     "raft.snapshots._SYNC_BYTES": (1000, None),
     "raft.snapshots._READ_BYTES": (300, None),
     "raft.wal._ZEROS": (bytes(2048),),
@@ -98,6 +112,7 @@ class Plan(NamedTuple):
     """All that decides a run."""
 
     seed: int
+    theme: str
     settings: Settings
     duration_s: float
     actors: tuple[Actor, ...]
@@ -108,30 +123,21 @@ def draw_plan(
 ) -> Plan:
     """Draw a world. It has only some kinds of clients and faults, as each kind hides the effects of others."""
     rng = random.Random(seed)
-    settings = Settings(
-        members=members or rng.choice((1, 2, 3, 3, 3, 3, 3, 4, 5)),
-        latency_s=rng.choice((0.0005, 0.002, 0.015)),
-        slow_packets=rng.choice((0, 0, 0.01, 0.04)),
-        slow_syncs=rng.choice((0, 0, 0.02, 0.1)),
-        large_values=rng.choice((0, 0, 0.05, 0.6)),
-        sync_s=rng.choice((0.0005, 0.003, 0.02)),
-        socket_bytes=rng.choice((2000, 1 << 20)),
-        write_bytes_max=rng.choice((1024, 1 << 30, 1 << 30)),
-        pause_s=rng.choice((0.1, 0.2, 0.5)),
-        flags=_draw_limits(rng, _FLAGS),
-        raft=_draw_limits(rng, _RAFT),
-        service=_draw_limits(rng, _SERVICE),
-        constants=_draw_limits(rng, _CONSTANTS),
-    )
-    duration_s = duration_s or rng.choice((4, 8, 12))
-    kinds = [clients[0], *rng.choices(rng.sample(clients, 4), k=rng.randint(2, 6))]
+    name, theme = list(THEMES.items())[seed % len(THEMES)]
+    machines, *limits = (_draw(rng, table, theme) for table in (_MACHINES, _FLAGS, _RAFT, _SERVICE, _CONSTANTS))
+    machines |= {field: value for field, value in (("members", members), ("duration_s", duration_s)) if value}
+    duration_s = machines.pop("duration_s")
+    settings = Settings(**machines, **dict(zip(("flags", "raft", "service", "constants"), limits, strict=True)))
+    kinds = [*theme.clients, *rng.sample(clients, rng.randint(0, 1) if theme.faults else 3)]
     actors = [Actor(kind, rng.getrandbits(32)) for kind in kinds]
-    mix, moments = rng.sample(faults, rng.randint(2, 7)), ["", "", *rng.sample(MOMENTS, 3)]
-    for at_s in sorted(rng.uniform(0, duration_s) for _ in range(int(duration_s * rng.choice((0.5, 1, 2))))):
-        actors.append(Actor(rng.choice(mix), rng.getrandbits(32), at_s, rng.choice(moments)))
-    return Plan(seed, settings, duration_s, tuple(actors))
+    others = [f"{fault}@{rng.choice(('', rng.choice(MOMENTS)))}" for fault in rng.sample(faults, 5)]
+    mix = [*rng.choices(theme.faults or others, k=6), *others[: rng.randint(0, 2)]]
+    for at_s in sorted(rng.uniform(0, duration_s) for _ in range(int(duration_s * rng.choice((0.7, 1, 2))))):
+        fault, _, moment = rng.choice(mix).partition("@")
+        actors.append(Actor(fault, rng.getrandbits(32), at_s, moment))
+    return Plan(seed, name, settings, duration_s, tuple(actors))
 
 
-def _draw_limits(rng: random.Random, table: Mapping[str, Sequence[Any]]) -> dict[str, Any]:
-    drawn = {name: rng.choice(values) for name, values in table.items()}
+def _draw(rng: random.Random, table: Mapping[str, Sequence[Any]], theme: Theme) -> dict[str, Any]:
+    drawn = {name: rng.choice(theme.choices.get(name, values)) for name, values in table.items()}
     return {name: value for name, value in drawn.items() if value is not None}

@@ -200,8 +200,10 @@ class RaftRules:
 
     def on_commit_index(self, process: "MemberProcess", term: int, index: int) -> None:
         is_leader = self.leaders.get(term) is process
-        if is_leader:
-            self._commits[term] = max(index, self._commits.get(term, 0))
+        if is_leader and index > self._commits.setdefault(term, index):
+            self._commits[term] = index
+            if index <= self.commit_index and self.committed_terms[index] != term and len(process.voters()) > 1:
+                self._fail("commit rule", f"{process.name} commits entry {index}, which is not of its term {term}")
         if index <= self.commit_index:
             return
         # A configuration counts as soon as the leader has it in memory.

@@ -35,6 +35,10 @@ def describe(plan: Plan, world: World) -> str:
     if len(lines) > _LINES_MAX:
         lines[_LINES_MAX // 2 : -_LINES_MAX // 2] = ["           …"]
     text = "\n".join(
-        [f"of «{violation.rule}»", f"  members: {plan.settings.members}; clients: {kinds or 'none'}", *lines]
+        [
+            f"of «{violation.rule}»",
+            f"  theme: {plan.theme}; members: {plan.settings.members}; clients: {kinds or 'none'}",
+            *lines,
+        ]
     )
     return re.sub(r"\.{9,}", "…", text)  # the filling of large values

@@ -18,8 +18,7 @@ _ALL_KEYS = {"key": b"\0", "range_end": b"\0"}
 
 
 def plan_of(seed: int, *, members: int | None = None, duration_s: float | None = None) -> Plan:
-    kinds = [*clients.CLIENTS, "watch", "act_as_user", "compact"]
-    return draw_plan(seed, kinds, [*_TROUBLES, "isolate", "crash_in_system_call"], members, duration_s)
+    return draw_plan(seed, list(clients.CLIENTS), list(_TROUBLES), members, duration_s)
 
 
 def simulate(plan: Plan) -> World:
@@ -33,7 +32,7 @@ async def _tell(plan: Plan, world: World) -> None:
     spawn, root = world.loop.spawn, Client(world, plan.seed)
     keepers = [spawn(_keep_members_running(Client(world, plan.seed))), spawn(_look_after(Client(world, plan.seed)))]
     workers = [spawn(_work(world, actor)) for actor in plan.actors if actor.kind in clients.CLIENTS]
-    troubles = [spawn(_strike(world, actor)) for actor in plan.actors if actor.kind in _TROUBLES]
+    troubles = [spawn(_strike(world, actor)) for actor in plan.actors if actor.kind not in clients.CLIENTS]
     await asyncio.sleep(plan.duration_s)
     world.is_ending = True
     await asyncio.sleep(0.2)
@@ -44,9 +43,10 @@ async def _tell(plan: Plan, world: World) -> None:
             world.scheduler.reach("a majority that is lost for good")
             return
         await asyncio.wait([ending], timeout=1)
+    is_restored = root.rng.random() < 0.3 and not (world.history.differing or world.history.state.alarms)
     for keeper in keepers:
         keeper.cancel()
-    if root.rng.random() < 0.15 and not world.history.differing:
+    if is_restored and not _short_leases(world):
         restoration = spawn(_restore_cluster(root))
         await world.expect("a restored store works", lambda: not restoration.done() and "it does not answer")
 
@@ -136,7 +136,9 @@ async def _come_to_rest(root: Client, workers: list[asyncio.Task[None]]) -> None
 
     await world.expect("every member catches up", lambda: _laggards(world), within_s=25)
     await world.expect("every waiter gets its answer", waiters, within_s=40)
-    await world.expect("a lease expires", lambda: _short_leases(world))
+    if root.rng.random() < 0.3 or len(world.members()) == 1:  # Waiting costs heartbeats.
+        await world.expect("a lease expires", lambda: _short_leases(world))
+    await world.expect("a state that differs is noticed", lambda: _differing_members(world))
     workers.append(world.loop.spawn(_ask_all_members(root)))
     await world.expect("every member answers", waiters)
 
@@ -151,6 +153,18 @@ def _laggards(world: World) -> list[str]:
                 f"{machine.name} is at entry {process.applied_index} of {world.rules.commit_index}: {why}"
             )
     return complaints
+
+
+def _differing_members(world: World) -> list[str]:
+    """Only a minority can be told from the others, and only by a later comparison."""
+    if not world.history.differing or not world.settings.flags.get("corrupt_check_interval_s"):
+        return []
+    differing = []
+    for process in world.processes():
+        leases = process.member.service.machine.space.leases
+        if any(lease.ttl_s > clients.LONG_TTL_S for lease in leases) and not process.why_not_ready():
+            differing.append(process.name)
+    return differing if 2 * len(differing) < len(world.rules.configurations[-1].voters) else []
 
 
 def _short_leases(world: World) -> dict[int, int]:

@@ -1,7 +1,4 @@
-"""The storage of a member's log and snapshots: the interface, and the implementation on files.
-
-The simulator has another implementation, which loses data that was not synced.
-"""
+"""The storage of a member's log and snapshots: the interface, and the implementation on files."""
 
 import asyncio
 import errno

@@ -1,4 +1,4 @@
-"""The interface between a Raft member and its connections to peers: sockets (transport.py) or the simulator's links."""
+"""The interface between a Raft member and its connections to peers, which transport.py implements."""
 
 from collections.abc import Mapping
 from typing import Protocol

@@ -1,0 +1,104 @@
+"""Themes of worlds. A rare bug needs several things at once, which a world with a bit of everything seldom has.
+
+A theme names the clients, faults and moments that bear on one part of the store. Each world adds others at random.
+Seeds take the themes in turn.
+"""
+
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+
+class Theme(NamedTuple):
+    """A fault with «@» waits for the next member that does what follows it. `choices` replace those of `plan`."""
+
+    clients: tuple[str, ...]
+    faults: tuple[str, ...]
+    choices: Mapping[str, tuple[Any, ...]] = {}
+
+
+_CRASHES = ("kill", "cut_power")
+_BEHIND = {"members": (3,), "snapshot_entries": (8, 20), "keep_entries": (0, 2)}
+_LONG_LOG = {"snapshot_entries": (50, None, None)}
+
+
+def _at(moments: tuple[str, ...], faults: tuple[str, ...]) -> tuple[str, ...]:
+    return tuple(f"{fault}@{moment}" for moment in moments for fault in faults)
+
+
+THEMES = {
+    "anything": Theme(("write",), ()),
+    "elections": Theme(
+        ("write", "read"),
+        (
+            *["depose_leaders"] * 12,
+            *("move_leader", "crash_all", "split", "cut_links"),
+            *_at(("votes", "asks for votes", "becomes leader", "commits"), ("cut_power", "isolate")),
+        ),
+        {**_LONG_LOG, "members": (3, 3, 3, 4, 5), "max_batch_bytes": (1, 1, None), "batches_in_flight": (4, 16, 16)},
+    ),
+    "forwarding": Theme(
+        ("write", "read"),
+        (
+            *(
+                "delay_links",
+                "stall_disk@commits",
+                "kill@commits",
+                "leave_behind",
+                "leave_behind",
+                "move_leader",
+                "pause@commits",
+            ),
+            *["reset_connections@forwards a write"] * 3,
+            *_at(("forwards a write", "asks for a read index"), ("reset_connections", "restart_often", "isolate")),
+        ),
+        {**_LONG_LOG, "members": (2, 3, 3), "large_values": (0, 0.6), "max_batch_bytes": (300, 2500, 2500)},
+    ),
+    "files": Theme(
+        ("write", "compact"),
+        (*["crash_in_system_call"] * 5, "crash_in_system_call@receives a snapshot", "fail_system_call", "fill_disk"),
+        {**_BEHIND, "members": (1, 1, 3), "segment_bytes": (400, 3000), "large_values": (0.05, 0.6)},
+    ),
+    "snapshots": Theme(
+        ("write", "watch", "use_leases"),
+        (
+            *(*["leave_behind"] * 4, "kill", "spoil_snapshot", "spoil_snapshot", "add_member"),
+            *_at(("sends a snapshot", "receives a snapshot"), ("kill", "reset_connections", "stall_disk")),
+        ),
+        _BEHIND,
+    ),
+    "members": Theme(
+        ("write",),
+        (
+            *("add_member", "remove_member", "replace_member", "change_twice", "change_while_away") * 2,
+            *("remove_member@commits", "replace_member@commits", "stall_disk@hands over", "stall_disk@votes"),
+            *_at(("changes the voters",), ("isolate", "cut_power", "cut_links", "change_twice")),
+        ),
+        {**_LONG_LOG, "pause_s": (0.5,), "sync_s": (0.003, 0.05), "duration_s": (8, 12)},
+    ),
+    "damage": Theme(
+        ("write",),
+        ("lose_files", "lose_files", "flip_bit", "restore_one_member", "damage_state"),
+        {"members": (3, 3, 4), "snapshot_entries": (8, 20), "duration_s": (3,), "corrupt_check_interval_s": (2,)},
+    ),
+    "keys": Theme(
+        ("write", "write", "read", "list_in_pages", "compact", "watch", "use_leases", "inspect"),
+        (*_CRASHES, "stop", "mistype"),
+        {"members": (1,), "pause_s": (0.05, 0.1)},
+    ),
+    "leases": Theme(
+        ("use_leases", "renew_late", "renew_late"),
+        ("isolate_all", "pause@commits", "move_leader", "kill", "isolate", "stall_disk"),
+        {"members": (1, 2, 3, 3), "duration_s": (8,)},
+    ),
+    "locks": Theme(
+        ("contend", "observe", "compact"), ("leave_behind", "leave_behind", "pause", "delay_links"), _BEHIND
+    ),
+    "permissions": Theme(
+        ("act_as_user", "act_as_user", "use_leases"), ("kill", "add_member"), {"members": (1,), "pause_s": (0.05, 0.1)}
+    ),
+    "outdated permissions": Theme(
+        ("act_as_user",),
+        (*["leave_behind"] * 3, "replace_member", *_at(("enables authentication",), ("kill", "crash_all"))),
+        {**_BEHIND, "pause_s": (0.1,), "duration_s": (5,)},
+    ),
+}
