@@ -81,7 +81,7 @@ async def disarm_alarms(actor: Client) -> None:
 
 
 async def lose_files(actor: Client, machine: Machine) -> None:
-    await until(lambda: _may_damage(machine), within_s=math.inf)
+    machine = await _next_victim(actor)
     folder = machine.data_dir
     segments = sorted((folder / "wal").glob("*.wal"))
     path = actor.rng.choice((folder, folder / "wal", folder / "wal", folder / "snap", segments[0], segments[-1]))
@@ -91,28 +91,30 @@ async def lose_files(actor: Client, machine: Machine) -> None:
 
 
 async def flip_bit(actor: Client, machine: Machine) -> None:
-    if _may_damage(machine):
-        folder = machine.data_dir
-        path = actor.rng.choice([*(folder / "wal").glob("*.wal"), *(folder / "snap").glob("*.snap")])
-        _damage(machine, f"{path} is damaged", forgets=path.name.endswith(".wal"))
-        _spoil(actor, path.node(), machine.log.read_bytes.get(path.node(), len(path.node().data)))
+    machine = await _next_victim(actor)
+    folder = machine.data_dir
+    path = actor.rng.choice([*(folder / "wal").glob("*.wal"), *(folder / "snap").glob("*.snap")])
+    _damage(machine, f"{path} is damaged", forgets=path.name.endswith(".wal"))
+    _spoil(actor, path.node(), machine.log.read_bytes.get(path.node(), len(path.node().data)))
 
 
-async def spoil_snapshot(actor: Client, machine: Machine) -> None:
-    """Damage the leader's snapshot when a follower needs it."""
-    world = actor.world
-    if len(world.processes()) < max(3, len(world.members())):
+async def spoil_snapshot(actor: Client) -> None:
+    """Damage the leader's snapshot when a follower needs it. The store must be idle, or it soon takes another one."""
+    world, leader = actor.world, actor.world.leader()
+    if not leader or len(world.rules.configurations[-1].voters) < 3 or not _are_all_sound(world):
         return
-    world.scheduler.tell(f"{machine.name} is killed, and falls behind")
-    machine.kill()
-    machine.down_until_s = math.inf
-    await until(lambda: world.is_ending, within_s=math.inf)
-    if (leader := world.leader()) and _are_all_sound(world):
-        for path in (leader.machine.data_dir / "snap").glob("*.snap"):
-            world.scheduler.tell(f"{path} of {leader.name} is damaged")
-            world.scheduler.reach("a damaged snapshot of a leader")
-            leader.machine.is_damaged = True
-            _spoil(actor, path.node(), len(path.node().data))
+    follower = actor.rng.choice([machine for machine in world.members() if machine is not leader.machine])
+    follower.kill()
+    follower.down_until_s = math.inf
+    for _ in range(25):
+        await actor.call("Put", at=leader, key=b"d")
+    await asyncio.sleep(1)
+    for path in (leader.machine.data_dir / "snap").glob("*.snap"):
+        world.scheduler.tell(f"{follower.name} has been down, and {path} of {leader.name} is damaged")
+        world.scheduler.reach("a damaged snapshot of a leader")
+        leader.machine.is_damaged, leader.machine.last_exit = True, ""
+        _spoil(actor, path.node(), len(path.node().data))
+    follower.down_until_s = 0
 
 
 async def damage_state(actor: Client, machine: Machine) -> None:
@@ -125,9 +127,8 @@ async def damage_state(actor: Client, machine: Machine) -> None:
 
 
 async def restore_one_member(actor: Client, machine: Machine) -> None:
-    await until(lambda: _may_damage(machine), within_s=math.inf)
-    backup = await take_backup(actor)
-    if backup and _may_damage(machine):
+    if backup := await take_backup(actor):
+        machine = await _next_victim(actor)
         _damage(machine, "it alone is restored from a backup", forgets=True)
         machine.peers, machine.joins = [member.name for member in actor.world.members()], False
         machine.data_dir.unlink()
@@ -162,7 +163,7 @@ async def _add(actor: Client, name: str, *, is_learner: bool) -> None:
             old.kill()
         world.machines[name] = Machine(world, name, [], joins=True)
     await _change(actor, "MemberAdd", name, peerURLs=[peer_url(f"{name}@{name}")], isLearner=is_learner)
-    for _ in range(actor.rng.choice((0, 5, 5)) if is_learner else 0):
+    for _ in range(actor.rng.choice((0, 8, 8, 8, 8)) if is_learner else 0):
         await actor.pause()
         if not _are_all_sound(world) or (await _change(actor, "MemberPromote", name, ID=_id_of(name))).response:
             return
@@ -186,6 +187,10 @@ def _id_of(name: str) -> int:
 
 def _are_all_sound(world: World) -> bool:
     return not world.history.differing and not any(machine.is_damaged for machine in world.members())
+
+
+async def _next_victim(actor: Client) -> Machine:
+    return actor.rng.choice(await until(lambda: list(filter(_may_damage, actor.world.members())), within_s=math.inf))
 
 
 def _may_damage(machine: Machine) -> bool:
@@ -226,6 +231,6 @@ ADMINISTRATION = {
     action.__name__: action
     for action in (
         *(add_member, remove_member, replace_member, change_twice, change_while_away, move_leader, mistype),
-        *(lose_files, flip_bit, spoil_snapshot, damage_state, restore_one_member),
+        *(lose_files, flip_bit, damage_state, restore_one_member),
     )
 }

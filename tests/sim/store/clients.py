@@ -130,7 +130,10 @@ async def _hold(client: Client) -> None:
     rng, world = client.rng, client.world
     lease = await _open_session(client, rng.choice((2, LONG_TTL_S, LONG_TTL_S))) if rng.random() < 0.9 else 0
     method, value = rng.choice((("Lock", {}), ("Campaign", {"value": b"first"})))
-    call = await client.call(method, name=_QUEUE, lease=lease, patience_s=rng.choice((0.3, None, None)), **value)
+    call = await client.call(method, name=_QUEUE, lease=lease, patience_s=0.2, **value)
+    if not call.done.is_set() and rng.random() < 0.8:
+        world.on_moment("has a waiter for a lock", call.process.machine)
+        await call.done.wait()
     call.lose_connection()
     if call.response:
         world.scheduler.reach("a lock that is acquired")

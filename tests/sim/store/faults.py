@@ -115,9 +115,11 @@ async def depose_leaders(actor: Client, machine: Machine) -> None:
         return
     machine = leader.machine if (leader := world.leader()) else machine
     for _ in range(rng.randint(2, 4)):
-        for number in range(rng.choice((0, 2, 12))):
+        if rng.random() < 0.6:  # The leader does not learn that a follower has this entry.
+            await actor.start("Put", machine.process, key=b"c")
+            await world.next_moment("acknowledges entries")
+        for number in range(rng.choice((0, 3, 12, 12))):
             await actor.start("Put", machine.process, key=b"d", value=b"%d" % number)
-        await asyncio.sleep(rng.choice((0, 0, world.settings.latency_s)))
         partition = world.loop.spawn(_partition(actor, [machine.name], at_least_s=2))
         try:
             machine = await world.next_moment("becomes leader")

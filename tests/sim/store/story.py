@@ -32,12 +32,10 @@ async def _tell(plan: Plan, world: World) -> None:
     spawn, root = world.loop.spawn, Client(world, plan.seed)
     keepers = [spawn(_keep_members_running(Client(world, plan.seed))), spawn(_look_after(Client(world, plan.seed)))]
     workers = [spawn(_work(world, actor)) for actor in plan.actors if actor.kind in clients.CLIENTS]
-    troubles = [spawn(_strike(world, actor)) for actor in plan.actors if actor.kind not in clients.CLIENTS]
+    troubles = [spawn(_strike(world, actor)) for actor in plan.actors if actor.kind in _TROUBLES]
     await asyncio.sleep(plan.duration_s)
-    world.is_ending = True
-    await asyncio.sleep(0.2)
     _end_faults(world, troubles)
-    ending = spawn(_come_to_rest(root, workers))
+    ending = spawn(_come_to_rest(plan, root, workers))
     while not ending.done():
         if _has_lost_majority(world):
             world.scheduler.reach("a majority that is lost for good")
@@ -102,7 +100,7 @@ async def _look_after(root: Client) -> None:
         await asyncio.sleep(1)
         await administration.disarm_alarms(root)
         for machine in root.world.members():
-            if _needs_repair(machine) and (root.world.is_calm or root.rng.random() < 0.3):
+            if _needs_repair(machine) and (root.world.is_calm or root.rng.random() < 0.8):
                 await administration.repair(root, machine)
 
 
@@ -128,7 +126,7 @@ def _end_faults(world: World, troubles: list[asyncio.Task[None]]) -> None:
         machine.trap, machine.down_until_s, machine.stalled_until_s = None, 0, 0
 
 
-async def _come_to_rest(root: Client, workers: list[asyncio.Task[None]]) -> None:
+async def _come_to_rest(plan: Plan, root: Client, workers: list[asyncio.Task[None]]) -> None:
     world = root.world
 
     def waiters() -> list[str]:
@@ -139,6 +137,9 @@ async def _come_to_rest(root: Client, workers: list[asyncio.Task[None]]) -> None
     if root.rng.random() < 0.3 or len(world.members()) == 1:  # Waiting costs heartbeats.
         await world.expect("a lease expires", lambda: _short_leases(world))
     await world.expect("a state that differs is noticed", lambda: _differing_members(world))
+    if any(actor.kind == "spoil_snapshot" for actor in plan.actors):
+        await administration.spoil_snapshot(root)
+        await world.expect("every member catches up", lambda: _laggards(world), within_s=10)
     workers.append(world.loop.spawn(_ask_all_members(root)))
     await world.expect("every member answers", waiters)
 

@@ -77,8 +77,8 @@ THEMES = {
     ),
     "damage": Theme(
         ("write",),
-        ("lose_files", "lose_files", "flip_bit", "restore_one_member", "damage_state"),
-        {"members": (3, 3, 4), "snapshot_entries": (8, 20), "duration_s": (3,), "corrupt_check_interval_s": (2,)},
+        (*("lose_files", "lose_files", "flip_bit", "restore_one_member") * 3, "damage_state"),
+        {"members": (3, 3, 4), "snapshot_entries": (8, 20), "duration_s": (5, 8), "corrupt_check_interval_s": (2,)},
     ),
     "keys": Theme(
         ("write", "write", "read", "list_in_pages", "compact", "watch", "use_leases", "inspect"),
@@ -91,7 +91,9 @@ THEMES = {
         {"members": (1, 2, 3, 3), "duration_s": (8,)},
     ),
     "locks": Theme(
-        ("contend", "observe", "compact"), ("leave_behind", "leave_behind", "pause", "delay_links"), _BEHIND
+        ("contend", "observe", "compact"),
+        (*["leave_behind@has a waiter for a lock"] * 4, "pause", "delay_links"),
+        _BEHIND,
     ),
     "permissions": Theme(
         ("act_as_user", "act_as_user", "use_leases"), ("kill", "add_member"), {"members": (1,), "pause_s": (0.05, 0.1)}

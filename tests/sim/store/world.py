@@ -29,8 +29,6 @@ class World:
         self.machines = {name: Machine(self, name, names) for name in names}
         self.fingerprint = 0
         """A checksum of all messages and responses, in their order."""
-        self.is_ending = False
-        """Whether this is the last moment for a fault."""
         self.is_restored = False
         """Whether another cluster has replaced the one that `rules` and `history` describe."""
         self._awaited: dict[str, list[asyncio.Future[Machine]]] = {}
