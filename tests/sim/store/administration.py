@@ -84,7 +84,7 @@ async def lose_files(actor: Client, machine: Machine) -> None:
     machine = await _next_victim(actor)
     folder = machine.data_dir
     segments = sorted((folder / "wal").glob("*.wal"))
-    path = actor.rng.choice((folder, folder / "wal", folder / "wal", folder / "snap", segments[0], segments[-1]))
+    path = actor.rng.choice((folder, folder / "wal", folder / "wal", folder / "snap", actor.rng.choice(segments)))
     _damage(machine, f"{path} is deleted", forgets=path in (folder, folder / "wal", segments[-1]))
     path.unlink()
     path.parent.node().sync()
@@ -175,9 +175,12 @@ async def _change(actor: Client, method: str, name: str, **fields: Any) -> Call:
     call = await actor.start(method, **fields)
     world.scheduler.tell(f"an administrator calls {method} for {name} at {call.process.name}")
     await call.done.wait()
-    lists = [change.voters if method == "MemberPromote" else change.members for change in world.rules.configurations]
-    if call.response and not any((name in names) == (method != "MemberRemove") for names in lists[first:]):
-        world.scheduler.fail("an acknowledged write is committed", f"{call} succeeds, but that change is not committed")
+    # A member that is removed may not hear of it.
+    applied = math.inf if name == call.process.name else call.process.applied_index
+    changes = [change for change in world.rules.configurations[first:] if change.index <= applied]
+    lists = [change.voters if method == "MemberPromote" else change.members for change in changes]
+    if call.response and not any((name in names) == (method != "MemberRemove") for names in lists):
+        world.scheduler.fail("an acknowledged write is committed", f"{call} succeeds, but that change is not applied")
     return call
 
 

@@ -5,7 +5,7 @@ from typing import Any
 
 from minik8s.store import errors
 from minik8s.wire.etcd import rpc_pb2 as rpc
-from tests.sim.store.auth_model import ROOT
+from tests.sim.store.auth_model import READ, ROOT, WRITE
 from tests.sim.store.calls import Call, Caller, Client, wait_for_end
 from tests.sim.store.judge import login_of
 from tests.sim.store.machines import MemberProcess
@@ -177,7 +177,9 @@ async def manage_users(client: Client) -> None:
     for user, role in zip((*USERS, ROOT), (*ROLES, ROOT), strict=True):
         await client.start("RoleAdd", at, name=role)
         await client.call("UserAdd", at=at, patience_s=1, name=user, password=PASSWORDS[0])
-        await client.start("RoleGrantPermission", at, name=role, perm={"permType": 2, **Requests(client).keys()})
+        for access in (READ, WRITE):
+            keys = {"key": rng.choice((b"Q", b"a", b"ab")), "range_end": rng.choice((b"c", b"d", b"e", b"\0"))}
+            await client.start("RoleGrantPermission", at, name=role, perm={"permType": access, **keys})
         await client.call("UserGrantRole", at=at, patience_s=1, user=user, role=role)
     await client.pause(rng.choice((0.1, 0.1, 5)))
     await _one_of(client, ("AuthEnable", {}))
@@ -190,14 +192,32 @@ async def act_as_user(client: Client) -> None:
     if client.caller.user == ROOT or rng.random() < 0.2:
         client.caller = Caller(user := rng.choice((*USERS, *USERS, "")))
         if rng.random() < 0.6:
-            call = await _one_of(client, ("Authenticate", {"name": user, "password": rng.choice(PASSWORDS)}))
-            if call.response:
-                logins = frozenset(login_of(state, user) for state in world.history.states_since(call.position))
-                client.caller = Caller(user, call.response.token, logins - {None})
+            await _log_in(client, user, rng.choice((PASSWORDS[0], *PASSWORDS)))
+    if client.caller.token and rng.random() < 0.1:
+        world.loop.spawn(_let_token_expire(Client(world, rng.getrandbits(32)), client.caller.user))
     if rng.random() < 0.1:
         world.loop.spawn(watch(client))
     await read(client)
     await rng.choice((write, write, use_leases, inspect, inspect, manage_users))(client)
+
+
+async def _log_in(client: Client, user: str, password: str) -> Call:
+    call = await _one_of(client, ("Authenticate", {"name": user, "password": password}))
+    if call.response:
+        logins = frozenset(login_of(state, user) for state in client.world.history.states_since(call.position))
+        client.caller = Caller(user, call.response.token, logins - {None})
+    return call
+
+
+async def _let_token_expire(client: Client, user: str) -> None:
+    world = client.world
+    ttl_s = world.settings.flags.get("token_ttl_s")
+    if ttl_s and (login := await _log_in(client, user, PASSWORDS[0])).response:
+        await asyncio.sleep(ttl_s)
+        call = await client.call("UserGet", at=login.process, name=user)
+        needs_token = all(state.auth.is_enabled for state in world.history.states_since(call.position))
+        if call.response and call.process is login.process and needs_token:
+            world.scheduler.fail("permissions", f"{call} succeeds with an expired token")
 
 
 async def inspect(client: Client) -> None:

@@ -44,10 +44,9 @@ class DurableLog:
         """Return what the disk should have, and lacks."""
         segments, snapshot_index = self._files("wal", ".wal"), 0
         for snapshot in self._files("snap", ".snap")[-1:]:
-            payloads = [payload for _, _, payload in _frames(snapshot.durable, 0)]
-            if not payloads or payloads[-1]:
+            if not is_whole_snapshot(snapshot.durable):
                 return "the content of its newest snapshot"
-            snapshot_index = decode(payloads[0])[0]
+            snapshot_index = decode(next(_frames(snapshot.durable, 0))[2])[0]
         if snapshot_index < self._installed_index:
             return f"the snapshot at {self._installed_index}, which has replaced its log"
         first = max(2, snapshot_index + 1)
@@ -77,6 +76,11 @@ class DurableLog:
         for name in ("data", folder):
             directory = directory.durable.get(name) or Directory()
         return [directory.durable[name] for name in sorted(directory.durable) if name.endswith(suffix)]
+
+
+def is_whole_snapshot(data: bytearray) -> bool:
+    """Whether the empty frame at its end can be reached."""
+    return any(not payload for _, _, payload in _frames(data, 0))
 
 
 def _frames(data: bytearray, start: int) -> Iterator[tuple[int, int, bytearray]]:

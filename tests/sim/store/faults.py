@@ -1,16 +1,24 @@
 """The faults of machines, disks and links. Each gets the machine that it aims at, and undoes itself when cancelled."""
 
 import asyncio
+import contextlib
 import errno
 import itertools
 import math
 from collections.abc import Callable, Iterable
 
+from msgspec.msgpack import encode
+
 from tests.sim.store.calls import Client
+from tests.sim.store.durable_log import is_whole_snapshot
 from tests.sim.store.files import os_error
-from tests.sim.store.machines import Machine
+from tests.sim.store.machines import TOKEN, Machine
+from tests.sim.store.network import NetworkedLoop
 from tests.sim.store.requests import Requests
+from tests.sim.store.watches import WatchSession
 from tests.waiting import until
+
+_CHANGES = ("write", "create", "rename", "rename", "unlink", "truncate")
 
 
 async def kill(actor: Client, machine: Machine) -> None:
@@ -31,6 +39,54 @@ async def crash_in_system_call(actor: Client, machine: Machine) -> None:
     for _ in range(actor.rng.choice((1, 1, 3))):
         _set_trap(actor, machine, lambda: _crash(actor, machine, cuts_power=actor.rng.random() < 0.6))
         await until(lambda: not machine.trap, within_s=math.inf)
+
+
+async def kill_before_sync(actor: Client, machine: Machine) -> None:
+    """Leave a change unsynced. The next process sees it, and must not take it for durable."""
+    _set_trap(actor, machine, lambda: _crash(actor, machine, cuts_power=False), [actor.rng.choice(_CHANGES), "sync"])
+
+
+async def tear_write(actor: Client, machine: Machine) -> None:
+    """Cut the power while a write of several sectors is being synced."""
+
+    def trap(call: str) -> None:
+        if call == "sync":
+            _crash(actor, machine, cuts_power=True)
+
+    await until(lambda: machine.process and not machine.process.why_not_ready(), within_s=math.inf)
+    await actor.start("Put", key=b"d", value=b"." * actor.rng.randint(400, 1900))
+    machine.trap = trap
+
+
+async def disturb_transfer(actor: Client, machine: Machine) -> None:
+    """Strike a member that has received a part of a snapshot."""
+    await leave_behind(actor, machine)
+    machine = await actor.world.next_moment("has a part of a snapshot")
+    await actor.rng.choice((restart_often, reset_connections, stall_disk, depose_leaders, _spoil_draft))(actor, machine)
+
+
+async def _spoil_draft(actor: Client, machine: Machine) -> None:
+    for path in (machine.data_dir / "snap").glob("received*"):
+        if (data := path.node().data) and not is_whole_snapshot(data):
+            actor.world.scheduler.tell(f"{path} of {machine.name} is damaged")
+            data[actor.rng.randrange(len(data))] ^= 1
+
+
+async def misdial(actor: Client, machine: Machine) -> None:
+    """Let a program that is no member of this cluster reach the port for peers. It must get no answer."""
+    world = actor.world
+    peer = actor.rng.choice(world.members()).name
+    hellos = ([1, 99, TOKEN, peer, machine.name], [1, 3, "other", peer, machine.name], [1, 3, TOKEN, peer, "m9"])
+
+    class Stranger(asyncio.Protocol):
+        def data_received(self, data: bytes) -> None:
+            world.scheduler.fail("a stranger is refused", f"{machine.name} answers a wrong handshake")
+
+    host = NetworkedLoop(world.scheduler, world.network, "stranger", actor.rng)
+    for data in map(encode, (*hellos, [6, 99], "text", bytes(2000))):
+        with contextlib.suppress(OSError):
+            socket, _ = await host.create_connection(Stranger, machine.name, 2380)
+            socket.write(len(data).to_bytes(4, "little") + data)
 
 
 async def fail_system_call(actor: Client, machine: Machine) -> None:
@@ -90,6 +146,8 @@ async def leave_behind(actor: Client, machine: Machine) -> None:
     world = actor.world
     if +world.network.cuts:  # No majority would be left.
         return
+    if actor.rng.random() < 0.4:
+        world.loop.spawn(WatchSession(actor).run(machine.process))
     async with asyncio.TaskGroup() as group:
         partition = group.create_task(_partition(actor, [machine.name], at_least_s=1))
         for number in range(20):
@@ -122,9 +180,13 @@ async def depose_leaders(actor: Client, machine: Machine) -> None:
             await actor.start("Put", machine.process, key=b"d", value=b"%d" % number)
         partition = world.loop.spawn(_partition(actor, [machine.name], at_least_s=2))
         try:
-            machine = await world.next_moment("becomes leader")
+            deposed, machine = machine, await world.next_moment("becomes leader")
             if moment := rng.choice(("", "acknowledges entries", "commits")):
                 await world.next_moment(moment)
+            if moment == "commits":
+                await actor.call("Put", at=machine.process, patience_s=0.1, key=b"c")
+            for asked in (deposed, machine):
+                await actor.start("Range", asked.process, key=b"c")
         finally:
             partition.cancel()
         world.scheduler.tell("that cut ends")
@@ -165,10 +227,9 @@ def _crash(actor: Client, machine: Machine, *, cuts_power: bool) -> None:
     machine.kill(cuts_power=cuts_power)
 
 
-def _set_trap(actor: Client, machine: Machine, spring: Callable[[], None]) -> None:
-    """Call `spring` at a system call of some kind, or at one of the next few."""
-    awaited = [actor.rng.choice(("sync", "sync", "create", "rename", "unlink", "truncate"))]
-    awaited += [""] * actor.rng.choice((0, 0, 1, 1, 2, 3, 4, 5))
+def _set_trap(actor: Client, machine: Machine, spring: Callable[[], None], awaited: list[str] | None = None) -> None:
+    """Call `spring` at the last of the awaited system calls. An empty name stands for any."""
+    awaited = awaited or [actor.rng.choice(_CHANGES), *[""] * actor.rng.choice((0, 0, 1, 1, 2, 3, 4, 5))]
 
     def trap(call: str) -> None:
         if awaited[0] in ("", call):
@@ -224,7 +285,7 @@ FAULTS = {
     fault.__name__: fault
     for fault in (
         *(kill, cut_power, crash_all, crash_in_system_call, fail_system_call, stop, pause, stall_disk),
-        *(restart_often, fill_disk, isolate_all, leave_behind),
+        *(restart_often, fill_disk, isolate_all, leave_behind, kill_before_sync, tear_write, disturb_transfer, misdial),
         *(isolate, split, depose_leaders, cut_links, delay_links, reset_connections),
     )
 }

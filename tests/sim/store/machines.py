@@ -32,6 +32,8 @@ _MOMENTS = {
     raft_rules.READ_REQUEST: "asks for a read index",
     raft_rules.TIMEOUT_NOW: "hands over",
     raft_rules.SNAPSHOT_CHUNK: "sends a snapshot",
+    raft_rules.SNAPSHOT_REPLY: "has a part of a snapshot",
+    raft_rules.CHANGE: "forwards a change",
 }
 
 

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from tests.sim.store.machines import Machine, MemberProcess
 
 APPEND, APPEND_REPLY, REQUEST_VOTE, VOTE, PROPOSAL, READ_REQUEST, READ_REPLY = 2, 3, 4, 5, 9, 13, 14
-TIMEOUT_NOW, SNAPSHOT_CHUNK = 15, 16
+TIMEOUT_NOW, SNAPSHOT_CHUNK, SNAPSHOT_REPLY, CHANGE = 15, 16, 17, 18
 _BATCH, _CONFIGURATION = b"\0", b"\2"
 _DURABILITY = "nothing is sent that a crash could take back"
 

@@ -55,13 +55,17 @@ THEMES = {
     ),
     "files": Theme(
         ("write", "compact"),
-        (*["crash_in_system_call"] * 5, "crash_in_system_call@receives a snapshot", "fail_system_call", "fill_disk"),
+        (
+            *("crash_in_system_call", "crash_in_system_call", "kill_before_sync", "tear_write") * 2,
+            *("crash_in_system_call@receives a snapshot", "fail_system_call", "fill_disk"),
+        ),
         {**_BEHIND, "members": (1, 1, 3), "segment_bytes": (400, 3000), "large_values": (0.05, 0.6)},
     ),
     "snapshots": Theme(
         ("write", "watch", "use_leases"),
         (
-            *(*["leave_behind"] * 4, "kill", "spoil_snapshot", "spoil_snapshot", "add_member"),
+            *("leave_behind", "disturb_transfer", "disturb_transfer", "spoil_snapshot") * 2,
+            *("kill", "add_member", "kill_before_sync@receives a snapshot"),
             *_at(("sends a snapshot", "receives a snapshot"), ("kill", "reset_connections", "stall_disk")),
         ),
         _BEHIND,
@@ -71,24 +75,25 @@ THEMES = {
         (
             *("add_member", "remove_member", "replace_member", "change_twice", "change_while_away") * 2,
             *("remove_member@commits", "replace_member@commits", "stall_disk@hands over", "stall_disk@votes"),
+            *_at(("forwards a change",), ("reset_connections", "cut_links", "depose_leaders")),
             *_at(("changes the voters",), ("isolate", "cut_power", "cut_links", "change_twice")),
         ),
         {**_LONG_LOG, "pause_s": (0.5,), "sync_s": (0.003, 0.05), "duration_s": (8, 12)},
     ),
     "damage": Theme(
         ("write",),
-        (*("lose_files", "lose_files", "flip_bit", "restore_one_member") * 3, "damage_state"),
+        (*("lose_files", "lose_files", "flip_bit", "restore_one_member", "restore_one_member") * 2, "damage_state"),
         {"members": (3, 3, 4), "snapshot_entries": (8, 20), "duration_s": (5, 8), "corrupt_check_interval_s": (2,)},
     ),
     "keys": Theme(
         ("write", "write", "read", "list_in_pages", "compact", "watch", "use_leases", "inspect"),
-        (*_CRASHES, "stop", "mistype"),
+        (*_CRASHES, "stop", "mistype", "tear_write", "misdial"),
         {"members": (1,), "pause_s": (0.05, 0.1)},
     ),
     "leases": Theme(
         ("use_leases", "renew_late", "renew_late"),
         ("isolate_all", "pause@commits", "move_leader", "kill", "isolate", "stall_disk"),
-        {"members": (1, 2, 3, 3), "duration_s": (8,)},
+        {"members": (1, 2, 3, 3), "snapshot_entries": (20,), "duration_s": (8,)},
     ),
     "locks": Theme(
         ("contend", "observe", "compact"),
