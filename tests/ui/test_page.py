@@ -60,6 +60,13 @@ def test_headline_has_what_only_status_finds(page: Browser, cluster: Cluster) ->
         page.wait_for("dns: down", ".problems")
 
 
+def test_page_opens_while_the_first_member_is_cut_off(browser: Browser, cluster: Cluster) -> None:
+    with cluster.cut("store-0"), served(cluster) as url:
+        browser.open(url)
+        browser.wait_for("store-0 is partitioned", ".verdict")
+        browser.open("about:blank")  # The page would report the end of its server.
+
+
 def test_page_shows_a_partitioned_member(page: Browser, cluster: Cluster) -> None:
     member = page.wait("return document.querySelector('.member.follower')?.dataset.name")
     card = f"[data-name={member}]"

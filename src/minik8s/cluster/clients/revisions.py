@@ -61,12 +61,12 @@ def read_key_range(
 
 def read_object_versions(urls: Sequence[str], identity: Identity | None, *, after: int = 0) -> ObjectVersionRange:
     """Return all versions of objects after a revision that the store still has. Raises StoreCallError."""
-    newest = call_any_member(urls, identity, "KV/Range", rpc.RangeRequest(key=_ROOT), rpc.RangeResponse)
-    last = newest.header.revision
     reasons = []
     for url in urls:
         try:
-            return _read_member_revisions(url, identity, after, last)
+            # A member that is cut off fails here. Its watch would wait forever for another member's newest revision.
+            newest = call_any_member([url], identity, "KV/Range", rpc.RangeRequest(key=_ROOT), rpc.RangeResponse)
+            return _read_member_revisions(url, identity, after, newest.header.revision)
         except StoreCallError as error:
             reasons.append(str(error))
     raise StoreCallError("; ".join(reasons))

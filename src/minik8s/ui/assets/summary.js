@@ -39,6 +39,7 @@ function state(view, problems, warnings) {
   const count = problems.length;
   if (count) return `${count === 1 ? "One problem" : `${count} problems`}${view.isServed ? " now" : " at the end"}: ${problems[0].text}${count > 1 ? ", …" : ""}`;
   if (warnings.length) return `${warnings.length === 1 ? "A warning" : `${warnings.length} warnings, one`} about ${warnings[0]}`;
+  if (view.isServed && !view.timeline.generation) return "Reading the cluster …";
   if (!view.timeline.kinds.has("Node")) return "No problems are visible";  // The reader may not see everything.
   return view.isServed ? "Everything works" : "Everything worked at the end";
 }
