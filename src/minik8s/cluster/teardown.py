@@ -10,7 +10,6 @@ from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_path
 from minik8s.cluster.directory.kubelet_directories import unmount_custom_root_volumes
 from minik8s.cluster.processes.component_locks import lock_data_directory
-from minik8s.cluster.processes.failure_diagnosis import full_disk_message
 from minik8s.cluster.processes.leftover_resources import (
     find_container_processes,
     find_supervisors,
@@ -42,15 +41,20 @@ class ClusterTeardown(msgspec.Struct, frozen=True):
         elif self.cluster.advertise_address:
             remove_pod_routes(self.cluster.cidr)
         file = kubeconfig_path(self.cluster, self.directory)
-        needs_space = delete and bool(full_disk_message(self.directory))  # The kubeconfig may be on the same disk.
-        if not needs_space:
-            kubeconfig.remove_entries(file, self.cluster.context)
-        if delete:
-            with lock_data_directory(self.directory.parent):
-                deletion.delete(self.directory)
-        if needs_space:
-            kubeconfig.remove_entries(file, self.cluster.context)
+        try:
+            if delete:  # First, as the kubeconfig may be on the same full disk.
+                with lock_data_directory(self.directory.parent):
+                    deletion.delete(self.directory)
+        finally:
+            self._remove_context(file, "deleted" if delete and not self.directory.exists() else "stopped")
         return killed
+
+    def _remove_context(self, file: Path, state: str) -> None:
+        try:
+            kubeconfig.remove_entries(file, self.cluster.context)
+        except kubeconfig.KubeconfigError as error:
+            message = f"cluster {self.cluster.name} is {state}, but its context was not removed: {error}"
+            raise kubeconfig.KubeconfigError(message) from error
 
 
 def stop_cluster(directory: Path, grace_s: float = GRACE_S) -> list[Process]:

@@ -114,6 +114,17 @@ def has_only_leftovers(directory: Path) -> bool:
     return _MARK in names or (bool(own) and names <= own | _COMMON)
 
 
+def has_damaged_record(directory: Path) -> bool:
+    """Whether a directory has the certificates of a cluster, and a record that is not JSON."""
+    try:
+        msgspec.json.decode((directory / RECORD).read_bytes())
+    except msgspec.DecodeError:
+        return (directory / "pki").is_dir()
+    except OSError:
+        pass
+    return False
+
+
 def finish_pending_deletion(directory: Path) -> None:
     """Finish an interrupted deletion, so that a new cluster starts without data. Raises ClusterError if there is other
     data."""

@@ -31,4 +31,5 @@ def _is_read_only(file: Path) -> bool:
         mode = file.stat().st_mode
     except OSError:
         return False  # It is created, or writing it reports the error.
-    return stat.S_ISCHR(mode) or stat.S_ISFIFO(mode) or not mode & 0o222 or not os.access(file, os.W_OK)
+    is_replaceable = os.access(file, os.W_OK) and os.access(file.resolve().parent, os.W_OK)
+    return stat.S_ISCHR(mode) or stat.S_ISFIFO(mode) or not mode & 0o222 or not is_replaceable

@@ -119,7 +119,7 @@ def refresh_entries(path: Path, added: Document) -> bool:
 
 def remove_entries(path: Path, name: str) -> None:
     """Removes the entries of `name`, and deletes the file if it is then empty. Raises KubeconfigError."""
-    if path.exists():
+    if path.is_file():
         edit_file(path, lambda document: without_entries(document, name))
 
 
@@ -135,8 +135,13 @@ def edit_file(path: Path, edited: Callable[[Document], Document]) -> None:
             raise KubeconfigError(f"cannot change {path}: it is read-only")
         with _lock_file(target):
             document = edited(read_file(target, is_for_editing=True))
-            if any(value for key, value in document.items() if key not in ("apiVersion", "kind")):
+            has_content = any(value for key, value in document.items() if key not in ("apiVersion", "kind"))
+            if has_content or path.is_symlink():
+                before = target.stat() if target.exists() else None
                 write_private_file(target, yaml.dump(document, Dumper=yaml.CSafeDumper, sort_keys=False).encode())
+                if before:
+                    with contextlib.suppress(OSError):  # After sudo, the file must still be its user's.
+                        os.chown(target, before.st_uid, before.st_gid, follow_symlinks=False)
             else:
                 target.unlink(missing_ok=True)
     except OSError as error:

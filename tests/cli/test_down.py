@@ -1,0 +1,57 @@
+"""`minik8s down --delete` gets rid of a cluster whatever has happened to the files around it."""
+
+import os
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner, Result
+
+from minik8s.cli import down
+from minik8s.cluster.directory.requested_settings import resolve_settings
+from tests.cluster.factories import wanted
+
+
+@pytest.fixture
+def home(tmp_path: Path) -> Path:
+    """A folder with the stopped cluster `a`, whose kubeconfig is `config`."""
+    resolve_settings(tmp_path / "a", wanted(kubeconfig=str(tmp_path / "config")))
+    (tmp_path / "a/pki").mkdir(exist_ok=True)
+    return tmp_path
+
+
+def delete(home: Path, name: str = "a") -> Result:
+    return CliRunner().invoke(down.command, ["--name", name, "--data-dir", str(home), "--delete"])
+
+
+def test_kubeconfig_that_cannot_be_changed_is_reported_after_the_deletion(home: Path) -> None:
+    (home / "config").write_text("a: [")
+    assert "cluster a is deleted, but" in delete(home).output
+    assert not (home / "a").exists()
+
+
+def test_directory_in_place_of_the_kubeconfig_has_no_context_to_remove(home: Path) -> None:
+    (home / "config").mkdir()
+    assert delete(home).exit_code == 0
+
+
+@pytest.mark.parametrize(("record", "is_deleted"), [("", True), ('{"name": ', True), ('{"format": 999}', False)])
+def test_damaged_record_is_deleted_but_not_that_of_a_later_release(home: Path, record: str, is_deleted: bool) -> None:
+    (home / "a/cluster.json").write_text(record)
+    assert (delete(home).exit_code == 0, not (home / "a").exists()) == (is_deleted, is_deleted)
+
+
+def test_folder_of_another_program_is_not_taken_for_a_damaged_cluster(home: Path) -> None:
+    (home / "b").mkdir()
+    (home / "b/cluster.json").touch()
+    assert delete(home, "b").exit_code == 1
+    assert (home / "b/cluster.json").exists()
+
+
+def test_target_of_a_linked_kubeconfig_stays_with_its_owner(home: Path) -> None:
+    owner = os.getuid() or 65534  # as after sudo
+    (home / "dotfile").write_text("current-context: minik8s-a")
+    os.chown(home / "dotfile", owner, -1)
+    (home / "config").symlink_to("dotfile")
+    assert delete(home).exit_code == 0
+    assert "minik8s-a" not in (home / "config").read_text()
+    assert (home / "config").stat().st_uid == owner
