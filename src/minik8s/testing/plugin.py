@@ -13,8 +13,6 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from minik8s.kit.net.proxy_bypass import bypass_proxy
-
 if TYPE_CHECKING:
     from minik8s.api.redaction import Redactor
     from minik8s.testing.cluster import Cluster
@@ -105,6 +103,8 @@ def minik8s(pytestconfig: pytest.Config) -> "Iterator[FaultInjection]":
     def test_it_is_1_36(minik8s):
         assert "v1.36" in minik8s.kubectl("version")
     """
+    from minik8s.kit.net.proxy_bypass import bypass_proxy
+
     with ExitStack() as stack:
         cluster = _session_cluster(pytestconfig, stack)
         patch = stack.enter_context(pytest.MonkeyPatch.context())
