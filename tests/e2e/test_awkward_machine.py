@@ -24,7 +24,6 @@ TUTORIALS = {  # with their shortcuts, and the lines that are not checked
         {"--kinds requests": "--only lost:create:configmaps:default/home:1"},
         ("Single runs", "     - "),
     ),
-    "rehearse-a-chart": ({"rehearse shop/templates": "rehearse shop/templates --runs 1"}, ("To repeat",)),
 }
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
 LOOK = f"""cat /etc/hosts /etc/resolv.conf {ACCOUNT}/token >/dev/null && touch /sub/file &&
@@ -70,6 +69,15 @@ def wait_for_output(machine: AwkwardMachine, arguments: str, text: str) -> str:
 def test_tutorial_prints_what_its_page_shows(machine: AwkwardMachine, name: str) -> None:
     shortcuts, unchecked = TUTORIALS[name]
     tutorials.follow(name, machine.home, shortcuts=shortcuts, unchecked=unchecked, prefix=machine.prefix)
+
+
+def test_rehearsal_of_the_tutorial_finds_the_blocked_drain(machine: AwkwardMachine) -> None:
+    """One event stands for the page, whose other events take long and meet the machine in the same way."""
+    output = machine.run(
+        "minik8s examples; cd minik8s-examples/rehearse-a-chart\n"
+        "minik8s rehearse shop/templates upgrade-nodes with-spare --runs 1 --report found.html || test -s found.html"
+    )
+    assert "ID: upgrade-nodes:blocked:deployment/default/api" in output
 
 
 @pytest.mark.parametrize(
