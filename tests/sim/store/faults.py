@@ -14,7 +14,7 @@ from tests.sim.store.durable_log import is_whole_snapshot
 from tests.sim.store.files import os_error
 from tests.sim.store.machines import TOKEN, Machine
 from tests.sim.store.network import NetworkedLoop
-from tests.sim.store.requests import Requests
+from tests.sim.store.requests import ROLES, Requests
 from tests.sim.store.watches import WatchSession
 from tests.waiting import until
 
@@ -155,7 +155,11 @@ async def leave_behind(actor: Client, machine: Machine) -> None:
             if (leader := world.leader()) and leader is not machine.process and not partition.done():
                 if number % 8 == 7 and actor.rng.random() < 0.5:
                     await actor.start("Compact", leader, revision=world.history.state.kv.revision)
-                await actor.start("Put", leader, **Requests(actor).put())
+                for _ in range(1 + number % 3 if world.settings.large_values > 0.5 else 1):
+                    await actor.start("Put", leader, **Requests(actor).put())
+                if number % 4 == 0 and world.history.state.auth.is_enabled:
+                    permission = {"permType": actor.rng.randint(0, 2), **Requests(actor).keys()}
+                    await actor.start("RoleGrantPermission", leader, name=actor.rng.choice(ROLES), perm=permission)
 
 
 async def isolate_all(actor: Client, machine: Machine) -> None:
@@ -181,6 +185,8 @@ async def depose_leaders(actor: Client, machine: Machine) -> None:
         partition = world.loop.spawn(_partition(actor, [machine.name], at_least_s=2))
         try:
             deposed, machine = machine, await world.next_moment("becomes leader")
+            if rng.random() < 0.4:  # Its followers have its first entry before its own disk does.
+                machine.stalled_until_s = world.loop.time() + 0.15
             if moment := rng.choice(("", "acknowledges entries", "commits")):
                 await world.next_moment(moment)
             if moment == "commits":

@@ -130,8 +130,7 @@ class MemberProcess(NetworkedLoop):
     def disk_delay_s(self) -> float:
         settings, machine = self.world.settings, self.machine
         is_slow = self.rng.random() < settings.slow_syncs and not self.network.is_calm
-        delay_s = self.rng.random() * (0.5 if is_slow else settings.sync_s) + machine.disk_delay_s
-        return max(delay_s, machine.stalled_until_s - self.time())
+        return self.rng.random() * (0.5 if is_slow else settings.sync_s) + machine.disk_delay_s
 
     def voters(self) -> frozenset[str]:
         return frozenset(name for name, (_, is_learner) in self.raft.configuration.items() if not is_learner)

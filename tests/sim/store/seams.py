@@ -51,6 +51,9 @@ class Thread:
     def _run_next(self) -> None:
         if not self._calls:
             return
+        if (stalled_until_s := self._process.machine.stalled_until_s) > self._process.time():
+            self._process.call_at(stalled_until_s, self._run_next)
+            return
         process, (outcome, function) = self._process, self._calls.popleft()
         process.is_in_thread = True
         try:

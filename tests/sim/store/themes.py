@@ -39,15 +39,8 @@ THEMES = {
     "forwarding": Theme(
         ("write", "read"),
         (
-            *(
-                "delay_links",
-                "stall_disk@commits",
-                "kill@commits",
-                "leave_behind",
-                "leave_behind",
-                "move_leader",
-                "pause@commits",
-            ),
+            *("delay_links", "stall_disk@commits", "kill@commits", "leave_behind", "leave_behind"),
+            *("move_leader", "pause@commits"),
             *["reset_connections@forwards a write"] * 3,
             *_at(("forwards a write", "asks for a read index"), ("reset_connections", "restart_often", "isolate")),
         ),
