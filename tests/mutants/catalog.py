@@ -4,12 +4,12 @@ A list is a TOML file with a table for each bug:
 
     checks = ["sim store", "tests/store"]   # parts of scripts/sim, or arguments of pytest; a bug may have its own
 
-    [vote-not-on-disk]
-    about = "The term is stored, and the vote is not."
+    [snapshot-not-synced]
+    about = "A snapshot is renamed without a sync."
     quick = true                            # CI plants it
-    file = "store/raft/journal.py"          # below src/minik8s
-    old = "HardState(term, votedForNodeId"  # must occur once; a short text survives more edits
-    new = "HardState(term, None"
+    file = "store/raft/snapshots.py"        # below src/minik8s
+    old = "os.fsync(self._file)"            # must occur once; a short text survives more edits
+    new = "pass"
 
 Further edits of a bug are tables `[[NAME.also]]` with `file`, `old` and `new`. A file NAME.patch is a list of one bug.
 """
