@@ -112,9 +112,10 @@ ORDER = {
     """,
     "install": """
         errors manifest_lookup render_programs helm_charts chart_dependencies olm_bundles manifest_rendering
-        certificate_issuing cert_manager repository_files samples source_constants dockerfile container_replacement
+        certificate_issuing cert_manager repository_files samples dockerfile container_replacement
         installation_plan stand_ins project manifest_repair inferred_definitions foreign_kinds makefile image_command
-        manifest_discovery sample_references sample_candidates sample_repair
+        usual_places manifest_discovery program_discovery sample_discovery
+        sample_references sample_candidates sample_repair
         apply_objects enter_sandbox sandbox_process sandbox pod_files local_pod operator_runner
     """,
     "kit": "linux time data crypto net process rootless rpc spdy",
@@ -147,7 +148,7 @@ ORDER = {
         pysyncobj_seam life peers replication_pacing unanswered_heartbeats core * node
     """,
     "sweep": """
-        observation setup disturbances runs verdict reports
+        observation setup undisturbed_runs specs checks disturbances runs verdict reports
         baseline_cache baseline_learning obstacles disturbance_runner * sweep known_findings decorator
     """,
     "testing": "* cluster plugin",

@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.sweep import command
-from minik8s.cli.sweep_project import max_parallel_clusters
+from minik8s.cli.sweep_clusters import max_parallel_clusters
 from minik8s.harness.skipped_checks import SkippedCheck
 from minik8s.install.errors import InstallError
 from minik8s.install.installation_plan import InstallationPlan, ReplacedContainer, ReplacedServicePort

@@ -53,7 +53,7 @@ def test_accept_flag_records_findings_with_a_reason_in_the_sweep_file(sweeps: li
     sweep("--accept", "only in tests")
     sweep()
     assert sweeps[1].exemptions.accepted == {"crashed": "known", "errors": "only in tests"}
-    assert yaml.safe_load(Path(NAME).read_text()).keys() == {"program", "accepted"}
+    assert yaml.safe_load(Path(NAME).read_text()).keys() == {"program", "checks", "accepted"}
 
 
 @pytest.mark.parametrize(
@@ -105,3 +105,13 @@ def test_secret_values_are_redacted_in_text_json_and_junit_output(flags: list[st
     for text in (output, Path("out/a.xml").read_text()):
         assert "wrong: [hidden: 13 bytes" in text
         assert "correct-horse" not in text
+
+
+@pytest.mark.parametrize(("text", "version"), [(None, 2), ("apply: web.yaml", 1), ("checks: 2", 2)])
+def test_the_file_keeps_the_version_of_its_checks(text: str | None, version: int, sweeps: list[Sweep]) -> None:
+    if text:
+        Path(NAME).write_text(text)
+    sweep("--save", "--strict", "--", "true")
+    sweep()
+    assert [(started.checks_version, started.is_strict) for started in sweeps] == [(version, True)] * 2
+    assert yaml.safe_load(Path(NAME).read_text())["checks"] == version

@@ -9,15 +9,12 @@ import click
 import pytest
 import yaml
 
-from minik8s.cli import sweep_project
+from minik8s.cli import sweep_trials
 from minik8s.cli.options.installation import InstallFlags
 from minik8s.cli.sweep import command
-from minik8s.cli.sweep_project import (
-    ProjectUnderTest,
-    _needs_discovery,
-    infer_missing_flags,
-    max_clusters_fitting_memory,
-)
+from minik8s.cli.sweep_clusters import max_clusters_fitting_memory
+from minik8s.cli.sweep_programs import ProjectUnderTest
+from minik8s.cli.sweep_project import _needs_discovery, infer_missing_flags
 from minik8s.install.sample_candidates import SampleCandidate
 from minik8s.install.samples import Sample
 from minik8s.install.stand_ins import operator_deployment, schemaless_definition
@@ -116,8 +113,8 @@ def test_found_flags_are_only_saved_if_they_repeat_the_sweep(
         return project
 
     monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path / ".data"))
-    monkeypatch.setattr(sweep_project, "choose_sample", choose_sample)
-    monkeypatch.setattr(sweep_project, "has_own_network", lambda scenario: True)
+    monkeypatch.setattr(sweep_trials, "choose_sample", choose_sample)
+    monkeypatch.setattr(sweep_trials, "has_own_network", lambda scenario: True)
     first, second = save("--clusters=2"), save()
     saved = yaml.safe_load(Path("minik8s-sweep.yaml").read_text())
     assert saved.keys() - {"clusters"} == (

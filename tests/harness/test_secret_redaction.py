@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.harness.secret_redaction import SharedSecretRedactor
-from minik8s.sweep.disturbances.invented_values import invented_name, public_strings
+from minik8s.sweep.specs.invented_values import invented_name, public_strings
 
 CHAT = {"apiVersion": "install.chatter.example/v1", "kind": "Chatroom", "metadata": {"name": "team-chat"}}
 ARGUMENTS = [

@@ -9,10 +9,12 @@ import pytest
 from minik8s.install.chart_dependencies import downloaded_dependencies
 from minik8s.install.errors import InstallError
 from minik8s.install.image_command import interpreted_command, module_folders
-from minik8s.install.manifest_discovery import find_manifests, find_other_manifests, find_program, find_sample
+from minik8s.install.manifest_discovery import find_manifests, find_other_manifests
 from minik8s.install.manifest_lookup import granted_rules
 from minik8s.install.manifest_rendering import render, render_installation
+from minik8s.install.program_discovery import find_program
 from minik8s.install.sample_candidates import sample_candidates
+from minik8s.install.sample_discovery import find_sample
 from minik8s.install.stand_ins import operator_deployment
 from tests.install import greeter
 from tests.install.test_manifest_rendering import write_program

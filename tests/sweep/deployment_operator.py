@@ -9,7 +9,7 @@ import websites
 from websites import ApiError, Object, call_api, create, follow, follow_owned, get, objects, patch
 
 IS_BROKEN = sys.argv[1] == "broken"
-websites._GROUPS |= {"deployments": "/apis/apps/v1", "horizontalpodautoscalers": "/apis/autoscaling/v2"}
+websites._GROUPS |= {"deployments": "/apis/apps/v1"}
 LOCK = threading.Lock()
 
 
@@ -34,14 +34,10 @@ def keep_objects(site: Object) -> Object:
     selector = {"app": name}
     labels = spec.get("podLabels", {}) | selector
     pod = {"containers": [{"name": "web", "image": "web:1"}], "tolerations": spec.get("tolerations", [])}
-    pod["terminationGracePeriodSeconds"] = 1 if IS_BROKEN else spec.get("terminationGracePeriodSeconds", 1)
+    pod["terminationGracePeriodSeconds"] = 1
     keep(site, "services", {"selector": labels if IS_BROKEN else selector, "ports": [{"port": 80}]})
-    if spec.get("autoscaled"):
-        target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": name}
-        keep(site, "horizontalpodautoscalers", {"scaleTargetRef": target, "maxReplicas": 3})
-    replicas = {"replicas": 1} if IS_BROKEN or not spec.get("autoscaled") else {}
     template = {"metadata": {"labels": labels, "annotations": {"example.com/scrape": "true"}}, "spec": pod}
-    return keep(site, "deployments", replicas | {"selector": {"matchLabels": selector}, "template": template})
+    return keep(site, "deployments", {"replicas": 1, "selector": {"matchLabels": selector}, "template": template})
 
 
 def status_of(site: Object, deployment: Object) -> Object:
@@ -72,5 +68,4 @@ def reconcile(site: Object) -> None:
 
 if __name__ == "__main__":
     follow_owned("deployments", reconcile)
-    follow_owned("horizontalpodautoscalers", reconcile)
     follow("websites", reconcile)

@@ -17,6 +17,7 @@ from minik8s.sweep.runs.settling import RunTimeouts
 from minik8s.sweep.setup.clusters import NewCluster, cluster_factory
 from minik8s.sweep.setup.scenario import Scenario, manifest_steps
 from minik8s.sweep.sweep import Sweep, SweepResult
+from minik8s.sweep.verdict.proof import Doubt
 from minik8s.testing.exit_guard import kill_at_exit
 from minik8s.testing.fault_injection import FaultInjection
 from tests.thorough import IS_THOROUGH
@@ -271,11 +272,11 @@ def test_request_and_watch_faults_are_applied_without_findings_for_a_correct_ope
     assert result.undisturbed[0].endswith("Website home: Ready; 1 ConfigMap, 1 Secret, 1 Service, 1 Website")
 
 
-@pytest.mark.skipif(not IS_THOROUGH, reason="needs MINIK8S_THOROUGH, as whole sweeps take minutes")
-@pytest.mark.parametrize("name", [*CLASSES, *OTHER_CLASSES, "endless"])
+@pytest.mark.parametrize("name", [*CLASSES, *OTHER_CLASSES, "endless"] if IS_THOROUGH else ["unrepaired"])
 def test_full_sweep_of_a_fixed_example_has_no_findings(new_cluster: NewCluster, name: str) -> None:
     result = swept(new_cluster, name, "fixed")
     assert result.disturbances
+    assert result.is_complete
     assert not result.findings
 
 
@@ -316,3 +317,10 @@ def test_a_late_retry_that_the_program_announces_is_no_finding(new_cluster: NewC
     assert (result.findings, result.suspicions, result.is_complete) == ([], [], True)
     assert result.disturbances == len(only)
     assert [line for line in lines if "made-at-start" in line] == []
+
+
+@pytest.mark.parametrize(("name", "doubt"), [("unfinished", None), ("race", Doubt.SLOW_RETRY)])
+def test_a_difference_is_only_a_proof_if_it_outlasts_a_restart(
+    new_cluster: NewCluster, name: str, doubt: Doubt | None
+) -> None:
+    assert [found.doubt for found in swept(new_cluster, name, "broken", CLASSES[name][0]).findings] == [doubt]

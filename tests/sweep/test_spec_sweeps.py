@@ -9,9 +9,9 @@ import pytest
 import yaml
 
 from minik8s.install.manifest_rendering import render
-from minik8s.sweep.disturbances.schema_changes import change_path, split_changes
 from minik8s.sweep.setup.clusters import NewCluster, cluster_factory
 from minik8s.sweep.setup.scenario import Scenario, manifest_steps
+from minik8s.sweep.specs.schema_changes import change_path, split_changes
 from minik8s.sweep.sweep import Sweep, SweepResult
 from minik8s.testing.exit_guard import kill_at_exit
 from tests.sweep.test_examples import EXAMPLES, TIMEOUTS

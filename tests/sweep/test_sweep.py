@@ -70,7 +70,7 @@ def swept(program: Program | InstantPool, **settings: Any) -> SweepResult:
 
 
 def sentences(result: SweepResult) -> list[str]:
-    return [each.cause_and_effect_sentence for each in result.findings]
+    return [each.cause_and_effect_sentence for each in result.problems]
 
 
 def test_correct_program_has_no_findings_and_the_report_shows_its_final_state() -> None:
@@ -114,10 +114,11 @@ def looping(*_: object) -> RunOutcome:
         (looping(), "the changes of Website web never end: changes of `status.count` by alice and the program"),
     ],
 )
-def test_problems_of_undisturbed_runs_are_findings(run: RunOutcome, effect: str) -> None:
+def test_problems_of_undisturbed_runs_are_reported(run: RunOutcome, effect: str) -> None:
     pool = InstantPool(lambda *_: run)
-    assert sentences(swept(pool)) == [f"Without any disturbance, {effect}."]
-    assert not any(pool.runs)
+    assert sentences(result := swept(pool)) == [f"Without any disturbance, {effect}."]
+    is_question = bool(run.errors)  # The program may be right to complain.
+    assert (bool(result.questions), any(pool.runs)) == (is_question, is_question)
 
 
 def test_a_program_that_fails_before_it_watches_or_writes_is_an_error_and_no_finding() -> None:
@@ -185,7 +186,7 @@ def crashing(error: str, is_disturbed: bool) -> RunOutcome:
 def test_accepting_one_logged_error_does_not_hide_a_different_error(run: Callable[[str, bool], RunOutcome]) -> None:
     def ids(error: str, *accepted: str) -> list[str]:
         exemptions = Exemptions(accepted=dict.fromkeys(accepted, "known"))
-        return [each.id for each in swept(lambda one, _: run(error, one == LOST), exemptions=exemptions).findings]
+        return [each.id for each in swept(lambda one, _: run(error, one == LOST), exemptions=exemptions).problems]
 
     (known,) = ids("10:00 ERROR no label")
     assert not ids("11:30 ERROR no label", known)
@@ -296,7 +297,7 @@ def test_sweep_with_only_reuses_the_baseline_runs_of_the_last_sweep(tmp_path: Pa
     swept(lambda disturbance, _: with_secret(disturbance, "aaaaaaa"), runs_file=tmp_path / "runs")
     pool = InstantPool(lambda disturbance, _: with_secret(disturbance, "bbbbbbb"))
     result = swept(pool, only=[SLOW, LOST], runs_file=tmp_path / "runs")
-    assert ([each.disturbance for each in result.findings], pool.runs.count(None)) == ([LOST], 1)
+    assert ([each.disturbance for each in result.findings], pool.runs.count(None)) == ([LOST], 2)  # One of them ages.
 
 
 def test_saved_baseline_runs_are_reused_although_the_resource_never_becomes_ready(tmp_path: Path) -> None:
@@ -309,7 +310,7 @@ def test_saved_baseline_runs_are_reused_although_the_resource_never_becomes_read
 def test_with_only_the_undisturbed_runs_do_not_use_up_the_budget() -> None:
     pool: Any = InstantPool(broken_by_delay)
     sweep = Sweep(Scenario([], []), only=[SLOW], budget_s=180)
-    sweep._begun_s -= 349
+    sweep.begun_s -= 349
     assert [each.id for each in sweep.run_with_pool(pool).findings] == [STUCK_PHASE]
 
 
@@ -358,7 +359,7 @@ def test_shards_partition_the_disturbances_without_overlap() -> None:
 def test_time_budget_runs_the_likeliest_disturbances_first_and_lists_the_skipped() -> None:
     pool = InstantPool(lambda *_: outcome())
     swept(pool, budget_s=3600)
-    assert [each.kind for each in pool.runs if each][:3] == ["error", "lost", "killed"]
+    assert [each.kind for each in pool.runs if each][:3] == ["lost", "error", "killed"]
     result = swept(broken_by_delay, budget_s=0)
     assert (len(result.over_budget), result.is_complete) == (PLANNED, False)
 
@@ -542,7 +543,8 @@ def test_a_retry_for_which_the_sweep_cannot_wait_leaves_a_suspicion_that_names_t
         return replace(broken_by_delay(disturbance, timeouts), pending_retry_s=600)
 
     result = swept(program)
-    assert (result.findings, [each.id for each in result.suspicions], result.is_complete) == ([], [STUCK_PHASE], False)
+    assert (result.findings, [each.id for each in result.suspicions], result.is_complete) == ([], [STUCK_PHASE], True)
+    assert not swept(program, is_strict=True).is_complete
     assert f"To confirm it: sweep --recover 630s --only {SLOW.id}" in format_report(result, ["sweep"])
 
 

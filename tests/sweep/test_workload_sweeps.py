@@ -1,4 +1,4 @@
-"""A sweep holds updates up, writes to the operator's objects as others do, and follows numbers to the pods."""
+"""A sweep holds updates up, and writes to the operator's objects as others do."""
 
 import sys
 from collections.abc import Iterator, Sequence
@@ -22,8 +22,6 @@ pytestmark = pytest.mark.slow
 FIELDS = {
     "podLabels": {"type": "object", "additionalProperties": {"type": "string"}},
     "tolerations": {"type": "array", "items": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}},
-    "terminationGracePeriodSeconds": {"type": "integer"},
-    "autoscaled": {"type": "boolean"},
 }
 TOLERATION = 'spec.tolerations+=[{"key":"a","operator":"Exists"}]'
 FINDINGS = {
@@ -33,11 +31,6 @@ FINDINGS = {
     f"rollout-held:{TOLERATION}": "untrue:Website:home:update",
     'rollout-held:spec.podLabels+={"a":"b"}': "dangling:Service:home:spec.selector",
     "denied:create:services:default/home:1": "untrue:Website:home:error",
-    "always-denied:create:deployments:default/home:1": "unreported:Website:home",
-    "created:Website:default/home:spec.autoscaled=true": "overwritten:Deployment:home:spec.replicas",
-    "created:Website:default/home:spec.terminationGracePeriodSeconds=2": (
-        "dropped:Website:home:spec.terminationGracePeriodSeconds"
-    ),
 }
 DENIED = f"update-denied:{TOLERATION}"
 

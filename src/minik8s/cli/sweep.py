@@ -13,10 +13,14 @@ from minik8s.cli.options.extra_config import parse_extra_config
 from minik8s.cli.options.installation import InstallFlags, install_flags
 from minik8s.cli.options.option_types import DURATION, POSITIVE_DURATION, exit_with_message_on_error
 from minik8s.cli.sweep_config_file import SweepConfigFile
+from minik8s.cli.sweep_progress import current_progress
 from minik8s.cli.verdict_command import INTERRUPTED, check_verdict_flags, exit_code, verdict_flags
 from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.sweep.observation.check import CHECKS_VERSION
 
 _CLUSTERS, _CLUSTERS_MAX = 8, 32
+_SEARCH_SHARE = 0.2
+"""After this share of a budget, the first sample that works is good enough."""
 _EXISTING = click.Path(exists=True, path_type=Path)
 
 
@@ -25,6 +29,15 @@ def _parse_shard(context: click.Context, parameter: click.Parameter, text: str) 
     if not match or not 1 <= int(match[1]) <= int(match[2]):
         raise click.BadParameter(f"{text!r} is not the number of a part, from 1, with the number of parts, such as 2/4")
     return int(match[1]), int(match[2])
+
+
+def _choose_checks(file: SweepConfigFile, given: int | None) -> int:
+    """Return the version of the checks, and note it for --save."""
+    if not given and file.path.exists():
+        click.echo(f"it has no version of the checks: add `checks: {CHECKS_VERSION}` to fail only on proof", err=True)
+        given = 1
+    file.values["checks"] = version = given or CHECKS_VERSION
+    return version
 
 
 @click.command()
@@ -112,7 +125,7 @@ def _parse_shard(context: click.Context, parameter: click.Parameter, text: str) 
     "status (never-ready, pods-down, workload-down, claim-unbound, always-denied, rollout-held, update-denied) "
     "and spec (changed, updated, created, updated-to, field-updated). "
     "`second-fault` adds faults during the recovery from the others. "
-    "May be repeated. Ignored with --only.  [default: all kinds]",
+    "Their questions fail the sweep, too. May be repeated. Ignored with --only.  [default: all kinds]",
 )
 @click.option(
     "--clusters",
@@ -142,7 +155,7 @@ def _parse_shard(context: click.Context, parameter: click.Parameter, text: str) 
     "--report",
     type=click.Path(dir_okay=False, path_type=Path),
     metavar="FILE.html",
-    help="Write an HTML page for each finding, which shows what happened in the cluster: FILE.html for the first one, "
+    help="Write an HTML page for each finding and question, which shows its run: FILE.html for the first one, "
     "FILE-2.html for the second one and so on. FILE-undisturbed.html shows an undisturbed run. Existing "
     "files are replaced.  [default: only print the findings]",
 )
@@ -166,8 +179,9 @@ def _parse_shard(context: click.Context, parameter: click.Parameter, text: str) 
     "--budget",
     "budget_s",
     type=POSITIVE_DURATION,
-    help="End the sweep this long after its start, and print what is left. The likeliest disturbances come first. The "
-    "undisturbed runs are always completed. With --only, they do not count.  [default: try all disturbances]",
+    help="End the sweep this long after its start, and print what is left. Lost responses, failed writes and kills "
+    "come first. The undisturbed runs are always completed. With --only, they do not count.  "
+    "[default: try all disturbances]",
 )
 @click.option(
     "--shard",
@@ -176,6 +190,20 @@ def _parse_shard(context: click.Context, parameter: click.Parameter, text: str) 
     default="1/1",
     help="Try only one part of the disturbances, such as 2/4, so that the jobs of a CI can share a sweep.  "
     "[default: try all]",
+)
+@click.option(
+    "--strict",
+    "is_strict",
+    is_flag=True,
+    help="Also fail on questions, which are problems that may be intended.  [default: only on those of the "
+    "disturbances that --kinds or --only names]",
+)
+@click.option(
+    "--checks",
+    type=click.IntRange(1, CHECKS_VERSION),
+    metavar="VERSION",
+    help="Version of the checks that can fail the sweep. Newer checks only ask. Version 1 has the checks of release "
+    "0.2.0, and also fails on their questions. --save records it.  [default: the newest; 1 with a file that has none]",
 )
 @verdict_flags("sweep", noun="sweep", test_case="disturbance")
 @click.argument("program", nargs=-1, type=click.UNPROCESSED)
@@ -199,6 +227,8 @@ def command(
     ignore: Sequence[str],
     budget_s: float | None,
     shard: tuple[int, int],
+    is_strict: bool,
+    checks: int | None,
     file: SweepConfigFile,
     save: bool,
     accept: str | None,
@@ -210,7 +240,7 @@ def command(
 
     The manifests are applied to small clusters in which PROGRAM runs. After some undisturbed runs, this is repeated
     with one disturbance at a time: a request fails, the program is killed, somebody deletes an object, and so on.
-    If the objects at the end are not as in the undisturbed runs, the disturbance is reported.
+    What is wrong whatever you intended is a finding. Any other problem is a question, and does not fail the sweep.
 
     \b
     minik8s sweep      in an operator's repository: finds the arguments of the next line
@@ -219,10 +249,10 @@ def command(
 
     PROGRAM finds its cluster through $KUBECONFIG. In its arguments, {kubeconfig} is the path of that file, and each
     {port} a free port. Separate several programs by `--`. A script that creates objects itself needs no --apply.
-    The exit code is 1 if the sweep finds something that does harm, 3 if it could not try everything or disturbed
+    The exit code is 1 if the sweep has a finding, 3 if it could not try everything or disturbed
     nothing, and 130 if it was interrupted. It always prints what it has found.
     """
-    from minik8s.cli import sweep_disturbance_flags, sweep_project
+    from minik8s.cli import sweep_clusters, sweep_disturbance_flags, sweep_programs, sweep_project
     from minik8s.cli.sweep_output import SweepOutput
     from minik8s.cluster.startup.wait_until_ready import StartupError  # imported late, because it loads gRPC
     from minik8s.harness.secret_redaction import secrets_in
@@ -237,17 +267,23 @@ def command(
     from minik8s.sweep.verdict.schedule import Shard
     from minik8s.testing.cluster_handle import KubectlError
 
-    with exit_with_message_on_error(
-        ClusterError, InstallError, KubectlError, StartupError, SweepError, ValueError, OSError
+    progress = current_progress()
+    with (
+        progress.never_silent(),
+        exit_with_message_on_error(
+            ClusterError, InstallError, KubectlError, StartupError, SweepError, ValueError, OSError
+        ),
     ):
         check_verdict_flags(file, save, accept)
+        checks_version = _choose_checks(file, checks)
         sweep_disturbance_flags.check_disturbance_flags(
             kinds, only, has_changes=has_changes, has_upgrade=upgrade_from is not None
         )
-        project = sweep_project.ProjectUnderTest(install, [*filter(None, [applied]), *then], program)
+        project = sweep_programs.ProjectUnderTest(install, [*filter(None, [applied]), *then], program)
         scenario = Scenario(
             (), (), (), crds, given, namespace=namespace, engine=engine, extra_config=extra_config or {}
         )
+        scenario = replace(scenario, search_until_s=progress.begun_s + (budget_s or inf) * _SEARCH_SHARE)
         try:
             project = sweep_project.infer_missing_flags(
                 project, namespace, has_crds=bool(crds), base=scenario, has_changes=has_changes
@@ -257,10 +293,10 @@ def command(
             sys.exit(INTERRUPTED)
         steps, deletion = manifest_steps(project.steps, namespace)
         scenario = replace(scenario, steps=steps or [("wait", idle_step)], deletion=deletion)
-        scenario = sweep_project.add_project_programs(scenario, project, instances)
+        scenario = sweep_programs.add_project_programs(scenario, project, instances)
         scenario = sweep_disturbance_flags.add_scenario_inputs(scenario, project.program, upgrade_from)
-        wanted = clusters or min(max(_CLUSTERS, sweep_project.max_clusters_fitting_memory()), _CLUSTERS_MAX)
-        clusters_max = sweep_project.max_parallel_clusters(scenario, wanted)
+        wanted = clusters or min(max(_CLUSTERS, sweep_clusters.max_clusters_fitting_memory()), _CLUSTERS_MAX)
+        clusters_max = sweep_clusters.max_parallel_clusters(scenario, wanted)
         known = known_findings.findings_file(scenario)
         if report:
             scenario = replace(scenario, on_unexpected=record_timeline)
@@ -278,7 +314,10 @@ def command(
             shard=Shard(*shard),
             runs_file=known_findings.baseline_cache_path(known),
             secrets=secrets_in([*given, *project.steps]),
-            report=lambda line: click.echo(line, err=True),
+            report=progress.print,
+            is_strict=is_strict,
+            checks_version=checks_version,
+            begun_s=progress.begun_s,
         )
         sweep.result.provided = [*map(describe_definition, project.provided)]
         if project.install_problem:

@@ -10,7 +10,6 @@ from pathlib import Path
 from minik8s.install.manifest_lookup import api_group_of, is_built_in
 from minik8s.install.manifest_rendering import render
 from minik8s.install.samples import distinct_resources, find_samples
-from minik8s.install.source_constants import constants_by_name
 from minik8s.sweep.disturbances.catalog import GROUPS, expand_disturbance_kinds
 from minik8s.sweep.disturbances.faults_during_recovery import SECOND_FAULT
 from minik8s.sweep.setup.scenario import Scenario, has_own_network
@@ -34,7 +33,7 @@ def add_scenario_inputs(scenario: Scenario, program: Sequence[str], upgrade_from
         kinds = {(api_group_of(each), each["kind"]) for each in objects if not is_built_in(each)}
         allowed = (each for each in find_samples(Path(), kinds) if each.is_example or has_own_network(scenario))
         samples = distinct_resources(allowed, kinds)
-        scenario = replace(scenario, first_objects=objects, samples=samples, source_constants=constants_by_name(Path()))
+        scenario = replace(scenario, first_objects=objects, samples=samples)
     if upgrade_from is None:
         return scenario
     if not scenario.manifests:

@@ -7,6 +7,7 @@ from typing import NamedTuple
 import click
 
 from minik8s.cli.sweep_config_file import SweepConfigFile
+from minik8s.cli.sweep_progress import wrap_lines
 from minik8s.cli.verdict_command import accept_findings, print_verdict, write_junit_file
 from minik8s.harness.secret_redaction import SharedSecretRedactor
 from minik8s.sweep.observation.end_state_problems import UNFINISHED
@@ -26,8 +27,10 @@ class SweepOutput(NamedTuple):
 
     def print_result(self, *, is_json: bool) -> None:
         """Print the result."""
-        render = result_as_json if is_json else format_report
-        print_verdict(render(self.result, self.command), self.secrets)
+        if is_json:
+            print_verdict(result_as_json(self.result, self.command), self.secrets)
+        else:  # The value of a Secret would not be recognized across two lines.
+            click.echo(wrap_lines(self.secrets.redact_text(format_report(self.result, self.command))))
 
     def write_report_files(self, junit_file: Path | None, page: Path | None) -> None:
         """Write the files that are wanted. Raises OSError."""
@@ -37,7 +40,7 @@ class SweepOutput(NamedTuple):
             click.echo(f"report: {path}", err=True)
 
     def accept_findings(self, file: SweepConfigFile, reason: str | None) -> None:
-        """Add the findings to the accepted ones in the file. Without a reason, print how to. Raises OSError."""
-        names = [each.id for each in self.result.findings]
+        """Accept the findings and questions in the file. Without a reason, print how to. Raises OSError."""
+        names = [each.id for each in self.result.problems]
         names += [each.name for each in self.result.not_tried if each.name.partition(":")[0] in UNFINISHED]
         accept_findings(file, [*map(self.secrets.redact_id, names)], reason)

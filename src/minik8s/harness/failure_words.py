@@ -1,4 +1,4 @@
-"""The words by which a sweep recognizes that a text reports a failure. `docs/sweep.md` lists them for users. Pure.
+"""The words by which a sweep recognizes that a text reports a failure. `docs/sweep-checks.md` lists them. Pure.
 
 Only whole words count, also within names such as `ReconcileFailed`. So `failover` reports nothing.
 """
@@ -32,5 +32,10 @@ def mentions_refusal(text: str) -> bool:
     return _ERROR_OR_REFUSAL.search(_affirmed_words(text)) is not None
 
 
+def separate_words(text: str) -> str:
+    """Return a text in lower case, with spaces between the words of names such as `ReconcileFailed`."""
+    return _WORD_BOUNDARY.sub(" ", text).lower()
+
+
 def _affirmed_words(text: str) -> str:
-    return _DENIAL.sub(" ", _WORD_BOUNDARY.sub(" ", text).lower())
+    return _DENIAL.sub(" ", separate_words(text))

@@ -10,6 +10,7 @@ from typing import Generic, TypeVar
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.harness.failure_words import mentions_error
 from minik8s.harness.kopf import announced_retry_s
+from minik8s.harness.stack_traces import is_crash
 
 T = TypeVar("T")
 _ERROR_LEVEL = re.compile(
@@ -19,7 +20,6 @@ _ERROR_LEVEL = re.compile(
 """As the loggers of Go, Python, Java and Rust mark an error, and as they print an exception."""
 _DEBUG_LEVEL = re.compile(r"""\bDEBUG\b|(level|severity)"?[=:] ?"?debug""")
 _EXCEPTION = re.compile(r"[\w.]+(Error|Exception)\b")
-_CODE_ERROR = re.compile(r"Observed a panic|NullPointerException|\b(Key|Type|Attribute|Value|Name)Error: ")
 _STACK_FRAME = re.compile(r"\s|Traceback |(During handling of t|T)he above exception|[\w./-]+\.[\w(*).\[\]]+(\(.*\))?$")
 _VARIABLE = re.compile(r"[0-9a-f-]{36}|\b[0-9a-f]*\d[0-9a-f]*\b|\d+")
 _RETRY_LATE_S = 5.0
@@ -70,7 +70,7 @@ def message_of_json_log_line(line: str) -> str:
 
 def is_error_of_own_code(line: str) -> bool:
     """Whether a line has an exception that comes from a mistake in the program, and not from a failed request."""
-    return _is_error_line(line) and bool(_CODE_ERROR.search(message_of_json_log_line(line)))
+    return _is_error_line(line) and is_crash(message_of_json_log_line(line))
 
 
 def is_routine_error(line: str) -> bool:

@@ -18,6 +18,7 @@ from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.harness.changes import ChangedObjects, RequestLogReader, watch_store
 from minik8s.harness.cluster_setup import ClusterSetup, namespace_flags
 from minik8s.harness.cpu_times import cpu_times, pids_with_descendants
+from minik8s.harness.denied_permissions import denied_permission
 from minik8s.harness.leases import ProgramLeases
 from minik8s.harness.program import READY_S
 from minik8s.install import apply_objects
@@ -61,7 +62,7 @@ class StartedOperators:
         new = self.objects.with_locks_as_leases(self.requests.new_requests())
         self.watches |= {(each.path.split("/")[2], each.namespace) for each in new if each.verb == "watch"}
         self.watched_resources |= {each.resource for each in new if each.verb == "watch"}
-        refused = (each for each in new if each.code == 403 and f'" cannot {each.verb} resource "' in each.message)
+        refused = (each for each in new if each.code == 403 and denied_permission(each.message))
         self.forbidden |= {(each.verb, each.resource): each for each in refused}
         return new
 

@@ -13,8 +13,9 @@ from typing import NamedTuple
 _TRACES_MAX = 20
 _MISTAKE = re.compile(
     r"runtime error: |nil pointer dereference|entry in nil map|interface conversion: |concurrent map |"
-    r"^(Key|Index|Type|Attribute|Name|UnboundLocal|ZeroDivision)Error\b"
+    r"NullPointerException|\b(Key|Index|Type|Attribute|Name|UnboundLocal|ZeroDivision)Error(: |$)"
 )
+_PANIC = re.compile(r"\bpanic(ked|:)|Observed a panic")
 _GO_PANIC = re.compile(r"(?:^|[\s\"])((?:panic|fatal error): .*|Observed a panic.*|panic serving .*)")
 _GO_PANIC_FIELD = re.compile(r'\bpanic="((?:[^"\\]|\\.)*)"')
 _GO_POSITION = re.compile(r"\s+(\S+\.go):(\d+)( \+0x\w+.*)?")
@@ -49,6 +50,11 @@ class StackTrace(NamedTuple):
     def is_mistake(self) -> bool:
         """Whether it comes from a mistake in the code, such as a nil pointer, and not from a failed request."""
         return _MISTAKE.search(self.message) is not None
+
+
+def is_crash(message: str) -> bool:
+    """Whether a message is that of a panic, or of an exception that the language raises for a mistake in the code."""
+    return bool(_PANIC.search(message) or _MISTAKE.search(message))
 
 
 def find_stack_traces(log: Sequence[str]) -> list[StackTrace]:

@@ -5,6 +5,10 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
+from msgspec import ValidationError
+
+from minik8s.api.rbac_rules import ParsedPolicyRule, parse_rule_documents, uncovered_rules
+
 Document = dict[str, Any]
 CRD = "CustomResourceDefinition"
 WEBHOOK_CONFIGURATIONS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
@@ -64,9 +68,11 @@ def granted_rules(documents: Sequence[Document], account: str) -> list[Document]
 
 
 def allows(rules: Iterable[Document], verb: str, group: str, resource: str) -> bool:
-    """Whether one of the rules of a role allows a request."""
-    wanted = {"verbs": verb, "apiGroups": group, "resources": resource}
-    return any(all({value, "*"} & {*(rule.get(key) or ())} for key, value in wanted.items()) for rule in rules)
+    """Whether the rules of a role allow a request for all objects of a resource. Malformed rules allow nothing."""
+    try:
+        return not uncovered_rules(parse_rule_documents(rules), [ParsedPolicyRule([verb], [group], [resource])])
+    except ValidationError:
+        return False
 
 
 def has_repeated_list_keys(document: Document) -> bool:

@@ -19,14 +19,15 @@ from minik8s.sweep.observation.differences import Difference, Exemptions
 from minik8s.sweep.observation.end_state_problems import UNFINISHED
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
 from minik8s.sweep.runs.cluster_pool import ClusterPool
-from minik8s.sweep.runs.settling import RunTimeouts
+from minik8s.sweep.runs.settling import RESTART_S, RunTimeouts
 from minik8s.sweep.runs.sweep_cluster import SweepCluster
 from minik8s.sweep.runs.wait_goals import BaselineObjectsGoal, NoProblemsGoal
 from minik8s.sweep.verdict.baseline_verdict import problems_in_most_runs
 from minik8s.sweep.verdict.findings import Finding, describe_effect
+from minik8s.sweep.verdict.proof import doubt_about
 
 UNDISTURBED_RUNS = 5
-REPORT_EVERY_S = 10.0
+REPORT_EVERY_S = 8.0
 _LOG_LINES = 15
 _UNFINISHED_S = 35.0
 """How long a sweep waits for objects that are not ready before it goes on without them."""
@@ -68,8 +69,13 @@ class RecoveryCheck(NamedTuple):
     problems: Sequence[Finding]
 
     def has_recovered(self) -> bool:
-        """Wait for the run, and return whether one of the problems has passed. Raises SweepError."""
+        """Wait for the run, and return whether one of the problems has passed. Raises SweepError.
+
+        The problems get the doubts that this run raises.
+        """
         left = self.lasting_ids()
+        for problem in self.problems:
+            problem.doubt = doubt_about(None, problem.differences, self.run.result())
         # Findings end the sweep. It does not matter then how a program that waits for its pods shows this.
         findings = [each for each in self.problems if each.differences[0].kind not in UNFINISHED]
         return not all(each.id in left for each in findings or self.problems)
@@ -159,7 +165,8 @@ class BaselineLearner:
         self.report(f"one more run waits up to {wait_s:.0f} s for this to pass")
         baseline = copy(learned.baseline)  # A sweep that goes on meanwhile exempts these problems in the original.
         self._goal, self.timeouts = NoProblemsGoal(baseline), replace(self.timeouts, recover_s=wait_s)
-        run = self.pool.submit(partial(SweepCluster.run, timeouts=self.timeouts, goal=self._goal))
+        timeouts = replace(self.timeouts, restart_s=min(RESTART_S, wait_s))
+        run = self.pool.submit(partial(SweepCluster.run, timeouts=timeouts, goal=self._goal))
         check, deadline_s = RecoveryCheck(run, baseline, problems), monotonic() + self.check_wait_s
         self._check = check
         while wait([run], min(REPORT_EVERY_S, max(deadline_s - monotonic(), 0))).not_done:

@@ -34,6 +34,7 @@ def sweep(
     only: str | Sequence[str] = (),
     ignore: str | Sequence[str] = (),
     accepted: Mapping[str, str] | None = None,
+    strict: bool = False,
 ) -> Callable[[Test], Test]:
     """Repeat a test with one disturbance of `program` at a time. The test fails if one of them breaks the program.
 
@@ -45,6 +46,7 @@ def sweep(
     The test gets a small cluster in which the program runs. Its assertions count, and so do the objects at the end:
     they must be as in undisturbed runs. `only` repeats single disturbances, as a report names them. `ignore`
     is as `--ignore` of the command. `accepted` has the ID of each finding that does not fail the test, with the reason.
+    With `strict`, questions fail the test, too.
     """
     exemptions = Exemptions([ignore] if isinstance(ignore, str) else ignore, accepted or {})
 
@@ -74,6 +76,7 @@ def sweep(
                 first=known,
                 report=print,
                 exemptions=exemptions,
+                is_strict=strict,
                 runs_file=known_findings.baseline_cache_path(file),
                 secrets=secrets_in(scenario.given),
             )

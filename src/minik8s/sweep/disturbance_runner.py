@@ -11,26 +11,29 @@ from time import monotonic
 from msgspec.structs import replace
 
 from minik8s.harness.cpu_times import CpuIdleMeter
-from minik8s.harness.failures import error_lines, is_routine_error
-from minik8s.harness.report_text import format_count, progress_line
+from minik8s.harness.failures import error_lines
+from minik8s.harness.report_text import progress_line
 from minik8s.harness.skipped_checks import SkippedCheck, describe_error
 from minik8s.sweep.baseline_learning import REPORT_EVERY_S, UNDISTURBED_RUNS, LearnedBaseline
 from minik8s.sweep.disturbances.catalog import are_similar, describe_cause
-from minik8s.sweep.disturbances.disturbance import KINDS, Disturbance
+from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.faults_during_recovery import RecoveryFaultPlanner
-from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
-from minik8s.sweep.disturbances.updated_specs import FIELD_UPDATED, SPEC_KINDS
-from minik8s.sweep.observation.differences import main_difference
+from minik8s.sweep.disturbances.spec_plan import FIELD_UPDATED, SPEC_KINDS
+from minik8s.sweep.observation.difference_kinds import DifferenceKind
+from minik8s.sweep.observation.differences import Difference, main_difference
 from minik8s.sweep.observation.outcomes import RunOutcome
 from minik8s.sweep.runs.cluster_pool import ClusterPool
-from minik8s.sweep.runs.settling import RunTimeouts
+from minik8s.sweep.runs.settling import RESTART_S, RunTimeouts
 from minik8s.sweep.runs.sweep_cluster import BaseStateAdditions, SweepCluster
-from minik8s.sweep.runs.wait_goals import BaselineObjectsGoal
+from minik8s.sweep.runs.wait_goals import AgingGoal, BaselineObjectsGoal, WaitGoal
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
+from minik8s.sweep.verdict.aged_runs import AgedRuns
 from minik8s.sweep.verdict.common_causes import without_duplicates
 from minik8s.sweep.verdict.field_coverage import coverage_lines
 from minik8s.sweep.verdict.findings import Finding, build_finding, describe_effect, requests_of, shorten_line
 from minik8s.sweep.verdict.missing_permissions import MissingPermissions
 from minik8s.sweep.verdict.permissions import Permissions
+from minik8s.sweep.verdict.proof import Doubt, FailurePolicy, doubt_about
 from minik8s.sweep.verdict.races import (
     find_race_in_undisturbed_runs,
     find_races,
@@ -39,10 +42,10 @@ from minik8s.sweep.verdict.races import (
 )
 from minik8s.sweep.verdict.reproduction import ReproductionTracker, ReproductionTrial, effect_key
 from minik8s.sweep.verdict.results import SweepResult
-from minik8s.sweep.verdict.schedule import PlannedRun, RunSchedule, recovery_wait_s, with_one_of_each_kind_first
+from minik8s.sweep.verdict.schedule import PlannedRun, RunSchedule, with_one_of_each_kind_first
 from minik8s.sweep.verdict.spec_shrinking import SpecShrinker
 
-_RACES = "undisturbed runs with more time"
+_PATIENT_RUNS = "undisturbed runs with more time"
 _GROW_EVERY_S = 1.0
 _PAUSE_FACTOR = 1.5
 _PART_DELAY = 6
@@ -83,11 +86,13 @@ class DisturbanceRunner:
     """Whether the baseline has turned out to be wrong, so that further runs are useless."""
     additions: BaseStateAdditions = field(default_factory=BaseStateAdditions)
     """Gets the roles with the permissions that disturbed runs have lacked."""
+    policy: FailurePolicy = field(default_factory=FailurePolicy)
 
     def __post_init__(self) -> None:
         self._specs = [each for each in self.planned if self.shrinks_specs and each.kind in SPEC_KINDS]
         self._others = [each for each in self.planned if each not in self._specs]
-        self._trials = ReproductionTracker(self.learned.baseline, self.learned.runs, self._others)
+        self._trials = ReproductionTracker(self.learned.baseline, self.learned.runs, self._others, self.policy)
+        self._aged, self._announced = AgedRuns(self.recover_s), set[ReproductionTrial]()
         for each in self._others if self.deadline_s < inf else ():
             self._trials.skip_disturbance(each)  # With a budget, no finding waits for a better explanation.
         self._shrinker = SpecShrinker(self.learned.baseline, self._specs)
@@ -127,8 +132,6 @@ class DisturbanceRunner:
                 schedule.add_clusters_if_idle(self.cpus.idle_share())
             if now_s > self.deadline_s - self._confirmation_s:
                 schedule.hurry(is_ending=now_s > ending_s)
-                # After a failed request, only the whole wait confirms a finding, and there is no time for that.
-                schedule.postpone(lambda each: each.kind in KINDS)
             tasks |= {self.pool.submit(self._task_for_attempt(each)): each for each in schedule.start_attempts(now_s)}
             for _ in range(len(tasks) - len(self.pool.threads) if self.clusters_max else 0):
                 self.pool.add_worker()
@@ -139,11 +142,14 @@ class DisturbanceRunner:
                 attempt = tasks.pop(task)
                 schedule.finish_attempt(attempt, monotonic())
                 self._record_attempt(attempt, task)
+            self._announce_confirmed_causes()
             if is_hurried := monotonic() > self.deadline_s - self._confirmation_s:
                 # A large spec is better than no finding.
                 self._add_spec_suspicions(self._shrinker.unfinished_suspicions())
             for trial, count in self._trials.next_repetitions(is_hurried=is_hurried):
                 schedule.queue_attempts(PlannedRun(trial.disturbance, trial) for _ in range(count))
+                if age := self._aged.plan_for(trial):
+                    schedule.queue_attempts([PlannedRun(None, age=age)])
 
     def record_findings(self) -> None:
         """Write the findings into the result, also if `try_all_disturbances` has ended early."""
@@ -154,44 +160,74 @@ class DisturbanceRunner:
         findings = self._missing.findings if self._missing else []
         for found in findings:
             found.errors = error_lines(found.outcome.error_log, usual_run.error_log)
+        suspicions = trials.suspicions
+        result.unconfirmed = trials.unconfirmed_disturbances
         for trial, alike, by_chance in trials.confirmed_causes:
-            found = build_finding(trial.disturbance, trial.differences, trial.outcome, 1 + trial.seen, 1 + trial.runs)
+            own = self._own_differences(trial, by_chance)
+            if own is not None and not exemptions.is_failure(own):
+                result.unconfirmed.append(trial.disturbance)
+                continue
+            found = self._finding_of(trial, own or trial.differences)
             found.alike, found.undisturbed_seen, found.undisturbed_runs = alike, by_chance, len(self.learned.runs)
-            found.shortened_wait_s = trial.shortened_wait_s
-            found.errors = error_lines(trial.outcome.error_log, usual_run.error_log)
-            findings.append(find_race_in_undisturbed_runs(found, usual_run, result.disturbances) or found)
+            if own is None and not found.doubt:
+                suspicions.append(found)
+            else:
+                findings.append(find_race_in_undisturbed_runs(found, usual_run, result.disturbances) or found)
         for found in [*without_duplicates(findings), *self._unexplained_races(findings), *trials.tolerated_findings]:
             if why := exemptions.acceptance_reason(found.id):
                 result.accepted.append((found, why))
+            elif exemptions.is_failure(found.differences):
+                result.add_problem(found, self.policy)
             else:
-                (result.findings if exemptions.is_failure(found.differences) else result.harmless).append(found)
-        result.not_tried += [SkippedCheck(each.disturbance.id, each.error) for each in trials.failed_trials]
-        result.judged -= {*(each.disturbance for each in trials.failed_trials), *trials.pending_disturbances}
-        result.suspicions = [each for each in trials.suspicions if each.id not in {one.id for one in result.findings}]
+                result.harmless.append(found)
+        failed = [trial for trial in trials.failed_trials if not trial.pending_retry_s]
+        result.not_tried += [SkippedCheck(trial.disturbance.id, trial.error) for trial in failed]
+        result.judged -= {*(trial.disturbance for trial in trials.failed_trials), *trials.pending_disturbances}
+        result.judged -= {suspicion.disturbance for suspicion in suspicions}
+        result.suspicions = [each for each in suspicions if each.id not in {one.id for one in result.findings}]
         if self._missing and self._missing.granted:
             result.workarounds.append(f"with all permissions for {', '.join(dict.fromkeys(self._missing.granted))}")
-        result.unconfirmed = trials.unconfirmed_disturbances + (
-            trials.pending_disturbances if result.has_ended_early else []
-        )
+        result.unconfirmed += trials.pending_disturbances if result.has_ended_early else []
         if self.undisturbed and self._specs:
             result.field_coverage = coverage_lines(self.undisturbed, self._shrinker.working_specs)
         if not result.has_ended_early:
             self._record_unfinished_disturbances()
 
+    def _own_differences(self, trial: ReproductionTrial, by_chance: int) -> list[Difference] | None:
+        """What the runs of the baseline have shown, too, is a race. One more run says nothing about that."""
+        return trial.differences if by_chance else self._aged.own_differences(trial)
+
+    def _finding_of(self, trial: ReproductionTrial, differences: list[Difference]) -> Finding:
+        found = build_finding(trial.disturbance, differences, trial.outcome, 1 + trial.seen, 1 + trial.runs)
+        found.errors = error_lines(trial.outcome.error_log, self.result.usual_run.error_log)
+        # The repetitions have only confirmed the main difference.
+        found.doubt = trial.doubt if main_difference(trial.differences) in differences else Doubt.AGE
+        found.doubt = found.doubt or doubt_about(trial.disturbance, differences, trial.outcome)
+        return found
+
+    def _announce_confirmed_causes(self) -> None:
+        for trial, _, by_chance in self._trials.confirmed_causes:
+            own = self._own_differences(trial, by_chance)
+            if trial not in self._announced and own and self.learned.baseline.exemptions.is_failure(own):
+                self._announced.add(trial)
+                doubt = self._finding_of(trial, own).doubt
+                fails = self.policy.fails_on(trial.disturbance, main_difference(own).check, doubt)
+                sentence = f"if {describe_cause(trial.disturbance)}, {describe_effect(own)}"
+                self.report(f"{'Confirmed' if fails else 'Question'}: {sentence}")
+
     def _record_unfinished_disturbances(self) -> None:
         result, left = self.result, self._schedule.unfinished_attempts
         result.over_budget = [each.disturbance for each in left if each.disturbance and not each.trial]
-        reported = {each.id for each in result.findings}  # A race also shows in disturbed runs.
-        for first, *others in self._trials.pending_effects:
-            if main_difference(first.differences).id in reported:
-                continue
-            alike = f", also after {format_count(len(others), 'other disturbance')}" if others else ""
-            text = f"the budget did not suffice to confirm that {describe_effect(first.differences)}{alike}"
-            result.not_tried.append(SkippedCheck(first.disturbance.id, text))
-        if any(not each.disturbance for each in left):
-            result.not_tried.append(SkippedCheck(_RACES, "the budget did not suffice"))
+        for suspicion in result.suspicions:
+            disturbance, check = suspicion.disturbance, main_difference(suspicion.differences).check
+            if disturbance and self.policy.fails_on(disturbance, check, Doubt.SLOW_RETRY):
+                text = f"the time did not suffice to confirm that {describe_effect(suspicion.differences)}"
+                result.not_tried.append(SkippedCheck(disturbance.id, text))
+        races_fail = self.policy.fails_on(None, DifferenceKind.MISSING, Doubt.INTENT)
+        if races_fail and any(not (each.disturbance or each.age) for each in left):
+            result.not_tried.append(SkippedCheck(_PATIENT_RUNS, "the budget did not suffice"))
         elif self._race_error and not self._patient_runs:
-            result.not_tried.append(SkippedCheck(_RACES, self._race_error))
+            result.not_tried.append(SkippedCheck(_PATIENT_RUNS, self._race_error))
         if self.planned and not (result.disturbances or result.not_tried):
             why = "none of them took effect" if result.tried else "the budget ended before the first one"
             result.not_tried.append(SkippedCheck("all disturbances", why))
@@ -222,10 +258,12 @@ class DisturbanceRunner:
         )
         timeouts = replace(self.timeouts, recover_s=wait_s, is_brief=not (attempt.trial or attempt.is_second))
         if attempt.waits_for_recovery:
+            may_prove = attempt.trial and not attempt.trial.doubt
             again_s = max(_RECOVER_AGAIN_S, 2 * self._longest_pause_s) if self.deadline_s < inf else inf
             timeouts = replace(
                 timeouts,
-                recover_s=self._plan_recovery_wait(attempt.trial),
+                recover_s=attempt.age.wait_s if attempt.age else self.recover_s,
+                restart_s=max(wait_s, min(RESTART_S, self.recover_s)) if may_prove else 0.0,
                 recover_again_s=again_s,
                 retries_until_s=self.deadline_s - wait_s,
             )
@@ -233,23 +271,11 @@ class DisturbanceRunner:
             timeouts = replace(timeouts, retries_until_s=inf, retry_s=_NEAR_RETRY_S)
         if attempt.is_second:  # As in the undisturbed runs: with new programs, and time for their late requests.
             timeouts = replace(timeouts, match_s=timeouts.settle_s)
-        baseline = self.learned.baseline if attempt.disturbance else self._complete
-        goal = BaselineObjectsGoal(baseline)
+        baseline = self.learned.baseline if attempt.disturbance or attempt.age else self._complete
+        usual = BaselineObjectsGoal(baseline)
+        goal: WaitGoal = AgingGoal(usual, attempt.age.phase) if attempt.age else usual
         run = partial(SweepCluster.run, baseline=baseline, goal=goal, undisturbed=self.undisturbed)
         return partial(run, timeouts=timeouts, disturbance=attempt.disturbance, abandoned=self._abandoned)
-
-    def _plan_recovery_wait(self, trial: ReproductionTrial | None) -> float:
-        """Return how long a repetition waits, and note in its trial if that is less than `recover_s`."""
-        if not trial:
-            return self.recover_s
-        # Unless the repetitions run at the same time, the next one must end, too.
-        left_s = self.deadline_s - monotonic() - (1.2 if trial.waiting > 1 else 3) * trial.outcome.lasted_s
-        has_failed = any(each.fault for each in trial.outcome.requests) or trial.disturbance.kind in KINDS
-        errors = error_lines(trial.outcome.error_log, self.result.usual_run.error_log)
-        may_retry = has_failed or not all(map(is_routine_error, errors))
-        wait_s = recovery_wait_s(self.recover_s, left_s, self._longest_pause_s, may_retry=may_retry)
-        trial.shortened_wait_s = wait_s if wait_s < self.recover_s else 0.0
-        return wait_s
 
     def _record_attempt(self, attempt: PlannedRun, task: Future[RunOutcome]) -> None:
         error = task.exception()
@@ -259,12 +285,17 @@ class DisturbanceRunner:
             self._longest_pause_s = max(self._longest_pause_s, task.result().longest_pause_s)
         if disturbance and not error and self._grant_missing_permissions(disturbance, task.result()):
             self._schedule.queue_attempts([attempt])
+        elif attempt.age and error:
+            self.result.not_tried.append(SkippedCheck(_PATIENT_RUNS, failure))
+        elif attempt.age:
+            self._aged.add_run(attempt.age, self.learned.baseline.differences(task.result()))
         elif not disturbance:
             self._race_error = failure or self._race_error
             self._patient_runs += [] if error else [task.result()]
+        elif trial and error:
+            trials.add_failure(trial, failure)
         elif trial:
-            if trials.add_failure(trial, failure) if error else trials.add_repetition(trial, task.result()):
-                self.report(f"Confirmed: if {describe_cause(disturbance)}, {describe_effect(trial.differences)}")
+            trials.add_repetition(trial, task.result())
         elif attempt.spec_rank is not None and not error:
             self._record_spec_run(attempt, disturbance, task.result())
         elif error:
@@ -295,8 +326,8 @@ class DisturbanceRunner:
             result.disturbances += 1
             result.judged.add(disturbance)
         parts = self._follow_spec_run(attempt, disturbance, outcome)
-        # Otherwise, its repair or its parts tell which fields cannot be tried.
-        if not (outcome.hits or (parts and outcome.repaired_changes)) and parts < 2:
+        # Otherwise, its parts tell which fields cannot be tried.
+        if not outcome.hits and parts < 2:
             name = disturbance.id if len(disturbance.id) < _ID_CHARACTERS_MAX else describe_cause(disturbance)
             result.without_effect.append(SkippedCheck(name, shorten_line(outcome.obstacle)))
 
@@ -323,7 +354,7 @@ class DisturbanceRunner:
     @property
     def _confirmation_s(self) -> float:
         """How long the repetitions of a suspicious run take."""
-        return self.recover_s + max(4 * self.result.usual_run.lasted_s, 3 * self._schedule.usual_run_s)
+        return self.recover_s + RESTART_S + max(4 * self.result.usual_run.lasted_s, 3 * self._schedule.usual_run_s)
 
     def _postpone_similar(self, suspected: Disturbance) -> None:
         """With a budget, let the disturbances wait that would probably have the same effect."""

@@ -88,8 +88,8 @@ class ObstacleRemover:
 def record_remaining_obstacle(result: SweepResult, learned: LearnedBaseline) -> bool:
     """Say in a result if the programs keep failing in the undisturbed runs, and return whether they do."""
     ids = {each.id for each in learned.problems if each.differences[0].kind in _BLOCKING}
-    obstacles = [each for each in result.findings if each.id in ids]
+    obstacles = [each for each in result.problems if each.id in ids]
     for found in obstacles[:1]:
-        reason = f"no run has got past the finding {found.hide(found.id)}, so the work that follows was not tested"
+        reason = f"no run has got past the problem {found.hide(found.id)}, so the work that follows was not tested"
         result.not_tried.append(SkippedCheck("the rest of the program's work", reason))
     return bool(obstacles)

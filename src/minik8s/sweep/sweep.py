@@ -21,6 +21,7 @@ from minik8s.sweep.baseline_learning import HURRIED_WAIT_S, BaselineLearner, Lea
 from minik8s.sweep.baseline_learning import SweepError as SweepError
 from minik8s.sweep.disturbance_runner import DisturbanceRunner
 from minik8s.sweep.disturbances.catalog import (
+    ALL_KINDS,
     expand_disturbance_kinds,
     parse_disturbance,
     plan_all_disturbances,
@@ -28,8 +29,8 @@ from minik8s.sweep.disturbances.catalog import (
 )
 from minik8s.sweep.disturbances.disturbance import CHANGED, KINDS, Disturbance, writes_as_disturbance_targets
 from minik8s.sweep.disturbances.faults_during_recovery import SECOND_FAULT, RecoveryFaultPlanner
-from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
-from minik8s.sweep.disturbances.updated_specs import SPEC_KINDS
+from minik8s.sweep.disturbances.spec_plan import SPEC_KINDS
+from minik8s.sweep.observation.check import CHECKS_VERSION
 from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.differences import Exemptions
 from minik8s.sweep.observation.end_state_problems import UNFINISHED
@@ -40,6 +41,7 @@ from minik8s.sweep.runs.sweep_cluster import SweepCluster
 from minik8s.sweep.setup.clusters import NewCluster, cluster_factory
 from minik8s.sweep.setup.missing_reaction import awaited_by_program
 from minik8s.sweep.setup.scenario import Scenario
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.verdict.baseline_verdict import (
     describe_run,
     describe_untried_disturbances,
@@ -50,6 +52,7 @@ from minik8s.sweep.verdict.causes import explain_finding
 from minik8s.sweep.verdict.common_causes import group_by_cause
 from minik8s.sweep.verdict.findings import Finding, describe_effect
 from minik8s.sweep.verdict.lasting_mistakes import lasting_mistakes
+from minik8s.sweep.verdict.proof import FailurePolicy
 from minik8s.sweep.verdict.results import SweepResult
 from minik8s.sweep.verdict.schedule import Shard
 from minik8s.testing.exit_guard import kill_at_exit
@@ -90,9 +93,14 @@ class Sweep:
     """Where the undisturbed runs are kept for a later sweep with `only`."""
     hurried_wait_s: float = HURRIED_WAIT_S
     """With a budget, the disturbances begin after this time although a run still waits for a problem to pass."""
+    is_strict: bool = False
+    """Whether questions fail the sweep, too."""
+    checks_version: int = CHECKS_VERSION
+    """Newer checks only ask."""
+    begun_s: float = field(default_factory=monotonic)
+    """When the budget has begun."""
     result: SweepResult = field(default_factory=SweepResult, init=False)
     """What the sweep has found so far."""
-    _begun_s: float = field(default_factory=monotonic, init=False)
     _has_reaction: bool = field(default=True, init=False)
     _learner: BaselineLearner | None = field(default=None, init=False)
     _is_over: bool = field(default=False, init=False)
@@ -110,9 +118,9 @@ class Sweep:
         _check_programs(self.scenario)
         self._report_line("starting the clusters")
         with self._keep_partial_result(), kill_at_exit() as mark, cluster_factory(self.scenario) as new_cluster:
-            self._report_line(f"the clusters are ready after {monotonic() - self._begun_s:.0f} s")
+            self._report_line(f"the clusters are ready after {monotonic() - self.begun_s:.0f} s")
             self.run_in_clusters(new_cluster, mark)
-        self.result.lasted_s = monotonic() - self._begun_s
+        self.result.lasted_s = monotonic() - self.begun_s
         return self.result
 
     def run_in_clusters(self, new_cluster: NewCluster, mark: str) -> SweepResult:
@@ -124,7 +132,7 @@ class Sweep:
         with self._keep_partial_result(), cluster_pool(make, self.clusters, cancelled) as pool:
             self.run_with_pool(pool)
             self._is_over = True
-        self.result.lasted_s = monotonic() - self._begun_s
+        self.result.lasted_s = monotonic() - self.begun_s
         return self.result
 
     def run_with_pool(self, pool: ClusterPool) -> SweepResult:
@@ -175,9 +183,13 @@ class Sweep:
         is_ending = result.has_ended_early or (monotonic() > self._deadline_s and not is_finding_open)
         with self._keep_partial_result(), self._redact_sweep_error():
             is_slow = None if is_ending and not check.run.done() else check.has_recovered()
-        if is_slow is None:
-            result.suspicions += [each for each in result.findings if each in check.problems]
-            result.findings = [each for each in result.findings if each not in check.problems]
+        for found in [each for each in result.findings if each in check.problems]:
+            if is_slow is None:
+                result.findings.remove(found)
+                result.suspicions.append(found)
+            elif found.doubt:
+                result.findings.remove(found)
+                result.add_problem(found, self._policy)
         return bool(is_slow)
 
     def _disturb(self, pool: ClusterPool, learned: LearnedBaseline, cpus: CpuIdleMeter) -> SweepResult:
@@ -214,6 +226,7 @@ class Sweep:
             shrinks_specs=not self.only,
             is_obsolete=lambda: bool(check and check.run.done() and has_recovered()),
             additions=self._obstacles.additions,
+            policy=self._policy,
         )
         with self._keep_partial_result():
             disturbing.try_all_disturbances()
@@ -226,10 +239,11 @@ class Sweep:
         is_partial = is_blocked or result.over_budget or result.has_ended_early
         is_whole = self._is_full_sweep and self._has_reaction and not is_partial
         result.unused_permissions = permissions.unused_verb_lines if is_whole else []
-        for found in (*result.findings, *result.suspicions):
+        for found in (*result.problems, *result.suspicions):
             found.hide = self.secrets.redact_id
             explain_finding(found, learned.runs)
         result.findings = [each for group in group_by_cause(result.findings) for each in group]
+        result.questions = [one for one in result.questions if all(one.id != found.id for found in result.findings)]
         if not (planned or result.not_tried):
             result.not_tried.append(
                 SkippedCheck("all disturbances", "the program makes no request that can be disturbed")
@@ -244,7 +258,12 @@ class Sweep:
     @property
     def _deadline_s(self) -> float:
         """When the budget ends. A command that repeats a finding must get to it, however long the baseline takes."""
-        return (monotonic() if self.only else self._begun_s) + self.budget_s
+        return (monotonic() if self.only else self.begun_s) + self.budget_s
+
+    @property
+    def _policy(self) -> FailurePolicy:
+        """All disturbances of `only` are named, whichever kinds they have."""
+        return FailurePolicy(self.is_strict, ALL_KINDS if self.only else self.kinds, self.checks_version)
 
     @property
     def _is_full_sweep(self) -> bool:
@@ -281,7 +300,7 @@ class Sweep:
             bool(self.scenario.programs),
             is_hindered=self._obstacles.is_hindered,
             check_wait_s=self.hurried_wait_s if self.budget_s < inf else inf,
-            more_runs_until_s=self._begun_s + self.budget_s / 4,
+            more_runs_until_s=self.begun_s + self.budget_s / 4,
         )
         kept = baseline_cache.load(self.runs_file) if self.runs_file and self.only else []
         if kept and (learned := learning.reuse_cached_runs(kept)):
@@ -309,19 +328,21 @@ class Sweep:
 
     def _go_on_despite_findings(self, learned: LearnedBaseline) -> bool:
         """Whether to spend the rest of a budget on other bugs. Disturbed runs then leave out these findings."""
-        if not (findings := [each for each in self.result.findings if each in learned.problems]):
+        if not (problems := [each for each in self.result.problems if each in learned.problems]):
             return True
-        if not monotonic() < self._deadline_s < inf or any(len(each.outcome.exit_codes) > 1 for each in findings):
+        findings = [problem for problem in problems if problem in self.result.findings]
+        has_time = monotonic() < self._deadline_s < inf
+        if findings and (not has_time or any(len(found.outcome.exit_codes) > 1 for found in findings)):
             return False
         for found in () if self._learner and self._learner.open_check else findings:
             self._report_line(f"Confirmed: without any disturbance, {describe_effect(found.differences)}")
-        accepted = {**self.exemptions.accepted, **{each.id: _ALREADY_FOUND for each in findings}}
+        accepted = {**self.exemptions.accepted, **{each.id: _ALREADY_FOUND for each in problems}}
         ignored = learned.baseline.exemptions.ignored
         learned.baseline.exemptions = learned.complete.exemptions = Exemptions(ignored, accepted)
         return True
 
     def _add_problem(self, found: Finding) -> None:
-        if any(not each.disturbance and each.id == found.id for each in self.result.findings):
+        if any(not each.disturbance and each.id == found.id for each in self.result.problems):
             return
         found.hide = self.secrets.redact_id
         explain_finding(found, ())
@@ -332,7 +353,7 @@ class Sweep:
                 SkippedCheck(found.id, describe_untried_disturbances(found, self.scenario.engine))
             )
         else:
-            self.result.findings.append(found)
+            self.result.add_problem(found, self._policy)
 
     def _plan_disturbances(self, undisturbed: UndisturbedRuns, learned: LearnedBaseline) -> list[Disturbance]:
         """Return the disturbances to try, in their order."""
@@ -379,7 +400,7 @@ class Sweep:
             has_previous_release=bool(self.scenario.previous_release),
             has_simulated_pods=self.scenario.engine == "fake",
             samples=self.scenario.samples,
-            source_constants=self.scenario.source_constants,
+            checks_version=self.checks_version,
         )
 
     def _base_objects(self, pool: ClusterPool, read: Callable[[SweepCluster], list[Document]]) -> list[Document]:

@@ -11,6 +11,20 @@ import pytest
 
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.harness.changes import StoreChange
+from minik8s.sweep.checks.harm_classification import (
+    is_derived_object_id,
+    is_made_by_builtin_controller,
+    new_failure_status_or_warning,
+)
+from minik8s.sweep.checks.missed_updates import missed_spec_change_effects
+from minik8s.sweep.checks.renamed_resources import (
+    kinds_with_too_few_objects,
+    long_name_verdict,
+    namespace_deletion_blockers,
+)
+from minik8s.sweep.checks.replaced_objects import replaced_pods, rewritten_objects
+from minik8s.sweep.checks.spec_run import crash_differences
+from minik8s.sweep.checks.update_differences import classify_update_leftovers
 from minik8s.sweep.disturbances.admission_mutations import AdmissionMutationInjection
 from minik8s.sweep.disturbances.catalog import (
     GROUPS,
@@ -22,35 +36,21 @@ from minik8s.sweep.disturbances.catalog import (
     sort_likeliest_first,
 )
 from minik8s.sweep.disturbances.denied_requests import RefusedRead
-from minik8s.sweep.disturbances.early_user_changes import (
-    RecreationDuringReconcile,
-    SpecChangeDuringReconcile,
-    missed_spec_change_effects,
-)
+from minik8s.sweep.disturbances.early_user_changes import RecreationDuringReconcile, SpecChangeDuringReconcile
 from minik8s.sweep.disturbances.external_changes import ObjectEditInjection, PodEvictionInjection, field_to_edit
 from minik8s.sweep.disturbances.failing_pods import is_failing
 from minik8s.sweep.disturbances.faults_during_recovery import RecoveryFaultPlanner
-from minik8s.sweep.disturbances.field_values import alternative_string
 from minik8s.sweep.disturbances.foreground_deletion import ForegroundDeletion
-from minik8s.sweep.disturbances.harm_classification import (
-    is_derived_object_id,
-    is_made_by_builtin_controller,
-    new_failure_status_or_warning,
-)
 from minik8s.sweep.disturbances.namespaces_and_long_names import (
     LongResourceNameInjection,
     SameNameInOtherNamespace,
-    kinds_with_too_few_objects,
-    long_name_verdict,
-    namespace_deletion_blockers,
-    warnings_about_long_name,
 )
-from minik8s.sweep.disturbances.restarts import replaced_pods, rewritten_objects
-from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
-from minik8s.sweep.disturbances.updated_specs import UpdatedSpec, classify_update_leftovers, crash_differences
+from minik8s.sweep.disturbances.updated_specs import UpdatedSpec
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, ObjectId, comparable_state
 from minik8s.sweep.observation.differences import Difference, is_harmful
 from minik8s.sweep.observation.outcomes import RunOutcome, StateAfterStep
+from minik8s.sweep.specs.field_values import alternative_string
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.verdict.findings import describe_difference
 from minik8s.testing.cluster_handle import KubectlError
 
@@ -268,7 +268,7 @@ def test_eviction_and_node_loss_are_not_planned_if_the_manifest_has_a_bare_pod()
 
 
 def test_a_webhook_that_panics_at_a_spec_is_reported_although_it_refuses_the_spec() -> None:
-    run = Mock(undisturbed=undisturbed(), outcome=RunOutcome(steps=["apply"]))
+    run = Mock(undisturbed=undisturbed(), outcome=RunOutcome(steps=["apply"]), requests=[])
     run.events.return_value = run.exit_codes.return_value = []
 
     def panic(*_: object, **__: object) -> None:
@@ -401,7 +401,7 @@ def test_a_kind_with_many_disturbances_does_not_use_up_the_budget() -> None:
         each.kind
         for each in sort_likeliest_first([*updates, parse_disturbance("pod-slow"), parse_disturbance("node-lost")])
     ]
-    assert kinds[:4] == ["changed", "node-lost", "pod-slow", "changed"]
+    assert kinds[:4] == ["changed", "pod-slow", "node-lost", "changed"]
 
 
 def test_objects_of_other_kinds_come_before_a_second_one_of_the_same_kind() -> None:
@@ -556,24 +556,6 @@ def test_the_kind_updated_selects_only_generated_specs() -> None:
     assert {*expand_disturbance_kinds(["updated"])} == {"created", "updated", "updated-to", "field-updated"}
 
 
-@pytest.mark.parametrize(
-    ("kind", "type_", "message", "is_reported"),
-    [
-        ("Website", "Warning", "Service is invalid: must be no more than 63 characters", True),
-        ("Website", "Error", "Handler failed: Unprocessable Entity", True),
-        ("Website", "Warning", "the StatefulSet is not found", False),
-        ("StatefulSet", "Warning", "Pod is invalid", False),
-    ],
-)
-def test_an_event_of_the_resource_reports_a_long_name_whatever_its_reason(
-    kind: str, type_: str, message: str, is_reported: bool
-) -> None:
-    runs = undisturbed()
-    runs.runs[0].warning_reasons = frozenset({"Refused"})
-    warning = event(kind, message) | {"type": type_, "involvedObject": {"kind": kind, "name": "webxxx"}}
-    assert [each.kind for each in warnings_about_long_name([warning], runs)] == ["reported"] * is_reported
-
-
 def test_a_long_name_does_not_need_the_objects_of_the_manifest_to_change() -> None:
     namespace = document("Namespace", "shop")
     run = Mock(undisturbed=undisturbed(manifest=[WEBSITE, namespace]), outcome=RunOutcome(disturbed_at="1"))
@@ -611,3 +593,13 @@ def test_an_object_with_a_generated_name_is_the_programs_unless_a_workload_owns_
     run.requests = [LoggedRequest("create", "pods", "default", code=201, has_changed=True, revisions=(7,))]
     run.changes = [StoreChange("pods/web-x7k2p", json.dumps(made).encode(), True, 7, 0.0)]
     assert len(UndisturbedRuns([run], NAMES).created_objects) == count
+
+
+def test_faults_of_the_writes_for_each_resource_come_before_all_other_kinds() -> None:
+    faults = [
+        f"{kind}:create:{resource}:default/web:1"
+        for resource in ("pods", "secrets")
+        for kind in ("lost", "error", "killed")
+    ]
+    ordered = sort_likeliest_first(map(parse_disturbance, ["idle-restart", "pods-down", *faults]))
+    assert [disturbance.id for disturbance in ordered] == [*faults, "idle-restart", "pods-down"]

@@ -2,11 +2,10 @@
 
 import pytest
 
-from minik8s.sweep.disturbances.harm_classification import place_for_failures
-from minik8s.sweep.disturbances.held_updates import completion_claim, reports_rollouts
-from minik8s.sweep.disturbances.pod_changes import template_changes
-from minik8s.sweep.disturbances.schema_changes import change_path
+from minik8s.sweep.checks.update_claims import completion_claim
 from minik8s.sweep.observation.comparable_objects import Document
+from minik8s.sweep.specs.pod_changes import template_changes
+from minik8s.sweep.specs.schema_changes import change_path
 from tests.sweep.disturbances.test_catalog import document
 
 
@@ -34,21 +33,6 @@ def test_only_a_status_for_the_new_spec_without_a_reaction_claims_too_much(
     assert completion_claim(old, document("Website", metadata={"generation": 2}, status=before | after)) == claim
 
 
-@pytest.mark.parametrize(
-    ("status", "fields", "place"),
-    [
-        ({"phase": "Pending"}, {"lastError": {}}, "the field `lastError`"),
-        (conditions(Degraded="False"), {}, "the condition Degraded"),
-        ({"phase": "Running"}, {"phase": {"enum": ["Running", "Failed"]}}, "a phase"),
-        ({}, {"phase": {"enum": ["Running", "Failed"]}}, ""),
-        ({"phase": "Pending"}, {"phase": {"enum": ["Pending", "Failed"]}}, ""),
-        (conditions(Ready="False"), {"conditions": {}}, ""),
-    ],
-)
-def test_some_statuses_have_a_place_for_failures(status: Document, fields: Document, place: str) -> None:
-    assert place_for_failures(document("Website", status=status), fields) == place
-
-
 def test_only_the_components_of_the_sample_get_new_settings() -> None:
     block = {"properties": {"tolerations": {"type": "array"}}}
     schema = {"properties": {"spec": {"properties": dict.fromkeys(("server", "backup", "scheduling"), block)}}}
@@ -57,18 +41,3 @@ def test_only_the_components_of_the_sample_get_new_settings() -> None:
     assert template_changes(document("Website", spec={"image": "web"}), schema | {"properties": {}}) == [
         'spec.image="web:2"'
     ]
-
-
-@pytest.mark.parametrize(
-    ("status", "fields", "is_reported"),
-    [
-        (conditions(Ready="True"), {"conditions": {"description": "such as Progressing"}, "lastUpdated": {}}, False),
-        ({"phase": "Ready"}, {"phase": {"enum": ["Pending", "Ready"]}}, False),
-        ({"phase": "Ready"}, {"phase": {"enum": ["Updating", "Ready"]}}, True),
-        ({"phase": "stable"}, {}, True),
-        ({"ready": True}, {"updatedReplicas": {}}, True),
-        (conditions(Ready="True", Progressing="False"), {}, True),
-    ],
-)
-def test_only_some_statuses_can_show_a_rollout(status: Document, fields: Document, is_reported: bool) -> None:
-    assert reports_rollouts(document("Website", status=status), fields) == is_reported

@@ -2,7 +2,8 @@
 
 import pytest
 
-from minik8s.sweep.disturbances.neighbors import exclusive_objects, harm_to_objects, with_other_names
+from minik8s.sweep.checks.other_resources import exclusive_objects, harm_to_objects
+from minik8s.sweep.disturbances.neighbors import with_other_names
 from minik8s.sweep.observation.comparable_objects import Document
 from tests.sweep.disturbances.test_catalog import WEBSITE, document, pod, undisturbed, workload
 

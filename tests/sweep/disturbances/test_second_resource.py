@@ -2,8 +2,9 @@
 
 import pytest
 
-from minik8s.sweep.disturbances.harm_classification import changes_overall_health
-from minik8s.sweep.disturbances.second_resource import SecondResource, services_with_foreign_pods
+from minik8s.sweep.checks.harm_classification import changes_overall_health
+from minik8s.sweep.checks.other_resources import services_with_foreign_pods
+from minik8s.sweep.disturbances.second_resource import SecondResource
 from minik8s.sweep.observation.comparable_objects import object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference

@@ -2,6 +2,7 @@
 
 import shutil
 import sys
+from math import inf
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -59,7 +60,7 @@ def test_a_sample_that_the_cluster_only_allows_after_the_first_one_is_left_out()
     first, *others = (
         SampleCandidate(Sample(Path(kind), []), [resource(kind, kind.lower())]) for kind in ("Cart", "Order", "Review")
     )
-    trial = Mock()
+    trial = Mock(scenario=Mock(search_until_s=inf))
     trial.count_unready.return_value = 0
     trial.apply_with_inputs = lambda objects: (objects, TrialOutcome(Reaction.WRITES))
     trial.allows = lambda verb, objects: (verb, objects[0]["kind"]) != ("apply", "Order")
@@ -71,7 +72,7 @@ def test_a_sample_of_a_kind_that_the_operator_does_not_watch_is_left_out() -> No
     first, *others = (
         SampleCandidate(Sample(Path(kind), []), [resource(kind, kind.lower())]) for kind in ("Cart", "Order", "Review")
     )
-    trial = Mock()
+    trial = Mock(scenario=Mock(search_until_s=inf))
     trial.count_unready.return_value = 0
     trial.apply_with_inputs = lambda objects: (objects, TrialOutcome(Reaction.WRITES))
     trial.watches_any = lambda objects: objects[0]["kind"] != "Review"

@@ -13,7 +13,8 @@ import pytest
 
 from minik8s.cli import sweep
 from minik8s.cli.options.installation import InstallFlags
-from minik8s.cli.sweep_project import ProjectUnderTest, infer_missing_flags
+from minik8s.cli.sweep_programs import ProjectUnderTest
+from minik8s.cli.sweep_project import infer_missing_flags
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.install.manifest_rendering import render
 from minik8s.install.sample_candidates import SampleCandidate
@@ -121,7 +122,7 @@ def test_a_sample_with_more_workloads_is_preferred_if_they_start(specs: list[obj
         writes = [LoggedRequest("create", "deployments", "default", name, has_changed=True) for name in spec]
         return TrialOutcome(Reaction.CREATES_PODS, has_waiting_pods="huge" in spec, writes=writes)
 
-    trial, first = Mock(), sample({"web": {}})
+    trial, first = Mock(scenario=Scenario((), ())), sample({"web": {}})
     trial.apply_with_inputs = lambda objects: (objects, outcome(objects[0]["spec"]))
     chosen, _ = _with_most_workloads(trial, first, outcome({"web": {}}), [first, *map(sample, specs)])
     assert chosen.objects[0]["spec"].keys() == expected

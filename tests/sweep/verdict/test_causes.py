@@ -5,8 +5,9 @@ from typing import Any
 import pytest
 
 from minik8s.harness.stack_traces import StackTrace
+from minik8s.sweep.checks import unknown_fields
+from minik8s.sweep.checks.spec_run import crash_differences
 from minik8s.sweep.disturbances.disturbance import Disturbance
-from minik8s.sweep.disturbances.updated_specs import crash_differences
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
@@ -45,8 +46,8 @@ def test_the_place_of_a_crash_and_a_stuck_pod_follow_the_first_sentence() -> Non
     ]
 
 
-@pytest.mark.parametrize(("kind", "traces"), [(DifferenceKind.MALFORMED, [PANIC]), (DifferenceKind.DANGLING, [])])
-def test_what_follows_a_wrong_field_is_not_its_cause(kind: DifferenceKind, traces: list[StackTrace]) -> None:
+@pytest.mark.parametrize(("kind", "traces"), [(unknown_fields.CHECK, [PANIC]), (DifferenceKind.DANGLING, [])])
+def test_what_follows_a_wrong_field_is_not_its_cause(kind: str, traces: list[StackTrace]) -> None:
     outcome = run(diagnoses={0: ["Pod web waits"]}, stack_traces=traces)
     found = Finding(None, [Difference(kind, path="spec.host")], [], 1, 1, outcome=outcome)
     explain_finding(found, [])

@@ -1,11 +1,9 @@
 """Which run comes next, and how long a sweep will take."""
 
-import pytest
-
 from minik8s.sweep.disturbances.catalog import parse_disturbance
 from minik8s.sweep.observation.outcomes import RunOutcome
 from minik8s.sweep.verdict.reproduction import ReproductionTrial
-from minik8s.sweep.verdict.schedule import PlannedRun, RunSchedule, recovery_wait_s, with_one_of_each_kind_first
+from minik8s.sweep.verdict.schedule import PlannedRun, RunSchedule, with_one_of_each_kind_first
 
 LOST = parse_disturbance("lost:create:services:default/web:1")
 
@@ -27,14 +25,14 @@ def test_single_cluster_runs_new_disturbances_before_confirmation_runs() -> None
     assert [each.is_repetition for each in schedule(1, 9, 9).start_attempts(0)] == [False]
 
 
-def test_generated_specs_get_two_thirds_of_the_clusters_and_all_if_a_finding_waits_for_them() -> None:
+def test_generated_specs_get_half_of_the_clusters_and_all_if_a_finding_waits_for_them() -> None:
     specs = [parse_disturbance(f"updated:Website:default/web:spec.copies={number}") for number in range(6)]
     runs = schedule(6, 9, 0)
     runs.queue_attempts(PlannedRun(each, spec_rank=rank) for rank, each in enumerate(specs))
     started = [*runs.start_attempts(0)]
-    assert [each.disturbance for each in started] == [specs[0], specs[1], LOST, specs[2], specs[3], LOST]
+    assert [each.disturbance for each in started] == [specs[0], LOST, specs[1], LOST, specs[2], LOST]
     runs.hasten(specs[5:])
-    runs.finish_attempt(started[2], 1)
+    runs.finish_attempt(started[1], 1)
     assert [each.disturbance for each in runs.start_attempts(1)] == [specs[5]]
 
 
@@ -86,17 +84,6 @@ def test_the_second_attempt_of_a_disturbance_comes_before_later_disturbances() -
     assert [each.is_second for each in runs.start_attempts(0)] == [True]
 
 
-@pytest.mark.parametrize(
-    ("left_s", "pause_s", "may_retry", "wait_s"),
-    [(500, 0, False, 90), (40, 5, False, 40), (40, 5, True, 90), (40, 30, False, 90), (10, 0, False, 90)],
-    ids=["enough time", "shortened", "failed work", "long pauses", "too short"],
-)
-def test_a_repetition_waits_less_only_at_the_end_of_the_budget_and_with_evidence(
-    left_s: float, pause_s: float, may_retry: bool, wait_s: float
-) -> None:
-    assert recovery_wait_s(90, left_s, pause_s, may_retry=may_retry) == wait_s
-
-
 def test_near_the_end_of_a_budget_repetitions_begin_at_once_and_get_the_cpus() -> None:
     runs = schedule(2, 9, 0, clusters_max=8)
     first = [*runs.start_attempts(0)]
@@ -118,3 +105,9 @@ def test_a_new_effect_is_repeated_before_one_from_which_the_program_has_recovere
     )
     runs.queue_attempts([old, new])
     assert next(runs.start_attempts(0)) is new
+
+
+def test_with_a_budget_generated_specs_wait_for_the_lost_responses() -> None:
+    runs, spec = RunSchedule(3, 1, 90, has_budget=True), parse_disturbance("updated:Website:default/web:spec.copies=1")
+    runs.queue_attempts([PlannedRun(spec, spec_rank=0), PlannedRun(LOST), PlannedRun(LOST)])
+    assert [run.disturbance for run in runs.start_attempts(0)] == [LOST, LOST, spec]

@@ -3,12 +3,12 @@
 from collections.abc import Callable, Sequence
 
 from minik8s.sweep.disturbances.catalog import parse_disturbance
-from minik8s.sweep.disturbances.invented_values import invented_name
-from minik8s.sweep.disturbances.schema_changes import change_path, split_changes
 from minik8s.sweep.observation.comparable_objects import ObjectId
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
+from minik8s.sweep.specs.invented_values import invented_name
+from minik8s.sweep.specs.schema_changes import change_path, split_changes
 from minik8s.sweep.verdict.spec_shrinking import SpecShrinker
 
 CHANGES = [f'spec.{name}="{invented_name([name])}"' for name in "abcdefghijklmnopqrstuvwx"]
@@ -93,17 +93,10 @@ def test_a_field_whose_update_changes_nothing_is_compared_with_a_creation() -> N
     assert shrink(program, silent=[CHANGES[1]]) == ([("updated", "b")], 2)
 
 
-def follow_refusal(shrinker: SpecShrinker, changes: list[str], repaired: Sequence[str] = ()) -> list[list[str]]:
-    outcome = RunOutcome([[]], obstacle="no license", spec_changes=changes, repaired_changes=[*repaired])
+def follow_refusal(shrinker: SpecShrinker, changes: list[str]) -> list[list[str]]:
+    outcome = RunOutcome([[]], obstacle="no license", spec_changes=changes)
     steps = shrinker.add_run(parse_disturbance(f"updated:Website:default/web:{';'.join(changes)}"), outcome)
     return [split_changes(each.change) for each in steps.further]
-
-
-def test_a_refused_spec_is_repaired_before_it_is_divided() -> None:
-    shrinker = SpecShrinker(Baseline([RunOutcome([[], []])]), [])
-    assert follow_refusal(shrinker, CHANGES[:4], CHANGES[:5]) == [CHANGES[:5]]
-    assert len(follow_refusal(shrinker, CHANGES[:5])) == 4
-    assert shrinker.working_specs == []
 
 
 def test_a_spec_with_a_known_obstacle_only_loses_its_cause() -> None:

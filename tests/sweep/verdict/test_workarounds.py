@@ -103,7 +103,7 @@ def test_after_a_second_refusal_all_is_granted_unless_a_refusal_is_accepted(
 def test_the_report_says_that_the_work_behind_a_remaining_obstacle_was_not_tested() -> None:
     run = replace(refused("patch"), refused={0: [forbidden("patch")]})
     report = format_report(swept(lambda *_: run, budget_s=600))
-    assert "no run has got past the finding refused:nodes::patch, so the work that follows was not tested" in report
+    assert "no run has got past the problem refused:nodes::patch, so the work that follows was not tested" in report
 
 
 def test_a_workaround_that_does_not_help_is_tried_once() -> None:

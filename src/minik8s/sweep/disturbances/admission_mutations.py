@@ -6,19 +6,20 @@ from typing import ClassVar
 
 from minik8s.install.apply_objects import REQUEST_S
 from minik8s.sweep.disturbances.disturbance import Disturbance
-from minik8s.sweep.disturbances.field_values import MARK
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import ObjectClient, RequestDeniedByCluster
-from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.outcomes import StateAfterStep
+from minik8s.sweep.observation.workloads import WORKLOADS, resources_of
 from minik8s.sweep.setup.scenario import has_created_object
+from minik8s.sweep.specs.field_values import MARK
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
 _VERSION = "admissionregistration.k8s.io/v1"
 _PROBE = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": MARK, "namespace": "default"}}
 _PROBE_EVERY_S = 0.05
-_WORKLOADS = ("deployments", "statefulsets", "daemonsets", "replicasets", "jobs")
+_WITH_PODS = resources_of(*WORKLOADS, "ReplicaSet", "Job")
 
 
 def label_or_annotation_patch_cel(field: str, key: str, value: str) -> str:
@@ -93,8 +94,10 @@ class AdmissionMutationInjection(ExternalChangeInjection):
         """Return the policies with their bindings."""
         if self.disturbance.kind == "sidecar":
             container = f'{{"name": "{MARK}", "image": "{MARK}"}}'
-            return mutating_policy(  # Service meshes put their proxy first, so that it starts first.
-                "sidecar", ["pods"], [f'[JSONPatch{{op: "add", path: "/spec/containers/0", value: {container}}}]']
+            # Service meshes put their proxy first, so that it starts first. Version 1 of the checks appends it.
+            place = "0" if self.run.undisturbed.checks_version > 1 else "-"
+            return mutating_policy(
+                "sidecar", ["pods"], [f'[JSONPatch{{op: "add", path: "/spec/containers/{place}", value: {container}}}]']
             )
         if self.disturbance.kind == "defaulted":
             return [*mutating_policy("pods", ["pods"], [_toleration_patch_cel("spec")]), *self._template_policies()]
@@ -107,7 +110,7 @@ class AdmissionMutationInjection(ExternalChangeInjection):
     def _template_policies(self) -> list[Document]:
         """Only the kinds that the programs create are changed. They would copy the default from any other object."""
         created = {each.resource for each in self.run.undisturbed.requests if has_created_object(each)}
-        if not (resources := [each for each in _WORKLOADS if each in created]):
+        if not (resources := [each for each in _WITH_PODS if each in created]):
             return []
         policies = mutating_policy(
             "templates", resources, [_toleration_patch_cel("spec.template.spec")], has_updates=True

@@ -18,8 +18,8 @@ from minik8s.sweep.disturbances.disturbance import (
     is_write_repeated,
     plan_disturbances,
 )
-from minik8s.sweep.disturbances.injection import DisturbanceInjection, DisturbedRun
-from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
+from minik8s.sweep.disturbances.injection import DisturbanceInjection, DisturbedRun, Nature
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
 _REFUSED_S = 55.0
 """How long requests are refused if the program does not repeat them as often as the disturbance says.
@@ -37,6 +37,7 @@ class FaultyRequest(DisturbanceInjection):
 
     kinds = fault_kind_descriptions(*(kind for kind in KINDS if kind not in (*KILLS, RESTARTED)))
     group = "requests"
+    nature = Nature.TRANSIENT
     is_refusal: ClassVar[bool] = False
     """Whether all kinds of the class refuse a request repeatedly."""
 

@@ -47,12 +47,13 @@ from minik8s.sweep.disturbances.namespaces_and_long_names import (
 )
 from minik8s.sweep.disturbances.neighbors import DifferentResource
 from minik8s.sweep.disturbances.restarts import ControllerReleaseUpgrade, IdleControllerRestart
-from minik8s.sweep.disturbances.schema_changes import split_changes
 from minik8s.sweep.disturbances.second_resource import SecondResource
+from minik8s.sweep.disturbances.spec_plan import SPEC_KINDS, UPDATED
 from minik8s.sweep.disturbances.timed_out_writes import TimedOutWrite
-from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.disturbances.updated_fields import UpdatedFields
-from minik8s.sweep.disturbances.updated_specs import SPEC_KINDS, UPDATED, UpdatedSpec
+from minik8s.sweep.disturbances.updated_specs import UpdatedSpec
+from minik8s.sweep.specs.schema_changes import split_changes
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
 CLASSES: tuple[type[DisturbanceInjection], ...] = (
     FaultyRequest,
@@ -103,14 +104,22 @@ ALL_KINDS = tuple(dict.fromkeys([*KINDS, *INJECTIONS]))
 GROUPS = {each.group: [kind for kind in ALL_KINDS if INJECTIONS[kind].group == each.group] for each in CLASSES}
 _SELECTED_BY = {**GROUPS, "changed": GROUPS["spec"], **dict.fromkeys(SPEC_KINDS, SPEC_KINDS)}
 """Only a run shows which kind of a generated spec has a problem. Those specs also change numbers and switches."""
+FIRST_VERSIONS = dict.fromkeys(
+    (
+        *("stripped", "annotated", "rollout-restarted", "applied-late", "deleted-first", "second-resource"),
+        *("different-namesake", "different-neighbor", "pod-failed", "update-failed", "update-killed"),
+        *(*GROUPS["status"], "created", "updated-to", "field-updated"),
+    ),
+    2,
+)
+"""The first version of the checks that has a kind, unless that is 1."""
+PROVING_KINDS = ("lost", "error", "killed", "conflict", "long-name", "namespace-deleted", "foreground-deletion")
+"""The kinds that prove bugs most often. With a budget, they come first."""
 _LIKELIEST = (
-    *("upgraded", "idle-restart", "pods-down", "workload-down", "never-ready", "claim-unbound"),
-    *("annotated", "rollout-restarted", "rollout-held", "update-denied", "pod-failed"),
-    *("namespace-deleted", "long-name", "second-resource", "namesake", "sidecar", "deleted", "always-denied", "edited"),
-    *("stripped", "applied-late", "deleted-first", "different-namesake", "different-neighbor"),
-    *("foreground-deletion", "defaulted", "timed-out", "idle-recreated", "update-killed", "update-failed"),
-    *("error", "lost", "killed", "conflict", "pod-evicted", "early-deletion", "recreated", "changed"),
-    *("slow", "node-lost", "pod-crashed", "failing", "late", "restarted"),
+    *PROVING_KINDS,
+    *("sidecar", "defaulted", "timed-out", "update-killed", "update-failed", "slow", "failing", "late", "restarted"),
+    *("upgraded", "idle-restart", "deleted", "edited", "stripped", "early-deletion", "recreated", "idle-recreated"),
+    *("pods-down", "never-ready", "namesake", "second-resource", "pod-evicted", "changed"),
 )
 """The kinds that break programs most often for the time that they take, in this order."""
 _TURN = 8
@@ -152,7 +161,7 @@ def plan_all_disturbances(
 def sort_likeliest_first(planned: Iterable[Disturbance]) -> list[Disturbance]:
     """Return disturbances in the order in which they are likely to find something that the others before have not.
 
-    One disturbance of each kind comes first, so that a short budget leaves out no kind.
+    The `PROVING_KINDS` take turns at the first write for each resource. Then comes one disturbance of each other kind.
     """
     kinds, counts, ranks = [*_LIKELIEST, *ALL_KINDS], Counter[str](), {}
     places, repetitions = Counter[tuple[str, str, str]](), {}
@@ -162,7 +171,10 @@ def sort_likeliest_first(planned: Iterable[Disturbance]) -> list[Disturbance]:
         repetitions[each] = 0 if each.change else max(places[place], each.moment.number) - 1
     for each in sorted(repetitions, key=repetitions.__getitem__):
         turn = counts[each.kind] // _TURN + (each.kind not in _LIKELIEST)
-        ranks[each] = repetitions[each] + turn if counts[each.kind] else -1, kinds.index(each.kind)
+        if each.kind in PROVING_KINDS and not repetitions[each]:
+            ranks[each] = 0, counts[each.kind], kinds.index(each.kind)
+        else:
+            ranks[each] = 1, repetitions[each] + turn if counts[each.kind] else -1, kinds.index(each.kind)
         counts[each.kind] += 1
     return sorted(ranks, key=ranks.__getitem__)
 

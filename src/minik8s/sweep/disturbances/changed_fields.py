@@ -8,9 +8,12 @@ import json
 from collections.abc import Iterator
 from typing import ClassVar
 
+from minik8s.sweep.checks.update_differences import classify_update_leftovers
 from minik8s.sweep.disturbances.disturbance import CHANGED, Disturbance, DisturbanceTarget
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
-from minik8s.sweep.disturbances.schema_changes import (
+from minik8s.sweep.observation.differences import Difference
+from minik8s.sweep.observation.outcomes import StateAfterStep
+from minik8s.sweep.specs.schema_changes import (
     alternative_values,
     format_change,
     merge_patch,
@@ -19,10 +22,7 @@ from minik8s.sweep.disturbances.schema_changes import (
     value_at,
     version_schema,
 )
-from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
-from minik8s.sweep.disturbances.updated_specs import classify_update_leftovers
-from minik8s.sweep.observation.differences import Difference
-from minik8s.sweep.observation.outcomes import StateAfterStep
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 from minik8s.testing.cluster_handle import KubectlError
 
 

@@ -6,14 +6,20 @@ from typing import ClassVar
 from msgspec.structs import replace
 
 from minik8s.api.fault_injection.faults import Fault
+from minik8s.sweep.checks.harm_classification import new_failure_status_or_warning
 from minik8s.sweep.disturbances.api_faults import FaultyRequest
-from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget, is_ignored_resource
-from minik8s.sweep.disturbances.harm_classification import new_failure_status_or_warning
-from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
+from minik8s.sweep.disturbances.disturbance import (
+    Disturbance,
+    DisturbanceTarget,
+    first_step_writes,
+    is_ignored_resource,
+)
+from minik8s.sweep.disturbances.injection import Nature
 from minik8s.sweep.observation.comparable_objects import values_in_most_runs
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, is_harmful
 from minik8s.sweep.observation.outcomes import StateAfterStep
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
 QUOTA = "exceeded quota"
 """The message of the fault `forbidden`."""
@@ -25,12 +31,13 @@ class DeniedCreation(FaultyRequest):
 
     kinds: ClassVar = {"denied": f"a quota or policy refuses {{request}} {_TIMES} times (403)"}
     group, is_refusal = "others", True
+    nature = Nature.PERMANENT  # A program may take the status 403 as final.
     _stale: Sequence[Difference] = ()
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
         created = {(undisturbed.resource_of(each.kind), each.name) for each in undisturbed.created_objects}
-        for each in undisturbed.first_step_writes if undisturbed.primary_objects else ():
+        for each in first_step_writes(undisturbed) if undisturbed.primary_objects else ():
             if each.number == 1 and (each.verb == "create" or (each.resource, each.name) in created):
                 yield Disturbance("denied", each)
 
@@ -55,7 +62,7 @@ class DeniedCreation(FaultyRequest):
         """Return a difference if a status still reports the refusal, although all objects are as usual by now."""
         undisturbed, end = self.run.undisturbed, self.run.state_after_step()
         reports = new_failure_status_or_warning(end, undisturbed, ()) if undisturbed.is_finished else []
-        reports = [each for each in reports if QUOTA in each.actual and not each.actual.lower().startswith("last")]
+        reports = [each for each in reports if QUOTA in each.actual]
         for report in reports:
             harmful = filter(is_harmful, self.run.differences())
             if all(each.object == report.object and each.path.startswith("status.") for each in harmful):

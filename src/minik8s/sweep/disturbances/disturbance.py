@@ -9,6 +9,7 @@ from minik8s.api.fault_injection.request_filter import RequestFilter, RequestSum
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.harness.kopf import PEERING_RESOURCES
 from minik8s.sweep.observation.comparable_objects import NamePatterns, ObjectId, qualified_name, values_in_most_runs
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
 USER = "minik8s:sweep"
 """The users whose certificates the programs under test have begin with this. Then follows the program's number."""
@@ -259,3 +260,9 @@ def plan_disturbances(
         for moment in found
         if moment.verb in verbs and matters(kind, moment)
     ]
+
+
+def first_step_writes(undisturbed: UndisturbedRuns) -> list[DisturbanceTarget]:
+    """Return the writes with which the programs usually react to the first step."""
+    of_runs = (run.requests[: run.first_step_requests] for run in undisturbed.runs)
+    return values_in_most_runs([[*writes_as_disturbance_targets(requests, undisturbed.names)] for requests in of_runs])

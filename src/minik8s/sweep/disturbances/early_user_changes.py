@@ -1,26 +1,27 @@
 """The user is faster than the programs: changes or deletes a resource while they wait for the response to a write."""
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from time import monotonic
 from typing import ClassVar
 
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.cluster.faults.api_faults import ApiFault
-from minik8s.sweep.disturbances.disturbance import Disturbance
-from minik8s.sweep.disturbances.harm_classification import is_unnoticed_deletion
+from minik8s.sweep.checks.harm_classification import is_unnoticed_deletion
+from minik8s.sweep.checks.missed_updates import missed_spec_change_effects
+from minik8s.sweep.disturbances.disturbance import Disturbance, first_step_writes
 from minik8s.sweep.disturbances.injection import DisturbedRun, ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
-from minik8s.sweep.disturbances.schema_changes import (
+from minik8s.sweep.observation.comparable_objects import State, comparable_state, object_id
+from minik8s.sweep.observation.difference_kinds import DifferenceKind
+from minik8s.sweep.observation.differences import Difference, is_harmful
+from minik8s.sweep.observation.outcomes import StateAfterStep
+from minik8s.sweep.specs.schema_changes import (
     apply_change,
     most_promising_field_change,
     object_schema,
     patch_between,
 )
-from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
-from minik8s.sweep.observation.comparable_objects import ObjectId, State, comparable_state, object_id
-from minik8s.sweep.observation.difference_kinds import DifferenceKind
-from minik8s.sweep.observation.differences import Difference, is_harmful
-from minik8s.sweep.observation.outcomes import StateAfterStep
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
 _HELD_S = 3.0
 _COLLECTED_S = 1.0
@@ -41,7 +42,7 @@ class UserActionDuringWrite(ExternalChangeInjection):
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
         for kind in cls.kinds if undisturbed.primary_objects else ():
-            yield from (Disturbance(kind, each) for each in undisturbed.first_step_writes)
+            yield from (Disturbance(kind, each) for each in first_step_writes(undisturbed))
 
     def before_steps(self) -> None:
         moment = self.disturbance.moment
@@ -158,7 +159,7 @@ class SpecChangeDuringReconcile(UserActionDuringWrite):
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
         for resource in undisturbed.primary_objects[:1]:
             if change := most_promising_field_change(resource, object_schema(resource, undisturbed.definitions)):
-                writes = (each for each in undisturbed.first_step_writes if each.number == 1)
+                writes = (each for each in first_step_writes(undisturbed) if each.number == 1)
                 yield from (Disturbance("early-change", each, change) for each in writes)
 
     def act_as_user(self) -> None:
@@ -201,21 +202,3 @@ class SpecChangeDuringReconcile(UserActionDuringWrite):
 
     def _current_state(self) -> State:
         return comparable_state(self.run.changed_objects(), self.run.undisturbed.names)
-
-
-def missed_spec_change_effects(early: State, unchanged: State, idle: State) -> Iterator[Difference]:
-    """Yield the effects of a change while the programs are idle that the early change has not had. Pure."""
-    for each in sorted({*early, *idle}):
-        seen, old, new = (one.get(each, ()) for one in (early, unchanged, idle))
-        if len(seen) == len(old) != len(new):
-            kind = DifferenceKind.MISSING if len(seen) < len(new) else DifferenceKind.EXTRA
-            yield Difference(kind, 0, each, expected=str(len(new)), actual=str(len(seen)))
-        elif len(seen) == len(old) == len(new) == 1:
-            yield from _missed_field_updates(each, seen[0], old[0], new[0])
-
-
-def _missed_field_updates(each: ObjectId, *versions: Mapping[str, str]) -> Iterator[Difference]:
-    for path in sorted({path for version in versions for path in version}):
-        seen, old, new = (version.get(path, "") for version in versions)
-        if seen == old != new:
-            yield Difference(DifferenceKind.CHANGED, 0, each, path, new, seen)

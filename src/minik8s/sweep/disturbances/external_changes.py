@@ -1,47 +1,40 @@
 """Somebody else deletes or edits an object of the programs, or evicts a pod.
 
-Many programs leave some objects alone on purpose. So an object that is not repaired is only a finding with evidence
-that the program wants it as it was: the next reconciliation repairs it, or the program repairs its other objects.
+Many programs leave some objects alone on purpose. So an object that is not repaired is only a remark, unless the next
+reconciliation repairs it.
 """
 
 from base64 import b64encode
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from http import HTTPStatus
 from typing import ClassVar
 
 from msgspec.structs import replace
 
 from minik8s.harness.stack_traces import find_stack_traces
-from minik8s.sweep.disturbances.components import WORKLOADS
+from minik8s.sweep.checks.harm_classification import is_derived_object_id
 from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget
-from minik8s.sweep.disturbances.field_values import MARK
-from minik8s.sweep.disturbances.foreign_fields import update_resource
-from minik8s.sweep.disturbances.harm_classification import is_derived_object_id
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
-from minik8s.sweep.disturbances.object_parts import may_be_left_alone, missing_parts, removable_parts, without_parts
-from minik8s.sweep.disturbances.pod_changes import template_changes
-from minik8s.sweep.disturbances.schema_changes import (
-    Path,
-    merge_patch,
-    object_schema,
-    patch_between,
-    value_at,
-)
-from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.comparable_objects import Document, ObjectId, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, is_harmful
 from minik8s.sweep.observation.end_state_problems import custom_resources, status_text
 from minik8s.sweep.observation.outcomes import StateAfterStep
+from minik8s.sweep.specs.field_values import MARK
+from minik8s.sweep.specs.object_parts import missing_parts, removable_parts, without_parts
+from minik8s.sweep.specs.schema_changes import (
+    Path,
+    merge_patch,
+    patch_between,
+    value_at,
+)
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 from minik8s.why.conditions import overall_readiness
 
 _NOT_REPAIRED = (DifferenceKind.UNREPAIRED, DifferenceKind.ABANDONED)
 _PER_KIND = 3
 """Further objects of the same kind are usually made by the same code."""
-_USUALLY_REPAIRED = ("Deployment", "StatefulSet", "DaemonSet", "Service", "ConfigMap")
-"""Objects of these kinds show whether a program repairs objects at all."""
 _IRREPLACEABLE = ("Namespace", "CustomResourceDefinition", "PersistentVolume", "PersistentVolumeClaim")
 """No program can undo the deletion of these."""
 _IMAGES = (
@@ -79,8 +72,6 @@ class ObjectDeletionInjection(ExternalChangeInjection):
 
     kinds: ClassVar = {"deleted": "somebody deletes {object}"}
     group, parts = "others", ("object",)
-    _other_damage: ClassVar = "deletes"
-    """The verb that a finding uses for the damage: "somebody deletes other objects, too". Subclasses have their own."""
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
@@ -119,12 +110,6 @@ class ObjectDeletionInjection(ExternalChangeInjection):
         own = (each for each in self.run.differences() if each.object == self.target)
         return any(each.kind == DifferenceKind.MISSING or each.path == "metadata.deletionTimestamp" for each in own)
 
-    def damage_other_object(self, document: Document) -> Callable[[], bool]:
-        """Disturb another object, and return a function that tells whether it is repaired."""
-        client, uid = self.run.client, document["metadata"]["uid"]
-        client.delete(document)
-        return lambda: (client.get(document) or document)["metadata"]["uid"] != uid
-
     def is_managed_by_program(self) -> bool:
         """Whether a program that repairs the object in a later reconciliation shows that it looks after it."""
         return self.run.undisturbed.is_object_read_by_program(self.target)
@@ -142,57 +127,10 @@ class ObjectDeletionInjection(ExternalChangeInjection):
         if refusal := self.new_failure_status_or_warning(end):
             return refusal
         occasion = self._provoke_reconciliation()
-        if others := self._other_objects():
-            self.run.wait_until_settled()
-            if self.is_damaged() and (found := self._compare_with_others(others, occasion)):
-                return [found]
         if not self.run.wait_for_recovery(lambda: not self.is_damaged()):
-            return [self._never_repaired(occasion)]
+            return [Difference(DifferenceKind.ABANDONED, 0, self.target, actual=f"even if {occasion}")]
         kind = DifferenceKind.UNREPAIRED if self.is_managed_by_program() else DifferenceKind.ABANDONED
         return [Difference(kind, end.phase, self.target, actual=f"until {occasion}")]
-
-    def _other_objects(self) -> list[ObjectId]:
-        """Return the objects whose repair would show that the program should repair the disturbed one, too."""
-        undisturbed, is_deleted = self.run.undisturbed, self.disturbance.kind == "deleted"
-        document = undisturbed.created_objects.get(self.target)
-        if not document or may_be_left_alone(document, undisturbed.usual_documents, is_deleted=is_deleted):
-            return []
-        others = (each for each in undisturbed.created_objects if each != self.target)
-        return first_of_each_kind([each for each in others if each.kind in _USUALLY_REPAIRED], 1)
-
-    def _compare_with_others(self, others: list[ObjectId], occasion: str) -> Difference | None:
-        """Disturb other objects in the same way, and return the verdict. None if none of them can be disturbed."""
-        repairs = {}
-        for each in self.run.changed_objects():
-            if (one := object_id(each, self.run.undisturbed.names)) in others:
-                with suppress(RequestDeniedByCluster):
-                    repairs[one] = self.damage_other_object(each)
-        if not repairs:
-            return None
-        self.run.wait_for_recovery(lambda: not self.is_damaged() or any(each() for each in repairs.values()))
-        self.run.wait_until_settled()
-        kind, how = DifferenceKind.ABANDONED, f"even if {occasion}"
-        if not self.is_damaged():
-            how = f"until {occasion} and somebody {self._other_damage} other objects, too"
-            kind = DifferenceKind.UNREPAIRED if self.is_managed_by_program() else kind
-        elif repaired := next((one for one, is_repaired in repairs.items() if is_repaired()), None):
-            kind, how = DifferenceKind.UNREPAIRED, f"{how}, although the program does repair {repaired}"
-        else:
-            return self._never_repaired(occasion)
-        return Difference(kind, 0, self.target, actual=how)
-
-    def _never_repaired(self, occasion: str) -> Difference:
-        """Return a remark, unless the programs cannot update a resource any more whose workload is deleted."""
-        run, undisturbed = self.run, self.run.undisturbed
-        if self.disturbance.kind == "deleted" and self.target.kind in WORKLOADS:
-            sample, requests = undisturbed.primary_objects[0], len(run.requests)
-            update_resource(run, sample, template_changes(sample, object_schema(sample, undisturbed.definitions)))
-            writes = (each for each in run.requests[requests:] if each.is_write and each.code == HTTPStatus.NOT_FOUND)
-            places = {(each.resource, undisturbed.names.name_pattern(each.name)) for each in writes}
-            if (undisturbed.resource_of(self.target.kind), self.target.name) in places and self.is_damaged():
-                how = "even if the spec changes: the program tries to update it, and does not create it"
-                return Difference(DifferenceKind.UNREPAIRED, 0, self.target, actual=how)
-        return Difference(DifferenceKind.ABANDONED, 0, self.target, actual=f"even if {occasion}")
 
     def _provoke_reconciliation(self) -> str:
         """Make the programs reconcile all resources, and return a clause that says how."""
@@ -210,7 +148,6 @@ class ObjectEditInjection(ObjectDeletionInjection):
     """A change of a field that the programs have set."""
 
     kinds: ClassVar = {"edited": "somebody edits {object}"}
-    _other_damage: ClassVar = "edits"
     _is_repaired: Callable[[], bool] | None = None
 
     @classmethod
@@ -220,14 +157,11 @@ class ObjectEditInjection(ObjectDeletionInjection):
             yield Disturbance("edited", DisturbanceTarget.for_object(each))
 
     def damage_object(self, document: Document) -> None:
-        self._is_repaired = self.damage_other_object(document)
-
-    def damage_other_object(self, document: Document) -> Callable[[], bool]:
         if not (path := field_to_edit(document)):
             raise RequestDeniedByCluster("the object has no field that can be edited")
         value = _SECRET_VALUE if document["kind"] == "Secret" else MARK
         self.run.client.patch(document, merge_patch(document, path, value))
-        return lambda: bool(value_at(self.run.client.get(document), path) != value)
+        self._is_repaired = lambda: bool(value_at(self.run.client.get(document), path) != value)
 
     def is_damaged(self) -> bool:
         assert self._is_repaired

@@ -3,23 +3,23 @@
 from collections.abc import Iterator
 from typing import ClassVar
 
+from minik8s.sweep.checks.harm_classification import changes_overall_health, is_unnoticed_deletion
 from minik8s.sweep.disturbances.admission_mutations import (
     AdmissionMutationInjection,
     label_or_annotation_patch_cel,
     mutating_policy,
 )
 from minik8s.sweep.disturbances.disturbance import Disturbance
-from minik8s.sweep.disturbances.field_values import MARK
-from minik8s.sweep.disturbances.harm_classification import changes_overall_health, is_unnoticed_deletion
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
-from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns, is_long_running_pod
 from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import custom_resources, is_ready
 from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.observation.server_pods import is_server_pod_cel
+from minik8s.sweep.specs.field_values import MARK
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns, is_long_running_pod
 
 _SLOW_S = 10
 _LOST_S = 3.0

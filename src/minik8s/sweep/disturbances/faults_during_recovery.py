@@ -3,8 +3,8 @@
 from msgspec.structs import replace
 
 from minik8s.sweep.disturbances.disturbance import KINDS, Disturbance, writes_as_disturbance_targets
-from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.outcomes import RunOutcome
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
 SECOND_FAULT = "second-fault"
 """The value of `--kinds` that adds them to the other kinds."""

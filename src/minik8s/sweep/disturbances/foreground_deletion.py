@@ -6,15 +6,15 @@ from time import monotonic
 from typing import ClassVar
 
 from minik8s.sweep.disturbances.disturbance import Disturbance
-from minik8s.sweep.disturbances.field_values import MARK
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
-from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.setup.scenario import has_created_object
+from minik8s.sweep.specs.field_values import MARK
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
 _HELD_S = 5.0
 _CREATIONS_MAX = 2

@@ -2,40 +2,36 @@
 
 import json
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from typing import ClassVar
 
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.cluster.faults.api_faults import ApiFault
 from minik8s.harness.failures import error_lines
-from minik8s.sweep.disturbances.admission_mutations import (
-    enforce_policies,
-    label_or_annotation_patch_cel,
-    mutating_policy,
-)
-from minik8s.sweep.disturbances.components import WORKLOADS
-from minik8s.sweep.disturbances.denied_requests import QUOTA, DeniedCreation
-from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget
-from minik8s.sweep.disturbances.harm_classification import place_for_failures
-from minik8s.sweep.disturbances.injection import DisturbedRun, ExternalChangeInjection
-from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
-from minik8s.sweep.disturbances.schema_changes import field_schema, object_schema
-from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns, is_long_running_pod
-from minik8s.sweep.observation.comparable_objects import Document, ObjectId, object_id
-from minik8s.sweep.observation.difference_kinds import DifferenceKind
-from minik8s.sweep.observation.differences import Difference
-from minik8s.sweep.observation.end_state_problems import custom_resources, is_custom_resource, stuck_deletions
-from minik8s.sweep.observation.outcomes import StateAfterStep
-from minik8s.sweep.observation.readiness_claims import (
+from minik8s.sweep.checks.readiness_claims import (
     dependents,
     pods_of,
     serving_workloads,
     untrue_statuses,
     untrue_statuses_of_workload,
 )
+from minik8s.sweep.disturbances.admission_mutations import (
+    enforce_policies,
+    label_or_annotation_patch_cel,
+    mutating_policy,
+)
+from minik8s.sweep.disturbances.denied_requests import QUOTA, DeniedCreation
+from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget
+from minik8s.sweep.disturbances.injection import DisturbedRun, ExternalChangeInjection, Nature
+from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
+from minik8s.sweep.observation.comparable_objects import Document, ObjectId, object_id
+from minik8s.sweep.observation.difference_kinds import DifferenceKind
+from minik8s.sweep.observation.differences import Difference
+from minik8s.sweep.observation.end_state_problems import custom_resources, is_custom_resource, stuck_deletions
+from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.observation.server_pods import is_server_pod_cel
-from minik8s.sweep.observation.status_counts import wrong_counts
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns, is_long_running_pod
 from minik8s.why.conditions import is_outdated, readiness
 
 _QUIET_S, _HELD_MAX_S = 3.0, 15.0
@@ -50,7 +46,7 @@ class HeldFault(ExternalChangeInjection):
     """A fault that lasts for the first step. The objects cannot end as usual, so only the status is judged."""
 
     group = "status"
-    _minor: Sequence[Difference] = ()
+    nature = Nature.PERMANENT
 
     def __init__(self, disturbance: Disturbance, run: DisturbedRun) -> None:
         super().__init__(disturbance, run)
@@ -86,47 +82,12 @@ class HeldFault(ExternalChangeInjection):
 
     def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         self.is_over |= end.steps_left > 1  # A later manifest may need what the first one has not reached.
-        if self.hit_count and not (end.phase or differences) and self.minor_problems(end):
-            self.run.wait_until_settled(is_patient=True)
-            self.run.outcome.unsettled_changes = []  # A program may keep writing the status while the fault lasts.
-            self._minor = self.minor_problems(self.run.state_after_step())[:1]
-        return differences or ([*self._minor] if self.is_over or not end.steps_left else [])
-
-    def minor_problems(self, end: StateAfterStep) -> list[Difference]:
-        """Return further problems while the fault lasts. They only count if the deletion shows none."""
-        return []
-
-    def count_problems(self, end: StateAfterStep) -> list[Difference]:
-        """Return the counts in a status that differ from those of the workloads, and do not in undisturbed runs."""
-        usual = {each.id for each in self._wrong_counts(self.run.undisturbed.runs[0].phases[0])}
-        return [each for each in self._wrong_counts(end.documents) if each.id not in usual]
-
-    def _wrong_counts(self, documents: Sequence[Document]) -> Iterator[Difference]:
-        undisturbed = self.run.undisturbed
-        is_working = undisturbed.is_finished or undisturbed.is_readiness_unknown
-        for resource in custom_resources(documents) if is_working else ():
-            target, declared = object_id(resource, undisturbed.names), self.status_fields(resource)
-            for path, count, clause in wrong_counts(resource, documents, declared):
-                claim = f"`{path.removeprefix('status.')}: {count}`"
-                yield Difference(DifferenceKind.UNTRUE, 0, target, path, claim, clause)
+        return differences
 
     def is_reported(self, end: StateAfterStep) -> bool:
         """Whether a status or an Event shows that a request is refused."""
         statuses = [each.get("status") for each in end.documents if is_custom_resource(each)]
         return bool(self.new_failure_status_or_warning(end)) or QUOTA in json.dumps([statuses, self.run.events()])
-
-    def unreported_failure(self, resource: Document) -> list[Difference]:
-        """Return a difference if a status that does not show a refusal has a place for failures."""
-        undisturbed = self.run.undisturbed
-        target = object_id(resource, undisturbed.names)
-        is_maintained = undisturbed.usual_objects.get(target, {}).get("status")
-        place = place_for_failures(resource, self.status_fields(resource)) if is_maintained else ""
-        return [Difference(DifferenceKind.UNREPORTED, 0, target, actual=place)] if place else []
-
-    def status_fields(self, resource: Document) -> Document:
-        """Return the schema of each field in the status of a resource."""
-        schema = object_schema(resource, self.run.undisturbed.definitions)
-        return field_schema(schema, ["status"]).get("properties") or {}
 
     def status_problems(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         """Return what is wrong in the resources while the fault lasts, given the differences from undisturbed runs."""
@@ -146,9 +107,6 @@ class PodsNeverReady(HeldFault):
 
     def before_steps(self) -> None:
         self.keep_new_pods_unready()
-
-    def minor_problems(self, end: StateAfterStep) -> list[Difference]:
-        return self.count_problems(end)
 
     def keep_new_pods_unready(self) -> None:
         """Let admission annotate each new pod that runs until it is stopped."""
@@ -266,14 +224,6 @@ class AlwaysDeniedCreation(HeldFault):
         claims = [each for each in self._claims_despite(missing[0], end) if not _NO_SUCCESS.fullmatch(each.expected)]
         return claims or ([] if self._is_logged() else [Difference(DifferenceKind.SILENT)])
 
-    def minor_problems(self, end: StateAfterStep) -> list[Difference]:
-        """Only a missing workload counts. A program may do without another object, and merely log that."""
-        missing = next((each for each in self._missing_objects(end) if each["kind"] in WORKLOADS), None)
-        if not missing or self.is_reported(end):
-            return []
-        running = [each for each in self._claims_despite(missing, end) if each.expected.lower() == "running"]
-        return running or [each for one in self._owners_of(missing, end) for each in self.unreported_failure(one)]
-
     def _claims_despite(self, missing: Document, end: StateAfterStep) -> Iterator[Difference]:
         """Yield the resources whose status says that they work, although one of their objects is missing."""
         names = self.run.undisturbed.names
@@ -285,7 +235,7 @@ class AlwaysDeniedCreation(HeldFault):
 
     def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         found = super().judge_step(end, differences)
-        if not (found or self._minor or end.phase or self.is_reported(end)) and self._missing_objects(end):
+        if not (found or end.phase or self.is_reported(end)) and self._missing_objects(end):
             return [Difference(DifferenceKind.LOGGED)]
         return found
 

@@ -7,7 +7,7 @@ from minik8s.api.fault_injection.faults import Fault
 from minik8s.sweep.disturbances.disturbance import IDLE_RECREATED, SLOW_S, Disturbance, DisturbanceTarget
 from minik8s.sweep.disturbances.early_user_changes import RecreationDuringReconcile
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
-from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
 
 class IdleRecreation(RecreationDuringReconcile):

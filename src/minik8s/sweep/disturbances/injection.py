@@ -3,42 +3,37 @@
 A class is a subclass of `DisturbanceInjection` in a file of its own, and a line in `catalog.CLASSES`.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import ExitStack
 from datetime import UTC, datetime
+from enum import Enum, auto
 from typing import ClassVar, Protocol
 
 from minik8s.api.fault_injection.faults import Fault
-from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.cluster.faults.api_faults import ApiFault
 from minik8s.harness.changes import StoreChange
-from minik8s.sweep.disturbances.disturbance import Disturbance
-from minik8s.sweep.disturbances.harm_classification import (
+from minik8s.sweep.checks.harm_classification import (
     affects_existence_or_health,
     is_derived_object_id,
     new_failure_status_or_warning,
     without_rehashed_objects,
 )
+from minik8s.sweep.checks.observed_run import ObservedRun
+from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.object_client import ObjectClient
-from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
-from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.differences import Difference, is_harmful
-from minik8s.sweep.observation.outcomes import RunOutcome, StateAfterStep
+from minik8s.sweep.observation.outcomes import StateAfterStep
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 from minik8s.testing.fault_injection import FaultInjection
 
 
-class DisturbedRun(Protocol):
+class DisturbedRun(ObservedRun, Protocol):
     """What a disturbance can see of its run, and do to it."""
 
     cluster: FaultInjection
     client: ObjectClient
     """Makes requests as an administrator."""
-    undisturbed: UndisturbedRuns
-    outcome: RunOutcome
-    """What the run has shown so far."""
     recover_s: float
-    requests: list[LoggedRequest]
-    """The requests of the programs, since their start or the first step."""
 
     def inject_fault(self, fault: Fault, stack: ExitStack) -> ApiFault:
         """Inject a fault for the requests of the programs, until the stack is closed."""
@@ -58,26 +53,16 @@ class DisturbedRun(Protocol):
     def wait_for_recovery(self, is_done: Callable[[], bool]) -> bool:
         """Wait until the run has settled with a condition met, for as long as programs may take to recover."""
 
-    def changed_objects(self) -> list[Document]:
-        """Return the objects that differ from the base state, without the values of Secrets."""
 
-    def state_after_step(self) -> StateAfterStep:
-        """Return these objects with the failures that the programs still repeat."""
+class Nature(Enum):
+    """What a program owes its users after a disturbance."""
 
-    def differences(self) -> list[Difference]:
-        """Return how the objects differ from those at the end of this step in the undisturbed runs."""
-
-    def store_changes(self) -> list[StoreChange]:
-        """Return all changes of objects in this run."""
-
-    def events(self) -> list[Document]:
-        """Return the Events of this run, a version for each time that one was recorded."""
-
-    def exit_codes(self) -> Sequence[int]:
-        """Return the exit codes of the programs that have failed in this run."""
-
-    def log_lines(self) -> list[str]:
-        """Return the last lines that the programs have printed in this run."""
+    TRANSIENT = auto()
+    """The fault passes, and changes no object. The run must end as an undisturbed one does."""
+    EXTERNAL = auto()
+    """Somebody changes objects. The run may end differently, but the work must end."""
+    PERMANENT = auto()
+    """The fault lasts, so the program may wait or try again for ever."""
 
 
 class DisturbanceInjection:
@@ -87,6 +72,7 @@ class DisturbanceInjection:
     """Kind → the clause that describes it, with `{request}`, `{object}` and `{change}`."""
     group: ClassVar[str]
     """The value of `--kinds` that selects this class together with similar ones."""
+    nature: ClassVar[Nature] = Nature.EXTERNAL
     parts: ClassVar[tuple[str, ...]] = ("request",)
     """What an ID has after its kind: a `request` or an `object`, and a `change`."""
 
@@ -96,6 +82,8 @@ class DisturbanceInjection:
         """For this time after a change, nothing may happen only because of the disturbance."""
         self.is_over = False
         """Whether the steps after the current one are left out."""
+        self.compare_again: Callable[[], list[Difference]] | None = None
+        """Returns the current differences, if the disturbance has another reference than the undisturbed runs."""
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterable[Disturbance]:

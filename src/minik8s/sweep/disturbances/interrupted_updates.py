@@ -4,49 +4,34 @@ A program may update its ConfigMap, and restart its pods only if that has change
 skips the restart. A creation never reaches such code. The reference is the same update without a fault, in this run.
 """
 
-import json
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from functools import cached_property
-from typing import ClassVar, NamedTuple
-
-from msgspec.structs import replace
+from typing import ClassVar
 
 from minik8s.cluster.faults.api_faults import ApiFault
-from minik8s.sweep.disturbances.components import WORKLOADS
+from minik8s.sweep.checks.missed_updates import Update, missed_effects
 from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget, writes_as_disturbance_targets
-from minik8s.sweep.disturbances.early_user_changes import missed_spec_change_effects
-from minik8s.sweep.disturbances.harm_classification import is_derived_object
-from minik8s.sweep.disturbances.injection import ExternalChangeInjection
+from minik8s.sweep.disturbances.injection import ExternalChangeInjection, Nature
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
-from minik8s.sweep.disturbances.pod_changes import settings_changes, template_changes
-from minik8s.sweep.disturbances.schema_changes import (
+from minik8s.sweep.observation.comparable_objects import Document
+from minik8s.sweep.observation.differences import Difference
+from minik8s.sweep.observation.end_state_problems import custom_resources
+from minik8s.sweep.observation.outcomes import StateAfterStep
+from minik8s.sweep.specs.pod_changes import settings_changes, template_changes
+from minik8s.sweep.specs.schema_changes import (
     apply_changes,
     join_changes,
     most_promising_field_change,
     object_schema,
     patch_between,
     split_changes,
-    value_at,
 )
-from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
-from minik8s.sweep.disturbances.update_differences import HISTORY_KINDS
-from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, comparable_state, object_id
-from minik8s.sweep.observation.difference_kinds import DifferenceKind
-from minik8s.sweep.observation.differences import Difference, is_harmful
-from minik8s.sweep.observation.end_state_problems import custom_resources, is_ready, status_text
-from minik8s.sweep.observation.outcomes import StateAfterStep
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
 _FAILED, _KILLED = "update-failed", "update-killed"
 _WRITES_MAX = 4
 """Each write that is disturbed needs an update of its own, and may need a pause of the program."""
-
-
-class Update(NamedTuple):
-    """The objects before and after an update of a resource."""
-
-    before: Sequence[Document]
-    after: Sequence[Document]
 
 
 class InterruptedUpdate(ExternalChangeInjection):
@@ -57,6 +42,7 @@ class InterruptedUpdate(ExternalChangeInjection):
         _KILLED: "`{change}` is set, and the program is killed between two writes of that update",
     }
     group, parts = "cluster", ("change",)
+    nature = Nature.TRANSIENT
     _found: Sequence[Difference] = ()
     _fault: ApiFault | None = None
     _has_hit = _must_kill = False
@@ -131,6 +117,7 @@ class InterruptedUpdate(ExternalChangeInjection):
             run.wait_for_recovery(lambda: not missed())
             is_hit, self._must_kill = bool(self._fault.hits), False
         self._has_hit |= is_hit
+        self.compare_again = missed
         return missed() if is_hit else []
 
     def _update(self, *, is_undone: bool) -> Update:
@@ -147,40 +134,3 @@ class InterruptedUpdate(ExternalChangeInjection):
     @cached_property
     def _sample(self) -> Document:
         return self.run.undisturbed.primary_objects[0]
-
-
-def missed_effects(update: Update, references: Sequence[Update], names: NamePatterns) -> list[Difference]:
-    """Return the effects that all references have in common, and that an update has not had. Pure."""
-    first, *others = ([*_missed_effects(update, each, names)] for each in references)
-    return [each for each in first if all(each in other for other in others)]
-
-
-def _missed_effects(update: Update, reference: Update, names: NamePatterns) -> Iterator[Difference]:
-    states = (comparable_state([*_judged_objects(each)], names) for each in (update.after, *reference))
-    found = [*filter(is_harmful, missed_spec_change_effects(*states))]
-    for each in found:
-        yield replace(each, kind=DifferenceKind.OUTDATED) if each.kind == DifferenceKind.CHANGED else each
-    # The comparison above does not see a restart by a timestamp.
-    restarted = {object_id(each, names) for each in _with_new_template(update)} | {each.object for each in found}
-    for workload in (object_id(each, names) for each in _with_new_template(reference)):
-        if workload not in restarted:
-            yield Difference(DifferenceKind.UNAPPLIED, 0, workload, actual="are not restarted, as they are otherwise")
-    ready = {object_id(each, names) for each in custom_resources(reference.after) if is_ready(each)}
-    for resource in custom_resources(update.after):
-        if object_id(resource, names) in ready and is_ready(resource) is False:
-            yield Difference(DifferenceKind.UNREADY, 0, object_id(resource, names), actual=status_text(resource))
-
-
-def _judged_objects(documents: Sequence[Document]) -> Iterator[Document]:
-    """Leave out what a reference may have caught on its way: statuses, and the objects of single tasks."""
-    for each in documents:
-        if each["kind"] not in (*HISTORY_KINDS, "Pod") and not is_derived_object(each):
-            yield {key: value for key, value in each.items() if key != "status"}
-
-
-def _with_new_template(update: Update) -> list[Document]:
-    def template(workload: Document) -> str:
-        return json.dumps([workload["metadata"].get("uid"), value_at(workload, ("spec", "template"))], sort_keys=True)
-
-    earlier = {template(each) for each in update.before if each["kind"] in WORKLOADS}
-    return [each for each in update.after if each["kind"] in WORKLOADS and template(each) not in earlier]

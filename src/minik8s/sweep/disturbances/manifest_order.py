@@ -12,13 +12,13 @@ from minik8s.install.apply_objects import kubectl_input
 from minik8s.install.sample_references import refers_to
 from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget
 from minik8s.sweep.disturbances.external_changes import first_of_each_kind
-from minik8s.sweep.disturbances.injection import ExternalChangeInjection
+from minik8s.sweep.disturbances.injection import ExternalChangeInjection, Nature
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
-from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.comparable_objects import Document, ObjectId, object_id
 from minik8s.sweep.observation.differences import Difference, is_harmful
 from minik8s.sweep.observation.end_state_problems import custom_resources
 from minik8s.sweep.observation.outcomes import StateAfterStep
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 from minik8s.testing.cluster_handle import KubectlError
 
 _PREREQUISITES = ("Namespace", "CustomResourceDefinition", "PersistentVolume", "StorageClass", "PriorityClass")
@@ -105,6 +105,7 @@ class DeletedReference(ReferenceInjection):
 
     kinds: ClassVar = {"deleted-first": "{object} is deleted before the resource that refers to it"}
     _earlier_report: list[Difference] | None = None
+    nature = Nature.PERMANENT
 
     def run_step(self, phase: int, step: Callable[[], None]) -> None:
         if phase:

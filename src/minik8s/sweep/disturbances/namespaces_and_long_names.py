@@ -1,23 +1,26 @@
 """The manifest is applied in another namespace, which is then deleted or has namesakes, or with long names."""
 
-import re
-from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import ClassVar
 
 from minik8s.harness.failures import is_refused
 from minik8s.install.sample_references import with_reference_renamed, with_references_moved
+from minik8s.sweep.checks.harm_classification import passes_on_refusal
+from minik8s.sweep.checks.renamed_resources import (
+    kinds_with_too_few_objects,
+    long_name_verdict,
+    namespace_deletion_blockers,
+)
 from minik8s.sweep.disturbances.disturbance import Disturbance, is_ignored_resource
-from minik8s.sweep.disturbances.field_values import MARK
-from minik8s.sweep.disturbances.harm_classification import passes_on_refusal
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
-from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
-from minik8s.sweep.observation.comparable_objects import Document, ObjectId, object_id
+from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.outcomes import StateAfterStep
+from minik8s.sweep.specs.field_values import MARK
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
 _NAMESPACE = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": MARK}}
 _OF_EACH_NAMESPACE = ("default", "kube-root-ca.crt")
@@ -25,7 +28,6 @@ _TAKEN = "is already allocated"
 """In the API server's response if another Service has a node port or a cluster IP."""
 _NAME_MAX = 63
 """Longer names are no valid values of labels, in which nearly all programs put them."""
-_INVALID_NAME = re.compile(r"is invalid|too long|no more than|Unprocessable", re.IGNORECASE)
 
 
 def _is_denial(error: str) -> bool:
@@ -113,20 +115,6 @@ class DeletedNamespace(SecondNamespaceInjection):
 
     def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         return differences
-
-
-def namespace_deletion_blockers(documents: Sequence[Document], undisturbed: UndisturbedRuns) -> list[Difference]:
-    """Return what keeps the second namespace from being deleted."""
-    own = [each for each in documents if MARK in (each["metadata"].get("namespace"), each["metadata"]["name"])]
-    return [
-        Difference(
-            DifferenceKind.STUCK,
-            0,
-            object_id(each, undisturbed.names),
-            actual=", ".join(each["metadata"].get("finalizers", ())),
-        )
-        for each in [each for each in own if each["metadata"].get("finalizers")] or own
-    ]
 
 
 class SameNameInOtherNamespace(SecondNamespaceInjection):
@@ -224,41 +212,4 @@ class LongResourceNameInjection(ExternalChangeInjection):
             self.end_run_as_not_injectable("the program ignores a resource with another name")
             return super().judge_step(end, differences)
         reports = self.new_failure_status_or_warning(end)
-        reports += warnings_about_long_name(self.run.events(), self.run.undisturbed)
-        return long_name_verdict(errors, reports) or differences if differences else []
-
-
-def long_name_verdict(errors: Sequence[str], reports: Sequence[Difference]) -> list[Difference]:
-    """Return the verdict on missing objects, given the API server's refusals and the reports in the resource.
-
-    A program may refuse a name in its own words. To pass on the API server's error, or to try again, is no refusal.
-    """
-    own = [each for each in reports if not passes_on_refusal(each.actual)]
-    if errors and not (own and len(errors) == 1):
-        return [Difference(DifferenceKind.INVALID, actual=errors[-1], error=errors[-1])]
-    return (own or [*reports])[:1]
-
-
-def warnings_about_long_name(events: Sequence[Document], undisturbed: UndisturbedRuns) -> list[Difference]:
-    """Return a remark for each Event of a resource that reports an invalid name.
-
-    Its reason tells nothing, as programs use one reason for all errors. The framework kopf uses the type Error.
-    """
-    kinds = {each["kind"] for each in undisturbed.primary_objects}
-    return [
-        Difference(DifferenceKind.REPORTED, 0, target, actual=f"{each.get('reason', '')} {each['message']}".strip())
-        for each in events
-        if each.get("type") in ("Warning", "Error") and _INVALID_NAME.search(each.get("message", ""))
-        if (one := each.get("involvedObject", {})).get("kind") in kinds
-        for target in [ObjectId((one["kind"], one.get("namespace", ""), one.get("name", "")))]
-    ]
-
-
-def kinds_with_too_few_objects(expected: Sequence[Document], actual: Sequence[Document]) -> list[Difference]:
-    """Return the kinds of which there are too few objects, owners first."""
-    wanted, seen = (Counter(each["kind"] for each in documents) for documents in (expected, actual))
-    return [
-        Difference(DifferenceKind.MISSING, 0, ObjectId((kind, "", "")), expected=str(count), actual=str(seen[kind]))
-        for kind, count in wanted.items()
-        if seen[kind] < count and kind != "ReplicaSet"  # Their number depends on the timing.
-    ]
+        return long_name_verdict([*filter(passes_on_refusal, errors)], reports) or differences if differences else []

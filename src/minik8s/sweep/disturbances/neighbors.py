@@ -7,28 +7,27 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from typing import Any, ClassVar
 
+from minik8s.sweep.checks.other_resources import exclusive_objects, harm_to_objects
 from minik8s.sweep.disturbances.disturbance import Disturbance
-from minik8s.sweep.disturbances.field_values import MARK
 from minik8s.sweep.disturbances.namespaces_and_long_names import (
     SecondNamespaceInjection,
     reacts_in_all_namespaces,
     renamed_copy,
 )
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
-from minik8s.sweep.disturbances.restarts import replaced_pods, rewritten_objects
-from minik8s.sweep.disturbances.schema_changes import (
-    apply_change,
-    most_promising_field_change,
-    object_schema,
-    patch_between,
-)
-from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.comparable_objects import Document, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import is_custom_resource
 from minik8s.sweep.observation.outcomes import StateAfterStep
-from minik8s.sweep.observation.readiness_claims import owned_objects
+from minik8s.sweep.specs.field_values import MARK
+from minik8s.sweep.specs.schema_changes import (
+    apply_change,
+    most_promising_field_change,
+    object_schema,
+    patch_between,
+)
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
 _NAMESAKE, _NEIGHBOR = "different-namesake", "different-neighbor"
 
@@ -131,34 +130,3 @@ def with_other_names(value: Any, names: Collection[str], key: str = "") -> Any:
     if isinstance(value, dict):
         return {name: with_other_names(each, names, name) for name, each in value.items()}
     return f"{value}-{MARK}" if key.endswith("Name") and isinstance(value, str) and value in names else value
-
-
-def exclusive_objects(
-    resource: Document, documents: Sequence[Document], *, is_alone_in_namespace: bool
-) -> list[Document]:
-    """Return the objects that a resource cannot share with another one, with their pods. Pure."""
-    name, namespace = resource["metadata"]["name"], resource["metadata"]["namespace"]
-    configured = str(resource.get("spec"))
-    owned = owned_objects([resource], documents)
-    found = [
-        each
-        for each in documents
-        if each["metadata"].get("namespace") == namespace and each is not resource and not each.get("isDeleted")
-        if f"-{name}-" in f"-{(own := each['metadata']['name'])}-"
-        or (each in owned and (is_alone_in_namespace or f"Name': {own!r}" in configured))
-    ]
-    return [*found, *(each for each in owned_objects(found, documents) if each not in found)]
-
-
-def harm_to_objects(
-    before: Sequence[Document], after: Sequence[Document], undisturbed: UndisturbedRuns
-) -> list[Difference]:
-    """Return which objects of the programs were deleted, replaced or rewritten, and whose pods were replaced. Pure."""
-    existing = {object_id(each, undisturbed.names) for each in after}
-    lost = [
-        Difference(DifferenceKind.LOST, 0, one)
-        for one in dict.fromkeys(object_id(each, undisturbed.names) for each in before)
-        if one in undisturbed.created_objects and one not in existing and one.kind not in ("Pod", "Job")
-    ]
-    changed = [*lost, *rewritten_objects(before, after, undisturbed)]
-    return changed or replaced_pods(DifferenceKind.REPLACED, before, after, undisturbed)

@@ -4,23 +4,23 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from typing import ClassVar
 
-from minik8s.api.syntax.selectors import label_selector_matches
+from minik8s.sweep.checks.harm_classification import changes_overall_health
+from minik8s.sweep.checks.other_resources import SECOND_NAME, services_with_foreign_pods
+from minik8s.sweep.checks.readiness_claims import dependents
 from minik8s.sweep.disturbances.disturbance import Disturbance
-from minik8s.sweep.disturbances.harm_classification import changes_overall_health
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.namespaces_and_long_names import renamed_copy
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
-from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
-from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, object_id
+from minik8s.sweep.observation.comparable_objects import Document, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import custom_resources, is_custom_resource
 from minik8s.sweep.observation.outcomes import StateAfterStep
-from minik8s.sweep.observation.readiness_claims import dependents
 from minik8s.sweep.observation.stuck_workloads import stuck_objects
+from minik8s.sweep.observation.workloads import WORKLOADS
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
-_NAME = "second"
-_WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet", "Job", "Pod")
+_WITH_PODS = (*WORKLOADS, "Job", "Pod")
 
 
 class SecondResource(ExternalChangeInjection):
@@ -38,7 +38,7 @@ class SecondResource(ExternalChangeInjection):
             return
         name = resource["metadata"]["name"]
         stored = (each for each in custom_resources(usual) if each["metadata"]["name"] == name)
-        own = [each for one in stored for each in dependents(one, usual) if each["kind"] in _WORKLOADS]
+        own = [each for one in stored for each in dependents(one, usual) if each["kind"] in _WITH_PODS]
         # If the workloads have fixed names, or those of the spec, the program is made for one such resource.
         if (
             own
@@ -56,7 +56,9 @@ class SecondResource(ExternalChangeInjection):
         try:
             self.run.client.create(self._second)
             self.run.wait_until_settled()
-            if not any(each["kind"] in _WORKLOADS and _NAME in each["metadata"]["name"] for each in self._objects):
+            if not any(
+                each["kind"] in _WITH_PODS and SECOND_NAME in each["metadata"]["name"] for each in self._objects
+            ):
                 raise RequestDeniedByCluster("the program creates no workload with its name")
             self.mark_disturbed()
             for each in (undisturbed.primary_objects[0], *undisturbed.referring_resources):
@@ -103,31 +105,8 @@ class SecondResource(ExternalChangeInjection):
 
     @property
     def _second(self) -> Document:
-        return renamed_copy(self.run.undisturbed.primary_objects[0], name=_NAME)
+        return renamed_copy(self.run.undisturbed.primary_objects[0], name=SECOND_NAME)
 
     @property
     def _objects(self) -> list[Document]:
         return self.run.changed_objects()
-
-
-def services_with_foreign_pods(documents: Sequence[Document], names: NamePatterns) -> Iterator[Difference]:
-    """Yield the Services of the scenario's resource that also select pods of the second one. Pure.
-
-    The second resource has a copy of the spec. So a selector that the user has written into the spec does not count.
-    """
-    resources = custom_resources(documents)
-    second = [each for one in resources if one["metadata"]["name"] == _NAME for each in dependents(one, documents)]
-    for resource in (each for each in resources if each["metadata"]["name"] != _NAME):
-        for service in (each for each in dependents(resource, documents) if each["kind"] == "Service"):
-            selector = service["spec"].get("selector")
-            is_own = resource["metadata"]["name"] in service["metadata"]["name"] and service not in second
-            is_own = is_own and not _is_part_of(selector, resource.get("spec"))
-            pods = (each["metadata"].get("labels") for each in second if each["kind"] == "Pod")
-            if selector and is_own and any(label_selector_matches({"matchLabels": selector}, each) for each in pods):
-                text = "also selects the pods of the other resource"
-                yield Difference(DifferenceKind.DANGLING, 0, object_id(service, names), "spec.selector", actual=text)
-
-
-def _is_part_of(labels: object, value: object) -> bool:
-    parts = value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
-    return labels == value or any(_is_part_of(labels, each) for each in parts)

@@ -1,108 +1,179 @@
-"""The ways in which a run can end wrong. Pure."""
+"""The checks that compare runs, or that several disturbances share. `checks.catalog` lists the others. Pure."""
 
-from enum import StrEnum
+import re
+
+from minik8s.sweep.observation.check import Basis, Check, SentenceParts, Trait
+
+_CONDITION = re.compile(r"status\.conditions\[([^\]]+)\]\.status")
 
 
-class DifferenceKind(StrEnum):
-    """The kind of a `Difference`. An earlier kind explains a later one, and a finding is named after its first.
+def _change(one: SentenceParts) -> str:
+    if condition := _CONDITION.fullmatch(one.path):
+        actual, expected = (value.strip('"') or "False" for value in (one.actual, one.expected))
+        return f"the condition {condition[1]} of {one.object} stays {actual} instead of {expected}"
+    if not one.actual:
+        return f"`{one.path}` of {one.object} is never set to {one.expected}"
+    if not one.expected:
+        return f"`{one.path}` of {one.object} stays {one.actual}, and is not set otherwise"
+    return f"`{one.path}` of {one.object} stays {one.actual} instead of {one.expected}"
 
-    The values are part of the IDs that users accept, and of `--json`, so they never change. Each definition names the
-    fields of the difference that the kind uses besides `object`. A new kind also needs a clause in `verdict/findings`.
-    """
 
-    FORBIDDEN = "forbidden"
-    """The roles of the ServiceAccount `actual` do not allow the verb `path` for a resource."""
-    PANICKED = "panicked"
-    """The program has panicked or ended with the message `actual`. `path` is the file and line, if they are known."""
-    UNHANDLED = "unhandled"
-    """A resource is not ready although its pods are, and the program has logged the exception `actual` repeatedly."""
-    INVALID = "invalid"
-    """The API server refuses an object that the program has built, for the reason `actual`."""
-    UNREPAIRED = "unrepaired"
-    """The program has missed a change of an object that it looks after. `actual` says until when."""
-    REPLACED = "replaced"
-    """A restart of the program replaces the pods of an object. `actual` names the field that has changed."""
-    REWRITTEN = "rewritten"
-    """A restart of the program changes the field `path`."""
-    OUTDATED = "outdated"
-    """After an update of the spec, the field `path` is `actual`. After a creation with that spec, it is `expected`."""
-    UNAPPLIED = "unapplied"
-    """After an update of the spec, the pods of a workload go on as they were, as `actual` says."""
-    REVIVED = "revived"
-    """An object is created again and again while its owner waits for its deletion."""
-    REASSIGNED = "reassigned"
-    """An object loses the address `expected` to another one."""
-    FAILED = "failed"
-    """A step of the scenario, or an assertion of the test, fails with the message `actual`."""
-    CRASHED = "crashed"
-    """After a disturbance, the program ends again and again with the exit code `actual`."""
-    CRASHING = "crashing"
-    """Without a disturbance, the program ends with the exit code `actual`. `expected` says how often."""
-    INACTIVE = "inactive"
-    """After a restart, the program starts no watch. `error` is its last error."""
-    UNHEALTHY = "unhealthy"
-    """The liveness probe of the program fails with `actual`, so that a kubelet would kill it."""
-    UNTRUE = "untrue"
-    """The status of a resource says `expected` while a fault lasts. `actual` says which of its `path` do not work."""
-    SILENT = "silent"
-    """A creation is always refused, and neither a status nor an event nor the log shows that."""
-    STUCK = "stuck"
-    """An object stays in deletion, with the finalizers `actual`."""
-    REFUSED = "refused"
-    """A request with the verb `path` is refused again and again, with the response `actual`."""
-    ERRORS = "errors"
-    """The program logs the error `actual` again and again."""
-    BLOCKED = "blocked"
-    """The program stops at the error `actual`, which is of its own making, and no rejection of the spec."""
-    WAITING = "waiting"
-    """The program logs the error `actual` again and again, as its simulated pods do not answer."""
-    NEEDS = "needs"
-    """The program logs the error `actual` again and again, as it needs a host or a kind that the cluster lacks."""
-    UNREADY = "unready"
-    """A resource or a pod does not become ready. `actual` is its status."""
-    READ_ONLY = "read-only"
-    """The program makes no write that can be disturbed. `actual` says what it does instead."""
-    RECREATED = "recreated"
-    """An object that holds data or an address is deleted and created again."""
-    LOST = "lost"
-    """An object of one resource is deleted because of another resource."""
-    MISSING = "missing"
-    """There are only `actual` objects instead of `expected`. Or an existing object stays `unchanged`."""
-    EXTRA = "extra"
-    """There are `actual` objects instead of only `expected`. `path` may have their whole names."""
-    CHANGED = "changed"
-    """The field `path` is `actual` instead of `expected`. Both are JSON, or empty if the field is not set."""
-    CREATED = "created"
-    """In the whole run, `actual` objects are created instead of `expected`. Some may be deleted later."""
-    NUMBER = "number"
-    """No difference has this kind. It is the rank of a `changed` number, such as a count in a status."""
-    DANGLING = "dangling"
-    """The field `path` refers to pods, a port or an object that does not exist, as `actual` says."""
-    DROPPED = "dropped"
-    """The value of a resource's field `path` gets lost, as `actual` says. The fields `expected` do have an effect."""
-    MALFORMED = "malformed"
-    """The field `path` is wrong whatever the spec means, as `actual` says."""
-    REPEATED = "repeated"
-    """The list `path` of a status has the same item `actual` times."""
-    LEFT = "left"
-    """After the deletion, there are `actual` objects instead of `expected`."""
-    ENDLESS = "endless"
-    """The writers `actual` never stop changing the fields `path`. Without a path, they delete and create the object."""
-    OVERWRITTEN = "overwritten"
-    """The program removes `actual`, which somebody else has written to the field `path` of one of its objects."""
-    UNREPORTED = "unreported"
-    """A request is always refused, and neither an event nor the status shows that, although it has `actual` for it."""
-    REPORTED = "reported"
-    """A remark: the usual state is not reached, and the program reports this in a resource with the text `actual`."""
-    LOGGED = "logged"
-    """A remark: a creation is always refused, and only the log shows that."""
-    ABANDONED = "abandoned"
-    """A remark: the program does not look after an object, and does not repair it. `actual` says what was tried."""
-    REVERTED = "reverted"
-    """A remark: as `overwritten`, but in a field that the program may regard as entirely its own."""
-    INEFFECTIVE = "ineffective"
-    """A remark: the field `path` of a resource shows in no other object."""
-    ROLLED = "rolled"
-    """A remark: an upgrade of the program replaces the pods of an object. `actual` names the field that has changed."""
-    EXCHANGED = "exchanged"
-    """A remark: objects have exchanged their addresses, so that the field `path` is `actual` instead of `expected`."""
+def _missing(one: SentenceParts) -> str:
+    if not one.actual.isdecimal():
+        return f"{one.object} is never changed"
+    if one.actual == "0":
+        return f"no {one.object} is ever created"
+    return f"only {one.actual} of {one.expected} {one.object} are ever created"
+
+
+def _extra(one: SentenceParts) -> str:
+    if one.expected == "0":
+        return f"{one.object}{f' ({one.path})' if one.path else ''} exists, which is not there otherwise"
+    return f"there are {one.actual} {one.object} instead of {one.expected}"
+
+
+def _endless(one: SentenceParts) -> str:
+    how = f"changes of `{one.path}`" if one.path else "deletions and creations"
+    return f"the changes of {one.object} never end: {how}{f' by {one.actual}' if one.actual else ''}"
+
+
+def _stuck(one: SentenceParts) -> str:
+    return f"{one.object} stays in deletion{f', with the finalizer {one.actual}' if one.actual else ''}"
+
+
+def _exit(one: SentenceParts) -> str:
+    return f"the program ends {one.expected or 'again and again'}, with the exit code {one.actual}"
+
+
+def _panic(one: SentenceParts) -> str:
+    return f"the program crashes{f' at {one.path}' if one.path else ''}: {one.message}"
+
+
+def _failed_test(one: SentenceParts) -> str:
+    return f"the test fails: {one.actual.splitlines()[0] if one.actual else ''}"
+
+
+class DifferenceKind:
+    """An earlier check explains a later one, and a finding is named after its first. The names never change."""
+
+    FORBIDDEN = Check(
+        "forbidden",
+        "the program requests `{path} {object}`, which the roles of {actual} do not allow",
+        Basis.FAILURE,
+        Trait.AT_ONCE | Trait.STANDS_ALONE | Trait.AS_WRITTEN | Trait.WHOLE_RUN | Trait.NAMES_MISTAKE,
+    )
+    PANICKED = Check("panicked", _panic, Basis.FAILURE, Trait.STANDS_ALONE | Trait.NAMES_MISTAKE)
+    UNHANDLED = Check(
+        "unhandled", "{object} does not become ready, and the program logs an exception: {message}", Basis.FAILURE
+    )
+    INVALID = Check(
+        "invalid",
+        "the API server refuses an object that the program has built: {message}",
+        Basis.FAILURE,
+        Trait.AT_ONCE | Trait.NAMES_MISTAKE,
+    )
+    UNREPAIRED = Check("unrepaired", "{object} is not repaired {message}", Basis.INTENT)
+    REPLACED = Check("replaced", "the pods of {object} are replaced{message}", Basis.INTENT)
+    REWRITTEN = Check("rewritten", "`{path}` of {object} is rewritten", Basis.INTENT, Trait.FIELD)
+    OUTDATED = Check("outdated", _change, Basis.DIFFERENCE, Trait.FIELD | Trait.PATH_IN_ID | Trait.RETRY_MENDS)
+    UNAPPLIED = Check(
+        "unapplied", "the pods of {object} {message}", Basis.DIFFERENCE, Trait.STANDS_ALONE | Trait.RETRY_MENDS, since=2
+    )
+    REVIVED = Check(
+        "revived",
+        "{object} is created again and again while its owner waits for its deletion",
+        Basis.STANDSTILL,
+        Trait.AT_ONCE | Trait.AT_DELETION,
+    )
+    REASSIGNED = Check(
+        "reassigned", "{object} loses its address {expected} to another one", Basis.DIFFERENCE, Trait.AT_ONCE
+    )
+    FAILED = Check("failed", _failed_test, Basis.DIFFERENCE, Trait.WHOLE_RUN)
+    CRASHED = Check("crashed", _exit, Basis.STANDSTILL, Trait.WHOLE_RUN)
+    CRASHING = Check("crashing", _exit, Basis.FAILURE, Trait.STANDS_ALONE)
+    INACTIVE = Check("inactive", "the program does not start its watches again{message}", Basis.STANDSTILL)
+    UNHEALTHY = Check(
+        "unhealthy", "the program does not recover: {message}", Basis.STANDSTILL, Trait.STANDS_ALONE, since=2
+    )
+    UNTRUE = Check(
+        "untrue",
+        "the status of {object} says {expected} although {message}",
+        Basis.INTENT,
+        Trait.PATH_IN_ID | Trait.STANDS_ALONE,
+        since=2,
+    )
+    SILENT = Check("silent", "no status, event or log shows the failure", Basis.INTENT, Trait.STANDS_ALONE, since=2)
+    STUCK = Check("stuck", _stuck, Basis.STANDSTILL, Trait.STANDS_ALONE | Trait.AT_DELETION | Trait.RETRY_MENDS)
+    REFUSED = Check(
+        "refused",
+        "`{path} {object}` is refused again and again: {message}",
+        Basis.STANDSTILL,
+        Trait.PATH_IN_ID | Trait.STANDS_ALONE,
+    )
+    ERRORS = Check("errors", "the program logs an error again and again: {message}", Basis.INTENT, Trait.STANDS_ALONE)
+    BLOCKED = Check("blocked", "the program fails with an error of its own making: {message}", Basis.INTENT, since=2)
+    WAITING = Check("waiting", "the program waits for an answer of its pods: {message}", Basis.LIMIT)
+    NEEDS = Check(
+        "needs", "the program needs something that the test cluster does not have: {message}", Basis.LIMIT, since=2
+    )
+    UNREADY = Check("unready", "{object} does not become ready: {message}", Basis.LIMIT)
+    READ_ONLY = Check("read-only", "the program {actual}", Basis.LIMIT)
+    RECREATED = Check("recreated", "{object} is deleted and created again", Basis.DIFFERENCE, Trait.WHOLE_RUN)
+    LOST = Check("lost", "{object} of the first resource is deleted", Basis.INTENT, since=2)
+    MISSING = Check("missing", _missing, Basis.DIFFERENCE, Trait.RETRY_MENDS)
+    EXTRA = Check("extra", _extra, Basis.DIFFERENCE, Trait.RETRY_MENDS)
+    CHANGED = Check("changed", _change, Basis.DIFFERENCE, Trait.FIELD | Trait.PATH_IN_ID | Trait.RETRY_MENDS)
+    CREATED = Check(
+        "created",
+        "{actual} {object} are created instead of {expected}",
+        Basis.DIFFERENCE,
+        Trait.WHOLE_RUN | Trait.RETRY_MENDS,
+    )
+    DANGLING = Check(
+        "dangling",
+        "`{path}` of {object} {message}",
+        Basis.INTENT,
+        Trait.PATH_IN_ID | Trait.STANDS_ALONE | Trait.AS_WRITTEN,
+        since=2,
+    )
+    DROPPED = Check(
+        "dropped",
+        "`{path}` of {object} {message}",
+        Basis.INTENT,
+        Trait.FIELD | Trait.PATH_IN_ID | Trait.STANDS_ALONE | Trait.NAMES_MISTAKE,
+        since=2,
+    )
+    LEFT = Check("left", "{object} is left after the deletion", Basis.DIFFERENCE, Trait.AT_DELETION | Trait.RETRY_MENDS)
+    ENDLESS = Check("endless", _endless, Basis.STANDSTILL, Trait.STANDS_ALONE)
+    OVERWRITTEN = Check(
+        "overwritten",
+        "the program overwrites `{path}` of {object}, which loses {message}",
+        Basis.INTENT,
+        Trait.FIELD | Trait.PATH_IN_ID,
+        since=2,
+    )
+    UNREPORTED = Check(
+        "unreported",
+        "the status of {object} does not show the failure, although it has {message} for that",
+        Basis.INTENT,
+        since=2,
+    )
+    REPORTED = Check(
+        "reported", "the program does not reach the usual state, and reports this in {object}: {message}", Basis.REMARK
+    )
+    LOGGED = Check("logged", "only the log shows the failure, and no status or event", Basis.REMARK, since=2)
+    ABANDONED = Check("abandoned", "{object} is not repaired {message}", Basis.REMARK)
+    REVERTED = Check(
+        "reverted",
+        "the program reverts `{path}` of {object}, which loses {message}",
+        Basis.REMARK,
+        Trait.FIELD,
+        since=2,
+    )
+    ROLLED = Check("rolled", "the pods of {object} are replaced{message}", Basis.REMARK)
+    EXCHANGED = Check("exchanged", "{object} gets the address of another one", Basis.REMARK)
+
+
+CHECKS: dict[str, Check] = {check: check for check in vars(DifferenceKind).values() if isinstance(check, Check)}
+SURVIVED_PANIC = Check("panicked", _panic, Basis.FAILURE, DifferenceKind.PANICKED.traits, since=2)
+"""A crash after which the objects end as usual."""

@@ -1,6 +1,6 @@
 """How the end of a run can be wrong, which of its differences explains the others, and which do harm. Pure.
 
-A difference does harm if something is missing, doubled, left, stuck or lost. Only these fail a sweep.
+A difference does harm if something is missing, doubled, left, stuck or lost. Only these are repeated.
 """
 
 import re
@@ -9,44 +9,16 @@ from collections.abc import Mapping, Sequence
 import msgspec
 
 from minik8s.harness.finding_ids import error_signature, id_matches
+from minik8s.sweep.observation.check import Basis, Check, Trait
 from minik8s.sweep.observation.comparable_objects import ObjectId
-from minik8s.sweep.observation.difference_kinds import DifferenceKind
+from minik8s.sweep.observation.difference_kinds import CHECKS, DifferenceKind
 from minik8s.sweep.observation.ignored_fields import is_incidental_field
 
-REMARKS = (
-    DifferenceKind.REPORTED,
-    DifferenceKind.LOGGED,
-    DifferenceKind.ABANDONED,
-    DifferenceKind.REVERTED,
-    DifferenceKind.INEFFECTIVE,
-    DifferenceKind.ROLLED,
-    DifferenceKind.EXCHANGED,
-)
-"""The kinds of differences that a program may intend. They are shown, and do not fail a sweep."""
-_ORDER = tuple(DifferenceKind)
+REMARKS = tuple(check for check in CHECKS.values() if check.basis is Basis.REMARK)
+_RANKS = {name: rank for rank, name in enumerate(CHECKS)}
+_RANK_OF_NUMBERS = _RANKS[DifferenceKind.CREATED] + 0.5
+"""A changed number, such as a count in a status, follows from a surplus object."""
 _KINDS_IN_ID = {DifferenceKind.CREATED: DifferenceKind.EXTRA, DifferenceKind.NEEDS: DifferenceKind.ERRORS}
-_WITH_PATH_IN_ID = (
-    DifferenceKind.CHANGED,
-    DifferenceKind.REFUSED,
-    DifferenceKind.OUTDATED,
-    DifferenceKind.INEFFECTIVE,
-    DifferenceKind.UNTRUE,
-    DifferenceKind.DANGLING,
-    DifferenceKind.DROPPED,
-    DifferenceKind.MALFORMED,
-    DifferenceKind.REPEATED,
-    DifferenceKind.OVERWRITTEN,
-)
-_OF_FIELDS = (
-    DifferenceKind.CHANGED,
-    DifferenceKind.OUTDATED,
-    DifferenceKind.REWRITTEN,
-    DifferenceKind.DROPPED,
-    DifferenceKind.MALFORMED,
-    DifferenceKind.REPEATED,
-    DifferenceKind.OVERWRITTEN,
-    DifferenceKind.REVERTED,
-)
 _OF_HELM_REVISIONS = (DifferenceKind.EXTRA, DifferenceKind.CREATED, DifferenceKind.CHANGED)
 _DERIVED = frozenset({"Pod", "ReplicaSet", "Job"})
 """Kinds that other objects usually create. If their owner is different, too, the owner is named."""
@@ -67,7 +39,7 @@ _NUMBER = re.compile(r"\d+")
 class Difference(msgspec.Struct, frozen=True):
     """One way in which a run ends wrong: in itself (see `end_state_problems`), or compared with undisturbed runs."""
 
-    kind: DifferenceKind
+    kind: str  # a `Check`, or the name of one in `CHECKS`
     phase: int = 0
     object: ObjectId = ObjectId(("", "", ""))
     """For the kind `refused`, the resource of the request takes the place of the object's kind."""
@@ -76,17 +48,28 @@ class Difference(msgspec.Struct, frozen=True):
     actual: str = ""
     error: str = ""
     """The program's or the test's own words. They distinguish the kinds of differences that have no object."""
+    code: int = 0
+    """The status of the response to a refused request."""
+
+    @property
+    def check(self) -> Check:
+        """The check that has found it."""
+        return self.kind if isinstance(self.kind, Check) else CHECKS[self.kind]
+
+    def has(self, trait: Trait) -> bool:
+        """Whether its check has a trait."""
+        return trait in self.check.traits
 
     @property
     def id(self) -> str:
         """The name by which users accept it, such as `missing:Secret:web`. It has no namespace, and no value."""
-        kind = _KINDS_IN_ID.get(self.kind, self.kind)
+        kind = _KINDS_IN_ID.get(self.check, self.kind)
         if not self.object.kind:
             exit_code = [self.actual] if kind in (DifferenceKind.CRASHED, DifferenceKind.CRASHING) else []
             return ":".join([kind, *exit_code, *([error_signature(self.error)] if self.error else [])])
         if kind == DifferenceKind.FORBIDDEN:  # A role allows a verb for all objects of a resource.
             return f"{kind}:{self.object.kind}:{self.path}"
-        path = [self.path] if kind in _WITH_PATH_IN_ID else []
+        path = [self.path] if self.has(Trait.PATH_IN_ID) else []
         return ":".join([kind, self.object.kind, self.object.name, *path])
 
 
@@ -108,7 +91,7 @@ class Exemptions(msgspec.Struct, frozen=True):
         """Whether a difference concerns an ignored kind, an ignored field, or a field below that."""
         for text in self.ignored:
             kind, _, path = (".*".join(map(re.escape, part.split("*"))) for part in text.partition(":"))
-            is_in_path = difference.kind in _OF_FIELDS and re.fullmatch(rf"{path}([.\[].*)?", difference.path)
+            is_in_path = difference.has(Trait.FIELD) and re.fullmatch(rf"{path}([.\[].*)?", difference.path)
             if difference.object.kind and re.fullmatch(kind, difference.object.kind) and (not path or is_in_path):
                 return True
         return False
@@ -137,7 +120,7 @@ def is_harmful(difference: Difference) -> bool:
     if difference.object.name.startswith(_HELM_REVISION) and difference.kind in _OF_HELM_REVISIONS:
         return "pending" in actual or "failed" in actual  # Each repeated command adds a revision.
     if difference.kind != DifferenceKind.CHANGED:
-        return difference.kind not in REMARKS
+        return difference.check.basis is not Basis.REMARK
     if path.startswith(("metadata.annotations.", "metadata.labels.")):
         return bool(expected) and _NUMBER.sub("0", expected) != _NUMBER.sub("0", actual)
     # The undisturbed runs have not come as far. After a later step, the condition may be outdated instead.
@@ -168,12 +151,12 @@ def main_difference(differences: Sequence[Difference]) -> Difference:
     return min(differences, key=root_cause_sort_key)
 
 
-def root_cause_sort_key(difference: Difference) -> tuple[bool, int, bool, int, bool]:
+def root_cause_sort_key(difference: Difference) -> tuple[bool, int, bool, float, bool]:
     """Return how well a difference explains others. The lowest rank explains them best."""
-    kind = DifferenceKind.NUMBER if is_number_change(difference) else difference.kind
-    is_incidental = difference.kind in _OF_FIELDS and is_incidental_field(difference.path)
+    rank = _RANK_OF_NUMBERS if is_number_change(difference) else _RANKS.get(difference.kind, len(_RANKS))
+    is_incidental = difference.has(Trait.FIELD) and is_incidental_field(difference.path)
     is_derived = difference.object.kind in _DERIVED
-    return not is_harmful(difference), difference.phase, is_incidental, _ORDER.index(kind), is_derived
+    return not is_harmful(difference), difference.phase, is_incidental, rank, is_derived
 
 
 def is_number_change(difference: Difference) -> bool:

@@ -11,13 +11,14 @@ from minik8s.api.kinds import ALL
 from minik8s.harness.failures import is_passed_to_pod, message_of_json_log_line
 from minik8s.harness.finding_ids import error_signature
 from minik8s.install.manifest_lookup import is_built_in_group
+from minik8s.sweep.observation.check import Basis, Check
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, ObjectId, object_id
-from minik8s.sweep.observation.difference_kinds import DifferenceKind
+from minik8s.sweep.observation.difference_kinds import CHECKS, DifferenceKind
 from minik8s.sweep.observation.differences import Difference, Exemptions
 from minik8s.sweep.observation.outcomes import RunOutcome, StateAfterStep
 from minik8s.why.conditions import conditions_of, overall_readiness, phase_of, readiness
 
-UNFINISHED = (DifferenceKind.WAITING, DifferenceKind.NEEDS, DifferenceKind.UNREADY, DifferenceKind.READ_ONLY)
+UNFINISHED = tuple(check for check in CHECKS.values() if check.basis is Basis.LIMIT)
 """The kinds of problems that may be due to the test itself. They limit a sweep, and are no findings."""
 _BUILT_IN_GROUPS = frozenset(kind.group for kind in ALL.values())
 _NO_ANSWER = re.compile(
@@ -83,7 +84,7 @@ def _unfinished_work_problems(end: StateAfterStep, names: NamePatterns, exemptio
     ]
 
 
-def _kind_of_error(line: str, end: StateAfterStep) -> DifferenceKind:
+def _kind_of_error(line: str, end: StateAfterStep) -> Check:
     # In a simulated pod, a command prints nothing, and no server answers. The error that follows from this can be any.
     if end.has_simulated_exec or _is_unreachable_pod_error(line, end.documents):
         return DifferenceKind.WAITING
@@ -146,7 +147,12 @@ def _refused_requests(end: StateAfterStep, names: NamePatterns) -> Iterator[Diff
     for request in (each for each in end.refused if not (end.has_simulated_exec and is_passed_to_pod(each))):
         target = ObjectId((request.resource, request.namespace, names.name_pattern(request.name)))
         yield Difference(
-            DifferenceKind.REFUSED, end.phase, target, request.verb, actual=f"{request.code} {request.message}".strip()
+            DifferenceKind.REFUSED,
+            end.phase,
+            target,
+            request.verb,
+            actual=f"{request.code} {request.message}".strip(),
+            code=request.code,
         )
 
 

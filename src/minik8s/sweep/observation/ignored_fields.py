@@ -1,4 +1,4 @@
-"""The fields that no sweep compares, by kind and path. `docs/sweep.md` lists them for users. Pure.
+"""The fields that no sweep compares, by kind and path. `docs/sweep-checks.md` lists them for users. Pure.
 
 They depend on the history of a run, also if all undisturbed runs agree about them. A field that merely differs from run
 to run needs no line here: `outcomes` learns that.

@@ -19,6 +19,7 @@ from minik8s.harness.failures import last_error
 from minik8s.harness.program import ProgramEvent
 from minik8s.harness.stack_traces import StackTrace
 from minik8s.sweep.observation.addresses import lost_addresses, with_exchanged_addresses_as_remarks
+from minik8s.sweep.observation.check import Check
 from minik8s.sweep.observation.comparable_objects import (
     Document,
     Fields,
@@ -31,7 +32,7 @@ from minik8s.sweep.observation.comparable_objects import (
     template_hash_of,
     values_in_most_runs,
 )
-from minik8s.sweep.observation.difference_kinds import DifferenceKind
+from minik8s.sweep.observation.difference_kinds import SURVIVED_PANIC, DifferenceKind
 from minik8s.sweep.observation.differences import Difference, Exemptions, is_harmful, without_status_of_readier_object
 from minik8s.sweep.observation.write_loops import find_write_loops
 
@@ -77,8 +78,6 @@ class RunOutcome:
     """Why the disturbance could not take effect."""
     spec_changes: list[str] = field(default_factory=list)
     """The changes of a generated spec that the cluster has allowed."""
-    repaired_changes: list[str] = field(default_factory=list)
-    """The spec that is worth a try after this one was refused."""
     spec_updates: int = 0
     """How often the resource with this spec was updated."""
     silent_changes: list[str] = field(default_factory=list)
@@ -132,8 +131,10 @@ class RunOutcome:
     """The longest time within a step for which nothing has happened before the objects changed again."""
     pending_retry_s: float = 0.0
     """If the run has given up before a retry of the programs: how long it would have had to wait in all."""
+    is_mended_by_restart: bool = False
+    """Whether the programs were restarted after the run, and have then removed its main difference."""
 
-    def crash_difference(self, kind: DifferenceKind, how_often: str = "") -> Difference:
+    def crash_difference(self, kind: Check, how_often: str = "") -> Difference:
         """Return the last exit of a program as a difference."""
         errors = [each.error for each in self.program_events if each.type == "exit"]
         return Difference(kind, expected=how_often, actual=str(self.exit_codes[-1]), error="".join(errors[-1:]))
@@ -285,7 +286,7 @@ class Baseline:
         mistakes = [each for each in mistakes if not (run.spec_changes and each.message.startswith("KeyError"))]
         if mistakes and not run.has_simulated_exec:
             message, place, _ = mistakes[0]
-            return [Difference(DifferenceKind.PANICKED, path=place, actual=message, error=message), *found]
+            return [Difference(SURVIVED_PANIC, path=place, actual=message, error=message), *found]
         if run.failed_probe and self.is_probe_passing:
             return [Difference(DifferenceKind.UNHEALTHY, actual=run.failed_probe), *found]
         return [*found]

@@ -5,9 +5,9 @@ from contextlib import suppress
 
 from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.end_state_problems import is_ready
+from minik8s.sweep.observation.workloads import WORKLOADS
 from minik8s.why.cluster_objects import cluster_objects_from_documents, controller_of, resource_of
 
-_WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet")
 _ANSWERS_MAX = 3
 
 
@@ -21,7 +21,7 @@ def stuck_objects(documents: Sequence[Document]) -> list[Document]:
         if resource_of(each) == "pods"
         and each.get("status", {}).get("phase") != "Succeeded"
         and not is_ready(each)
-        and (controller_of(each) or {}).get("kind") not in ("ReplicaSet", *_WORKLOADS)
+        and (controller_of(each) or {}).get("kind") not in ("ReplicaSet", *WORKLOADS)
     ]
     return [*workloads, *pods]
 
@@ -50,4 +50,4 @@ def _is_rolling_out(workload: Document) -> bool:
     if workload["kind"] == "DaemonSet":
         return bool(status.get("numberReady", 0) != status.get("desiredNumberScheduled", 0))
     counts = {status.get("replicas", 0), status.get("readyReplicas", 0), workload.get("spec", {}).get("replicas", 1)}
-    return workload["kind"] in _WORKLOADS and len(counts) > 1
+    return workload["kind"] in WORKLOADS and len(counts) > 1

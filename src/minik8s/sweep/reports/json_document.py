@@ -25,6 +25,7 @@ def result_as_json(result: SweepResult, command: Sequence[str]) -> dict[str, obj
         "unconfirmed": [each.id for each in result.unconfirmed],
         "seconds": round(result.lasted_s, 1),
         "findings": [finding_as_json(each, command) for each in result.findings],
+        "questions": [finding_as_json(each, command) for each in result.questions],
         "suspicions": [finding_as_json(each, command) for each in result.suspicions],
         "harmless": [finding_as_json(each, command) for each in result.harmless],
         "accepted": [finding_as_json(each, command) | {"reason": reason} for each, reason in result.accepted],
@@ -39,6 +40,7 @@ def finding_as_json(found: Finding, command: Sequence[str]) -> dict[str, object]
     return {
         "id": found.hide(found.id),
         "summary": found.cause_and_effect_sentence,
+        "doubt": found.doubt.value if found.doubt else None,
         "causes": found.causes,
         "disturbance": found.hide(found.disturbance.id) if found.disturbance else None,
         "alike": [each.id for each in found.alike],
@@ -49,7 +51,7 @@ def finding_as_json(found: Finding, command: Sequence[str]) -> dict[str, object]
         "requests": [msgspec.to_builtins(each) for each in found.requests],
         "differences": [
             {
-                "kind": each.kind,
+                "kind": str(each.kind),
                 "step": each.phase,
                 "object": "/".join(each.object),
                 "path": each.path,

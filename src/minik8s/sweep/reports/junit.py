@@ -27,9 +27,12 @@ def _failed_or_skipped_cases(result: SweepResult, command: Sequence[str]) -> Ite
         name = found.disturbance.id if found.disturbance else f"{_UNDISTURBED} {found.id}"
         yield JUnitCase(name, "failure", found.cause_and_effect_sentence, format_finding(found, number, command))
         yield from (JUnitCase(each.id, "skipped", f"it has the same effect as {name}") for each in found.alike)
-    for found, reason in result.accepted:
+    reasons = [(found, f"{found.id} is accepted: {reason}") for found, reason in result.accepted]
+    reasons += [(found, f"question: {found.cause_and_effect_sentence}") for found in result.questions]
+    reasons += [(found, f"suspicion: {found.cause_and_effect_sentence}") for found in result.suspicions]
+    for found, reason in reasons:
         names = [each.id for each in (found.disturbance, *found.alike) if each] or [f"{_UNDISTURBED} {found.id}"]
-        yield from (JUnitCase(name, "skipped", f"{found.id} is accepted: {reason}") for name in names)
+        yield from (JUnitCase(name, "skipped", reason) for name in names)
     yield from (JUnitCase(each.name, "skipped", each.reason) for each in result.without_effect)
     yield from (JUnitCase(each.id, "skipped", "the budget did not suffice") for each in result.over_budget)
     yield from (JUnitCase(each.name, "error", f"not tried: {each.reason}") for each in result.not_tried)

@@ -1,4 +1,4 @@
-"""The HTML pages of `minik8s sweep --report`: one for each finding, and one of an undisturbed run to compare with."""
+"""The HTML pages of `minik8s sweep --report`: one for each finding and question, and one of an undisturbed run."""
 
 import shlex
 import time
@@ -16,7 +16,7 @@ from minik8s.sweep.observation.differences import main_difference
 from minik8s.sweep.observation.outcomes import RunOutcome
 from minik8s.sweep.reports.page_timeline import focus_on_fault, with_program_start_end_markers
 from minik8s.sweep.reports.text import format_finding, request_line
-from minik8s.sweep.verdict.common_causes import numbered
+from minik8s.sweep.verdict.common_causes import group_questions, numbered
 from minik8s.sweep.verdict.findings import Finding, requests_around_disturbance, requests_of
 from minik8s.sweep.verdict.results import SweepResult
 from minik8s.testing.fault_injection import FaultInjection
@@ -49,7 +49,8 @@ def write_pages(file: Path, result: SweepResult, command: Sequence[str], hide: C
         write_finding_page(path, timeline, hide(_page_title(command)), hide("\n".join(lines)))
         written.append(path)
 
-    for number, found in numbered(result.findings):
+    shown = [*result.findings, *(first for first, *_ in group_questions(result.questions))]
+    for number, found in numbered(shown):
         if found.outcome.timeline:
             timeline = focus_on_fault(_decode_timeline(found.outcome), main_difference(found.differences).object)
             lines = format_finding(found, number, command).split("\n")
@@ -58,7 +59,7 @@ def write_pages(file: Path, result: SweepResult, command: Sequence[str], hide: C
             log = ["   The last lines that the program printed:", *(f"     {line}" for line in found.outcome.log)]
             path = numbered_page(file, number)
             write(path, timeline, [*lines[:place], *compared, *lines[place:], *(log if found.outcome.log else [])])
-    if written and usual_run.timeline and any(each.disturbance for each in result.findings):
+    if written and usual_run.timeline and any(each.disturbance for each in shown):
         write(usual_file, _decode_timeline(usual_run), [])
     return written
 

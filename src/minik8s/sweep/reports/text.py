@@ -9,39 +9,16 @@ from minik8s.harness.report_text import format_count, list_with_heading
 from minik8s.harness.skipped_checks import SkippedCheck
 from minik8s.sweep.disturbances.catalog import describe_cause
 from minik8s.sweep.disturbances.disturbance import Disturbance
+from minik8s.sweep.observation.check import Trait
 from minik8s.sweep.observation.comparable_objects import qualified_name
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import REMARKS, Difference, main_difference, root_cause_sort_key
-from minik8s.sweep.verdict.common_causes import group_by_cause, is_missing_permission, numbered
+from minik8s.sweep.verdict.common_causes import group_by_cause, group_questions, is_missing_permission, numbered
 from minik8s.sweep.verdict.findings import Finding, describe_difference, shorten_line, step_text
 from minik8s.sweep.verdict.results import SweepResult
 
 _ERRORS_MAX = 3
 _AFTER_RETRY_S = 30
-_OF_THE_WHOLE_RUN = (
-    DifferenceKind.FAILED,
-    DifferenceKind.CRASHED,
-    DifferenceKind.RECREATED,
-    DifferenceKind.CREATED,
-    DifferenceKind.FORBIDDEN,
-)
-_WITHOUT_COMPARISON = (
-    DifferenceKind.STUCK,
-    DifferenceKind.REFUSED,
-    DifferenceKind.ERRORS,
-    DifferenceKind.CRASHING,
-    DifferenceKind.ENDLESS,
-    DifferenceKind.FORBIDDEN,
-    DifferenceKind.PANICKED,
-    DifferenceKind.UNHEALTHY,
-    DifferenceKind.UNTRUE,
-    DifferenceKind.SILENT,
-    DifferenceKind.DROPPED,
-    DifferenceKind.DANGLING,
-    DifferenceKind.REPEATED,
-    DifferenceKind.MALFORMED,
-    DifferenceKind.UNAPPLIED,
-)
 _NOT_REPEATED = ("--only", "--shard", "--accept")
 """Flags with a value that the command for one disturbance lacks. It needs the budget to get past other findings."""
 
@@ -59,6 +36,7 @@ def format_report(result: SweepResult, command: Sequence[str] = ()) -> str:
         list_with_heading("The clusters had these kinds of other projects, without controllers:", result.provided),
         list_with_heading("To get past obstacles, the sweep went on", result.workarounds, len(result.workarounds)),
         *([each] for each in findings),
+        _question_lines(result.questions, command),
         _suspicion_lines(result.suspicions, command),
         list_with_heading("Remarks on what may be intended:", [*map(_finding_headline, remarks)]),
         list_with_heading(
@@ -83,8 +61,8 @@ def format_finding(found: Finding, number: int, command: Sequence[str] = ()) -> 
     lines = [f"Cause: {each}" for each in found.causes]
     if found.disturbance:
         lines.append(f"Seen in {found.seen} of {found.runs} runs.")
-    if found.shortened_wait_s:
-        lines.append(f"The budget left the program only {found.shortened_wait_s:.0f} s to recover.")
+    if found.doubt:
+        lines.append(f"This is a question, and no proof. {found.doubt.value}")
     if found.undisturbed_seen:
         share = f"{found.undisturbed_seen} of {found.undisturbed_runs} runs"
         lines.append(f"It also happens now and then without any disturbance: in {share}.")
@@ -95,7 +73,7 @@ def format_finding(found: Finding, number: int, command: Sequence[str] = ()) -> 
         "Requests of the program around this moment:" if found.disturbance else "The last requests of the program:"
     )
     lines += list_with_heading(heading, [*map(request_line, found.requests)])
-    is_self_explanatory = len(found.differences) == 1 and found.differences[0].kind in _WITHOUT_COMPARISON
+    is_self_explanatory = len(found.differences) == 1 and found.differences[0].has(Trait.STANDS_ALONE)
     if not is_self_explanatory:
         lines += _difference_lines(found)
     lines += list_with_heading(
@@ -121,6 +99,8 @@ def summary_lines(result: SweepResult) -> list[str]:
     findings = format_count(len(numbered(result.findings)), "finding") if result.findings else "no findings"
     if not (result.findings or result.is_complete):
         findings = "no findings, but the sweep is incomplete" if result.disturbances else "no result"
+    for noun, problems in (("question", result.questions), ("suspicion", result.suspicions)):
+        findings += f", {format_count(len(group_questions(problems)), noun)}" if problems else ""
     accepted = f", {len(result.accepted)} accepted" if result.accepted else ""
     lines = [f"{format_count(result.disturbances, 'disturbance')} in {result.lasted_s:.0f} s: {findings}{accepted}"]
     if result.has_ended_early:
@@ -174,10 +154,28 @@ def _same_cause_lines(findings: Sequence[Finding], numbers: dict[int, int], comm
     return [f"   {line}" for line in list_with_heading(heading, lines, len(lines))]
 
 
+def _question_lines(questions: Sequence[Finding], command: Sequence[str]) -> list[str]:
+    lines = []
+    for first, *others in group_questions(questions):
+        lines += [f"? {_finding_headline(first)}", *(f"  Cause: {cause}" for cause in first.causes[:1])]
+        if first.doubt:
+            lines.append(f"  {first.doubt.value}")
+        if command and first.disturbance:
+            repeating = reproduction_command_line(command, first.disturbance, first.hide)
+            lines.append(f"  To see the details: {shlex.join(repeating)}")
+        lines += [f"  ID: {first.hide(first.id)}", *_similar_ids(first, others)]
+    return list_with_heading("Questions, which do not fail the sweep:", lines, len(lines))
+
+
+def _similar_ids(first: Finding, others: Sequence[Finding]) -> list[str]:
+    ids = dict.fromkeys(other.hide(other.id) for other in others if other.id != first.id)
+    return [f"  Similar: {', '.join(ids)}"] if ids else []
+
+
 def _suspicion_lines(suspicions: Sequence[Finding], command: Sequence[str]) -> list[str]:
     lines = []
-    for each in suspicions:
-        lines += [_finding_headline(each), *(f"  Cause: {cause}" for cause in each.causes)]
+    for each, *others in group_questions(suspicions):
+        lines += [_finding_headline(each), *(f"  Cause: {cause}" for cause in each.causes), *_similar_ids(each, others)]
         lines += [f"  The program printed: {shorten_line(line)}" for line in _printed_errors(each)[:1]]
         if each.pending_retry_s:
             lines.append(f"  The program may still recover, as it tries again after {each.pending_retry_s:.0f} s.")
@@ -205,7 +203,7 @@ def _difference_lines(found: Finding) -> Iterator[str]:
     steps = found.outcome.steps
 
     def step(one: Difference) -> int:
-        return one.phase if steps and one.kind not in _OF_THE_WHOLE_RUN else -1
+        return one.phase if steps and not one.has(Trait.WHOLE_RUN) else -1
 
     for phase, differences in groupby(
         sorted(found.differences, key=lambda one: (step(one), root_cause_sort_key(one))), step

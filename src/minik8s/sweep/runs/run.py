@@ -6,6 +6,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
+from dataclasses import replace as replace_fields
 from functools import partial
 from math import inf
 from time import monotonic, sleep, time
@@ -24,9 +25,9 @@ from minik8s.sweep.disturbances.catalog import INJECTIONS
 from minik8s.sweep.disturbances.disturbance import USER, Disturbance, watches_and_leases_of
 from minik8s.sweep.disturbances.injection import DisturbanceInjection
 from minik8s.sweep.disturbances.object_client import ObjectClient
-from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
+from minik8s.sweep.observation.check import Trait
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns
-from minik8s.sweep.observation.differences import Difference, is_harmful
+from minik8s.sweep.observation.differences import Difference, is_harmful, main_difference
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome, StateAfterStep, write_loop_differences
 from minik8s.sweep.observation.pending_retries import PendingRetries
 from minik8s.sweep.runs.settling import (
@@ -39,6 +40,7 @@ from minik8s.sweep.runs.settling import (
 )
 from minik8s.sweep.runs.wait_goals import BaselineObjectsGoal, WaitGoal
 from minik8s.sweep.setup.scenario import Scenario, Step, deletion_step, idle_step
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 from minik8s.testing.cluster_handle import KubectlError
 from minik8s.testing.fault_injection import FaultInjection
 
@@ -125,15 +127,10 @@ class ScenarioRun:
                 stack.enter_context(each.stack)
             self._start_programs()
             self._run_steps([*(step for _, step in scenario.steps), self._deletion_step(scenario)], goal)
-            outcome.requests, outcome.hits = self._take_requests(), self._hit_count()
-        outcome.exit_codes, outcome.ended = self._programs.exit_codes, self._programs.finished_programs
-        outcome.failed = self._programs.failed
-        outcome.program_events, outcome.log = self._programs.events, self.log_lines()[-_LOG_LINES:]
-        outcome.stack_traces = find_stack_traces(self.log_lines())
+            self._record_end()
+            if goal and self._timeouts.restart_s and not outcome.ended and not self._has_write_loop():
+                outcome.is_mended_by_restart = self._is_mended_by_restart(goal)
         outcome.failed_probe = self._failed_liveness_probe()
-        outcome.changes, outcome.changed = self._objects.all_changes(), self._objects.resources()
-        warnings = (each for each in self.events() if each.get("type") == "Warning")
-        outcome.warning_reasons = frozenset(each.get("reason", "") for each in warnings)
         outcome.lasted_s = monotonic() - begun_s
         return outcome
 
@@ -243,6 +240,39 @@ class ScenarioRun:
                 return
             if is_last:
                 return
+
+    def _record_end(self) -> None:
+        outcome = self.outcome
+        outcome.requests, outcome.hits = self._take_requests(), self._hit_count()
+        outcome.exit_codes, outcome.ended = [*self._programs.exit_codes], self._programs.finished_programs
+        outcome.failed = self._programs.failed
+        outcome.program_events, outcome.log = [*self._programs.events], self.log_lines()[-_LOG_LINES:]
+        outcome.stack_traces = find_stack_traces(self.log_lines())
+        outcome.changes, outcome.changed = self._objects.all_changes(), self._objects.resources()
+        warnings = (each for each in self.events() if each.get("type") == "Warning")
+        outcome.warning_reasons = frozenset(each.get("reason", "") for each in warnings)
+
+    def _is_mended_by_restart(self, goal: WaitGoal) -> bool:
+        """Whether new programs remove the main difference of the last step. A later retry might then do so, too."""
+        ended = self.outcome  # It keeps what the run has shown before the restart.
+        self.outcome = replace_fields(ended, phases=ended.phases[:-1], unsettled_changes=[], exceptions=[])
+        compare_again = self._injection.compare_again if self._injection else None
+
+        def harm() -> list[Difference]:
+            differences = compare_again() if compare_again else goal.differences(self.state_after_step())
+            return [one for one in differences if is_harmful(one) and one.has(Trait.RETRY_MENDS)]
+
+        if not (before := harm()):
+            return False
+        main_id = main_difference(before).id
+
+        def is_mended() -> bool:
+            return all(difference.id != main_id for difference in harm())
+
+        self._timeouts = replace(self._timeouts, recover_s=self._timeouts.restart_s, retries_until_s=None)
+        self.restart_programs()
+        self.wait_for_recovery(is_mended)
+        return is_mended()
 
     def _judge_step(self, end: StateAfterStep, goal: WaitGoal | None) -> bool:
         """Let the disturbance judge the end of a step. Returns whether the later steps are left out."""

@@ -35,6 +35,10 @@ _USUAL_CHANGES = 8
 """The first changes of an object always count as progress, so that most changes need not be decoded."""
 
 
+RESTART_S = 15.0
+"""The usual value of `RunTimeouts.restart_s`. A new process has no back-off, so it begins its work at once."""
+
+
 class RunTimeouts(msgspec.Struct, frozen=True):
     """How long nothing may change until a run counts as settled, and when it counts as endless."""
 
@@ -58,6 +62,8 @@ class RunTimeouts(msgspec.Struct, frozen=True):
     """Until this monotonic time, a run that has missed its goal waits for pending retries. None: it ignores them."""
     retry_s: float = 300.0
     """How long it waits for one retry at most."""
+    restart_s: float = 0.0
+    """If the run ends wrong, the programs are restarted, and get this time to mend that. 0: they are not."""
 
     def after_vain_wait(self, longest_pause_s: float) -> "RunTimeouts":
         """Return the timeouts for the rest of a run. They leave time for a pause that the programs have made in it."""

@@ -23,9 +23,7 @@ from minik8s.harness.leases import ProgramLeases
 from minik8s.harness.secret_redaction import SharedSecretRedactor
 from minik8s.install import apply_objects
 from minik8s.sweep.disturbances.disturbance import Disturbance, is_ignored_resource
-from minik8s.sweep.disturbances.invented_values import public_strings
 from minik8s.sweep.disturbances.object_client import ObjectClient
-from minik8s.sweep.disturbances.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.differences import Exemptions, is_harmful
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
@@ -36,6 +34,8 @@ from minik8s.sweep.runs.settling import RunTimeouts
 from minik8s.sweep.runs.wait_goals import WaitGoal
 from minik8s.sweep.setup.clusters import NewCluster
 from minik8s.sweep.setup.scenario import Scenario
+from minik8s.sweep.specs.invented_values import public_strings
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
 _REQUEST_S = 30.0
 

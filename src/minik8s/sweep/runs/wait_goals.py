@@ -12,6 +12,9 @@ from minik8s.sweep.runs.settling import GoalMatch
 class WaitGoal(Protocol):
     """The state in which the steps of a run should end."""
 
+    def differences(self, end: StateAfterStep) -> list[Difference]:
+        """Return how a state differs from the goal."""
+
     def compare(self, end: StateAfterStep) -> GoalMatch:
         """Return how a state compares with the goal."""
 
@@ -46,10 +49,29 @@ class NoProblemsGoal(NamedTuple):
 
     baseline: Baseline
 
-    def compare(self, end: StateAfterStep) -> GoalMatch:
+    def differences(self, end: StateAfterStep) -> list[Difference]:
         exemptions = self.baseline.exemptions
-        found = find_problems_after_step(end, self.baseline.names, exemptions)
-        return GoalMatch.TOLERABLE if all(map(exemptions.is_exempt, found)) else GoalMatch.WRONG
+        problems = find_problems_after_step(end, self.baseline.names, exemptions)
+        return [problem for problem in problems if not exemptions.is_exempt(problem)]
+
+    def compare(self, end: StateAfterStep) -> GoalMatch:
+        return GoalMatch.WRONG if self.differences(end) else GoalMatch.TOLERABLE
 
     def ends_run(self, end: StateAfterStep) -> bool:
         return False
+
+
+class AgingGoal(NamedTuple):
+    """The goal of an undisturbed run that waits after one step for as long as a run does that never recovers."""
+
+    usual: BaselineObjectsGoal
+    phase: int
+
+    def differences(self, end: StateAfterStep) -> list[Difference]:
+        return self.usual.differences(end)
+
+    def compare(self, end: StateAfterStep) -> GoalMatch:
+        return GoalMatch.WRONG if end.phase == self.phase else self.usual.compare(end)
+
+    def ends_run(self, end: StateAfterStep) -> bool:
+        return end.phase == self.phase

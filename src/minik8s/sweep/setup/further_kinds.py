@@ -26,7 +26,7 @@ def with_further_samples(
     trial: OperatorTrial, chosen: SampleCandidate, candidates: Sequence[SampleCandidate]
 ) -> SampleCandidate:
     """Add a sample of each further kind to which the operator reacts without any failure. `chosen` must be applied."""
-    deadline_s, writes_left = monotonic() + _TRIAL_S, _ADDED_WRITES_MAX
+    deadline_s, writes_left = min(monotonic() + _TRIAL_S, trial.scenario.search_until_s), _ADDED_WRITES_MAX
     objects, tried, added = [*chosen.objects], list[set[str]](), list[SampleCandidate]()
     for other in candidates:
         applied, new = tied_to(other.objects, objects)
@@ -107,6 +107,9 @@ def harmless_definitions(
     Nothing acts on the objects of these kinds, so an operator may wait for ever, as for the Secret of a Certificate.
     """
     while definitions:
+        if monotonic() > scenario.search_until_s:
+            scenario.report("the budget does not suffice to try the kinds of other projects")
+            return []
         try:
             with operator_trial(replace(scenario, provided=definitions)) as trial:
                 outcome = trial.apply(objects)

@@ -35,6 +35,7 @@ from minik8s.install.sample_references import (
 )
 from minik8s.install.samples import GroupKind
 from minik8s.sweep.observation.end_state_problems import is_ready
+from minik8s.sweep.observation.workloads import POD_OWNERS, resources_of
 from minik8s.sweep.setup.clusters import new_cluster
 from minik8s.sweep.setup.scenario import Scenario, has_created_object
 from minik8s.testing.cluster_handle import ClusterHandle, KubectlError
@@ -44,7 +45,7 @@ _CREATING_S = 25.0
 """How long a trial follows an operator that keeps creating objects. Some install many before their first workload."""
 _INVENTIONS_MAX = 3
 """How often a sample gets further inputs. The pods of a later stage may need other ones than the first pods."""
-_WORKLOADS = ("pods", "deployments", "statefulsets", "daemonsets", "jobs", "cronjobs")
+_WITH_PODS = resources_of("Pod", *POD_OWNERS)
 _NEEDS_OWN_NODE = re.compile("anti-affinity rules|free ports")
 _CLAIMS = "/api/v1/persistentvolumeclaims"
 _ROUTINE = ("events", "leases", "kopfpeerings", "clusterkopfpeerings")
@@ -123,7 +124,7 @@ class OperatorTrial:
         if self._create_named_namespaces(objects, writes):
             self.remove(objects)  # The operator may pause for long before its next attempt.
             return self.apply(objects)
-        if any(each.resource in _WORKLOADS for each in writes) and self._label_nodes_for_pods(objects):
+        if any(each.resource in _WITH_PODS for each in writes) and self._label_nodes_for_pods(objects):
             writes += self._writes_until_idle(_SILENT_S)
         stored = self._stored(objects)
         waiting = [pod for uid, pod in self._waiting_pods().items() if uid not in waiting_before]
@@ -306,7 +307,7 @@ def describe_refused_manifests(error: KubectlError) -> str:
 
 def _reaction_in(write: LoggedRequest) -> Reaction:
     if has_created_object(write):
-        return Reaction.CREATES_PODS if write.resource in _WORKLOADS else Reaction.CREATES
+        return Reaction.CREATES_PODS if write.resource in _WITH_PODS else Reaction.CREATES
     return Reaction.WRITES
 
 

@@ -102,6 +102,9 @@ def _choose_sample(scenario: Scenario, root: Path, *, has_other_kinds: bool) -> 
         best, outcome = _best_candidate(trial, placed, [_in_watched_namespace(trial, each) for each in substitutes])
         if not (has_other_kinds and outcome.reaction):
             return _chosen(trial, best, outcome)
+        if monotonic() > scenario.search_until_s:
+            scenario.report("the budget does not suffice to try further samples and kinds")
+            return _chosen(trial, best, outcome)
         if outcome.reaction is Reaction.CREATES_PODS:
             best, outcome = _with_most_workloads(trial, best, outcome, placed)
         sample = with_further_samples(trial, best, [*allowed, *substitutes])
@@ -231,6 +234,8 @@ def _with_most_workloads(
     trial.remove(first.objects)
     best = first
     for candidate in others:
+        if monotonic() > trial.scenario.search_until_s:
+            break
         objects = candidate.objects
         with suppress(KubectlError):
             objects, other = trial.apply_with_inputs(objects)

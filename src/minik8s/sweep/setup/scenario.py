@@ -1,8 +1,9 @@
 """Describes what a sweep repeats: the objects that users apply, and the programs that react to them."""
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
 from itertools import count
+from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -37,12 +38,12 @@ class Scenario(ClusterSetup, _Steps):
     on_unexpected: "Callable[[FaultInjection, Any, Any, float], None] | None" = None
     """Is called after each run that may show a finding, before its objects are restored: with the disturbance,
     the `RunOutcome` and the duration of the run."""
-    source_constants: Mapping[str, Sequence[str]] = field(default_factory=dict)
-    """The values that the repository's source suggests for the fields of these resources."""
     repairs: Sequence[str] = ()
     """How the installation differs from the operator's own manifests, for `SweepResult.workarounds`."""
     has_refused_manifests: bool = False
     """Whether a current cluster would refuse the operator's own manifests without these repairs."""
+    search_until_s: float = inf
+    """After this monotonic time, the search for a sample tries nothing more that would only widen the sweep."""
 
     @property
     def nodes(self) -> int:

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 
 from minik8s.harness.failures import is_refused
 from minik8s.sweep.observation.comparable_objects import Document, qualified_name, values_in_most_runs
-from minik8s.sweep.observation.difference_kinds import DifferenceKind
+from minik8s.sweep.observation.difference_kinds import SURVIVED_PANIC, DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import (
     custom_resources,
@@ -48,7 +48,7 @@ def _problems_of_run(baseline: Baseline, run: RunOutcome) -> list[Difference]:
 
 def survived_panics(runs: Sequence[RunOutcome], problems: Sequence[Finding]) -> list[Finding]:
     """Return the panics that most undisturbed runs have and recover from, unless one of their problems shows them."""
-    shown = [cause for each in problems for cause in each.causes]
+    shown = {problem.crash_place for problem in problems}
     of_runs = [
         {each.place: each for each in run.stack_traces if each.is_panic and not run.has_simulated_exec} for run in runs
     ]
@@ -56,8 +56,8 @@ def survived_panics(runs: Sequence[RunOutcome], problems: Sequence[Finding]) -> 
     for place in values_in_most_runs(of_runs):
         seen = [(traces[place].message, run) for traces, run in zip(of_runs, runs, strict=True) if place in traces]
         message, run = seen[-1]
-        if not any(cause.startswith(f"{place}:") for cause in shown):
-            panic = Difference(DifferenceKind.PANICKED, path=place, actual=message, error=message)
+        if place not in shown:
+            panic = Difference(SURVIVED_PANIC, path=place, actual=message, error=message)
             findings.append(Finding(None, [panic], last_requests(run), len(seen), len(runs), outcome=run))
     return findings
 

@@ -4,6 +4,8 @@ from collections.abc import Sequence
 
 from minik8s.harness.failures import is_routine_error, message_of_json_log_line
 from minik8s.harness.finding_ids import error_signature
+from minik8s.harness.stack_traces import StackTrace
+from minik8s.sweep.observation.check import Trait
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import main_difference
 from minik8s.sweep.observation.outcomes import RunOutcome
@@ -11,19 +13,15 @@ from minik8s.sweep.verdict.findings import Finding, shorten_line
 
 _CRASHES = (DifferenceKind.CRASHED, DifferenceKind.CRASHING)
 _WITH_EXCEPTION = (*_CRASHES, DifferenceKind.UNHANDLED, DifferenceKind.ERRORS, DifferenceKind.REFUSED)
-_NOT_DUE_TO_PODS = (
-    DifferenceKind.FORBIDDEN,
-    DifferenceKind.MALFORMED,
-    DifferenceKind.REPEATED,
-    DifferenceKind.DANGLING,
-)
-"""A pod that is stuck in the same run does not explain these kinds of differences."""
 
 
 def explain_finding(found: Finding, undisturbed: Sequence[RunOutcome]) -> None:
     """Set the causes of a finding, and put its most telling errors first."""
     usual = undisturbed if found.disturbance else ()
-    found.causes = [*_crash_places(found, usual), *_failed_probe(found, usual), *_stuck_objects(found, usual)]
+    traces = _crash_traces(found, usual)
+    found.crash_place = traces[0].place if traces else ""
+    crashes = [f"{trace.place}: {shorten_line(trace.message)}" for trace in traces[:1]]
+    found.causes = [*crashes, *_failed_probe(found, usual), *_stuck_objects(found, usual)]
     if not any(each.kind in _CRASHES for each in found.differences):  # These have printed their reason last.
         found.errors = telling_errors(found.outcome, usual)
 
@@ -44,11 +42,11 @@ def _signature(line: str) -> str:
     return error_signature(message_of_json_log_line(line))
 
 
-def _crash_places(found: Finding, usual: Sequence[RunOutcome]) -> list[str]:
+def _crash_traces(found: Finding, usual: Sequence[RunOutcome]) -> list[StackTrace]:
     main = main_difference(found.differences)
     if main.kind == DifferenceKind.PANICKED and main.path:  # The first sentence of the finding has the place.
         return []
-    if main.kind == DifferenceKind.MALFORMED:  # The program has got as far as writing the object.
+    if main.has(Trait.AS_WRITTEN | Trait.FIELD):  # The program has got as far as writing the object.
         return []
     known = {trace.place for each in usual for trace in each.stack_traces}
     is_expected = bool(found.disturbance) or main.kind in _WITH_EXCEPTION
@@ -56,7 +54,7 @@ def _crash_places(found: Finding, usual: Sequence[RunOutcome]) -> list[str]:
         each for each in found.outcome.stack_traces if each.place not in known and (is_expected or each.is_mistake)
     ]
     traces.sort(key=lambda each: (each.message not in main.error + main.actual, not (each.is_panic or each.is_mistake)))
-    return [f"{each.place}: {shorten_line(each.message)}" for each in traces[:1]]
+    return traces
 
 
 def _failed_probe(found: Finding, usual: Sequence[RunOutcome]) -> list[str]:
@@ -68,5 +66,5 @@ def _failed_probe(found: Finding, usual: Sequence[RunOutcome]) -> list[str]:
 def _stuck_objects(found: Finding, usual: Sequence[RunOutcome]) -> list[str]:
     main = main_difference(found.differences)
     known = {error_signature(text) for each in usual for texts in each.diagnoses.values() for text in texts}
-    texts = () if main.kind in _NOT_DUE_TO_PODS else found.outcome.diagnoses.get(main.phase, ())
+    texts = () if main.has(Trait.AS_WRITTEN) else found.outcome.diagnoses.get(main.phase, ())
     return [shorten_line(text) for text in texts if error_signature(text) not in known]

@@ -3,17 +3,17 @@
 Each finding keeps its ID, as users accept findings one by one.
 """
 
-import re
 from collections.abc import Hashable, Sequence
 
+from minik8s.harness.denied_permissions import denied_permission
 from minik8s.sweep.disturbances.catalog import INJECTIONS
+from minik8s.sweep.observation.check import Basis, Trait
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import main_difference
 from minik8s.sweep.verdict.findings import Finding
+from minik8s.sweep.verdict.proof import Doubt
 
-_REFUSED_BY_ROLE = re.compile(r'" cannot \w+ resource "|is attempting to grant RBAC permissions')
-_OF_ONE_MISTAKE = (DifferenceKind.FORBIDDEN, DifferenceKind.PANICKED, DifferenceKind.INVALID, DifferenceKind.DROPPED)
-"""For these kinds, the ID and the path name the mistake itself. In contrast, a missing object has many reasons."""
+_UPDATES = "spec", Basis.DIFFERENCE
 
 
 def without_duplicates(findings: Sequence[Finding]) -> list[Finding]:
@@ -21,7 +21,7 @@ def without_duplicates(findings: Sequence[Finding]) -> list[Finding]:
     first: dict[Hashable, Finding] = {}
     for number, each in enumerate(findings):
         main = main_difference(each.differences)
-        kept = first.setdefault((main.id, main.path) if main.kind in _OF_ONE_MISTAKE else number, each)
+        kept = first.setdefault((main.id, main.path) if main.has(Trait.NAMES_MISTAKE) else number, each)
         if kept is not each:
             others = filter(None, (*kept.alike, each.disturbance, *each.alike))
             kept.alike = [one for one in dict.fromkeys(others) if one != kept.disturbance]
@@ -37,7 +37,7 @@ def numbered(findings: Sequence[Finding]) -> list[tuple[int, Finding]]:
 def is_missing_permission(found: Finding) -> bool:
     """Whether a finding is a request that the program's roles forbid."""
     main = main_difference(found.differences)
-    is_refused_by_role = main.kind == DifferenceKind.REFUSED and bool(_REFUSED_BY_ROLE.search(main.actual))
+    is_refused_by_role = main.kind == DifferenceKind.REFUSED and bool(denied_permission(main.actual))
     return main.kind == DifferenceKind.FORBIDDEN or is_refused_by_role
 
 
@@ -49,6 +49,22 @@ def group_by_cause(findings: Sequence[Finding]) -> list[list[Finding]]:
     return [*groups.values()]
 
 
+def group_questions(questions: Sequence[Finding]) -> list[list[Finding]]:
+    """Return the questions that one answer settles in a group each. Those about updates come first."""
+    groups: dict[Hashable, list[Finding]] = {_UPDATES: []}
+    for question in questions:
+        groups.setdefault(_topic(question), []).append(question)
+    return [group for group in groups.values() if group]
+
+
+def _topic(question: Finding) -> Hashable:
+    check, disturbance = main_difference(question.differences).check, question.disturbance
+    group = INJECTIONS[disturbance.kind].group if disturbance else ""
+    if question.doubt is Doubt.SLOW_RETRY:
+        return question.doubt
+    return (group, check.basis) if check.basis is Basis.DIFFERENCE or group == "status" else check
+
+
 def _cause(found: Finding) -> Hashable | None:
     """Return what is equal for findings with the same cause; None if nothing suggests that others share it."""
     main, disturbance = main_difference(found.differences), found.disturbance
@@ -57,10 +73,10 @@ def _cause(found: Finding) -> Hashable | None:
     if not disturbance:  # A reconciliation that always fails logs its error at several levels, and blocks the deletion.
         is_failing = main.kind == DifferenceKind.ERRORS or (main.kind == DifferenceKind.STUCK and found.errors)
         return "failing" if is_failing else None
-    if main.kind == DifferenceKind.DROPPED and "its default" in main.actual:
-        return "defaults", main.object.kind
+    if main.kind == DifferenceKind.DROPPED:
+        return main.kind, main.object.kind
     if disturbance.kind == "deleted" and main.kind == DifferenceKind.UNREPAIRED:
-        return ("not watched", main.actual) if main.actual.startswith("until") else ("forgotten", main.object.kind)
+        return "not watched", main.actual
     is_own_object = disturbance.moment.name == main.object.name
     if INJECTIONS[disturbance.kind].group == "requests" and is_own_object and not disturbance.then:
         is_not_repeated = main.kind in (DifferenceKind.MISSING, DifferenceKind.LEFT)

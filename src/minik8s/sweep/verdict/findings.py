@@ -1,6 +1,5 @@
 """The findings of a sweep, each with its cause and effect in one sentence, and the requests around it. Pure."""
 
-import re
 from collections.abc import Callable, Sequence
 
 import msgspec
@@ -9,47 +8,14 @@ from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.harness.failures import is_refused, message_of_json_log_line
 from minik8s.sweep.disturbances.catalog import describe_cause
 from minik8s.sweep.disturbances.disturbance import IDLE_RECREATED, UNANSWERED, Disturbance
-from minik8s.sweep.observation.difference_kinds import DifferenceKind
+from minik8s.sweep.observation.check import SentenceParts, Trait
 from minik8s.sweep.observation.differences import Difference, main_difference
 from minik8s.sweep.observation.outcomes import RunOutcome
+from minik8s.sweep.verdict.proof import Doubt
 
 _BEFORE, _AFTER = 3, 6
 """How many requests a report shows before and after the disturbed one."""
 _LINE_CHARACTERS_MAX = 400
-_CONDITION = re.compile(r"status\.conditions\[([^\]]+)\]\.status")
-_CLAUSES = {
-    DifferenceKind.FORBIDDEN: "the program requests `{path} {object}`, which the roles of {actual} do not allow",
-    DifferenceKind.PANICKED: "the program crashes: {actual}",
-    DifferenceKind.INACTIVE: "the program does not start its watches again{actual}",
-    DifferenceKind.UNHEALTHY: "the program does not recover: {actual}",
-    DifferenceKind.UNTRUE: "the status of {object} says {expected} although {actual}",
-    DifferenceKind.NEEDS: "the program needs something that the test cluster does not have: {actual}",
-    DifferenceKind.BLOCKED: "the program fails with an error of its own making: {actual}",
-    DifferenceKind.SILENT: "no status, event or log shows the failure",
-    DifferenceKind.LOGGED: "only the log shows the failure, and no status or event",
-    DifferenceKind.UNHANDLED: "{object} does not become ready, and the program logs an exception: {actual}",
-    DifferenceKind.REVIVED: "{object} is created again and again while its owner waits for its deletion",
-    DifferenceKind.REASSIGNED: "{object} loses its address {expected} to another one",
-    DifferenceKind.EXCHANGED: "{object} gets the address of another one",
-    DifferenceKind.INVALID: "the API server refuses an object that the program has built: {actual}",
-    DifferenceKind.UNREPAIRED: "{object} is not repaired {actual}",
-    DifferenceKind.ABANDONED: "{object} is not repaired {actual}",
-    DifferenceKind.REPLACED: "the pods of {object} are replaced{actual}",
-    DifferenceKind.ROLLED: "the pods of {object} are replaced{actual}",
-    DifferenceKind.LOST: "{object} of the first resource is deleted",
-    DifferenceKind.REWRITTEN: "`{path}` of {object} is rewritten",
-    DifferenceKind.REPORTED: "the program does not reach the usual state, and reports this in {object}: {actual}",
-    DifferenceKind.DANGLING: "`{path}` of {object} {actual}",
-    DifferenceKind.MALFORMED: "`{path}` of {object} {actual}",
-    DifferenceKind.UNAPPLIED: "the pods of {object} {actual}",
-    DifferenceKind.DROPPED: "`{path}` of {object} {actual}",
-    DifferenceKind.REPEATED: "`{path}` of {object} has the same item {actual} times",
-    DifferenceKind.OVERWRITTEN: "the program overwrites `{path}` of {object}, which loses {actual}",
-    DifferenceKind.REVERTED: "the program reverts `{path}` of {object}, which loses {actual}",
-    DifferenceKind.UNREPORTED: "the status of {object} does not show the failure, although it has {actual} for that",
-    DifferenceKind.INEFFECTIVE: "`{path}` of {object} shows in no other object",
-}
-"""The kinds of differences that classes of disturbances find themselves."""
 
 
 class Finding(msgspec.Struct):
@@ -79,10 +45,12 @@ class Finding(msgspec.Struct):
     """Returns an ID as a report shows it: without the values of Secrets."""
     causes: list[str] = msgspec.field(default_factory=list)
     """The place of a crash in the program's own code, and why pods or workloads are stuck."""
-    shortened_wait_s: float = 0.0
-    """How long the programs had to recover, if the budget did not allow the whole time."""
+    crash_place: str = ""
+    """The file and line among these causes."""
     pending_retry_s: float = 0.0
     """For a suspicion: after which time the programs try again, if the sweep could not wait that long."""
+    doubt: Doubt | None = None
+    """Why it proves no bug. It is then a question, unless the user lets that fail the sweep."""
 
     @property
     def id(self) -> str:
@@ -113,9 +81,7 @@ def build_finding(
 def describe_effect(differences: Sequence[Difference], steps: Sequence[str] = ()) -> str:
     """Return a clause that describes the main difference, with its step unless that is the first one."""
     main = main_difference(differences)
-    has_step = (
-        steps and main.phase and main.kind not in (DifferenceKind.LEFT, DifferenceKind.STUCK, DifferenceKind.REVIVED)
-    )
+    has_step = steps and main.phase and not main.has(Trait.AT_DELETION)
     return f"{step_text(main.phase, steps)}, {describe_difference(main)}" if has_step else describe_difference(main)
 
 
@@ -128,58 +94,9 @@ def step_text(phase: int, steps: Sequence[str]) -> str:
 
 def describe_difference(one: Difference) -> str:
     """Return a clause that describes a difference."""
-    match one.kind:
-        case DifferenceKind.FAILED:
-            return f"the test fails: {one.actual.splitlines()[0] if one.actual else ''}"
-        case DifferenceKind.MISSING if one.actual == "unchanged":
-            return f"{one.object} is never changed"
-        case DifferenceKind.MISSING if one.actual == "0":
-            return f"no {one.object} is ever created"
-        case DifferenceKind.MISSING:
-            return f"only {one.actual} of {one.expected} {one.object} are ever created"
-        case DifferenceKind.EXTRA if one.expected == "0":
-            return f"{one.object}{f' ({one.path})' if one.path else ''} exists, which is not there otherwise"
-        case DifferenceKind.EXTRA:
-            return f"there are {one.actual} {one.object} instead of {one.expected}"
-        case DifferenceKind.CREATED:
-            return f"{one.actual} {one.object} are created instead of {one.expected}"
-        case DifferenceKind.LEFT:
-            return f"{one.object} is left after the deletion"
-        case DifferenceKind.RECREATED:
-            return f"{one.object} is deleted and created again"
-        case DifferenceKind.ENDLESS:
-            how = f"changes of `{one.path}`" if one.path else "deletions and creations"
-            return f"the changes of {one.object} never end: {how}{f' by {one.actual}' if one.actual else ''}"
-        case DifferenceKind.CRASHED | DifferenceKind.CRASHING:
-            return f"the program ends {one.expected or 'again and again'}, with the exit code {one.actual}"
-        case DifferenceKind.PANICKED if one.path:
-            return f"the program crashes at {one.path}: {shorten_line(one.actual)}"
-        case DifferenceKind.STUCK:
-            return f"{one.object} stays in deletion{f', with the finalizer {one.actual}' if one.actual else ''}"
-        case DifferenceKind.REFUSED:
-            return f"`{one.path} {one.object}` is refused again and again: {shorten_line(one.actual)}"
-        case DifferenceKind.ERRORS:
-            return f"the program logs an error again and again: {shorten_line(one.actual)}"
-        case DifferenceKind.WAITING:
-            return f"the program waits for an answer of its pods: {shorten_line(one.actual)}"
-        case DifferenceKind.READ_ONLY:
-            return f"the program {one.actual}"
-        case DifferenceKind.UNREADY:
-            return f"{one.object} does not become ready: {shorten_line(one.actual)}"
-    if clause := _CLAUSES.get(one.kind):
-        return clause.format(object=one.object, path=one.path, expected=one.expected, actual=shorten_line(one.actual))
-    return _describe_change(one)
-
-
-def _describe_change(one: Difference) -> str:
-    if condition := _CONDITION.fullmatch(one.path):
-        actual, expected = (value.strip('"') or "False" for value in (one.actual, one.expected))
-        return f"the condition {condition[1]} of {one.object} stays {actual} instead of {expected}"
-    if not one.actual:
-        return f"`{one.path}` of {one.object} is never set to {one.expected}"
-    if not one.expected:
-        return f"`{one.path}` of {one.object} stays {one.actual}, and is not set otherwise"
-    return f"`{one.path}` of {one.object} stays {one.actual} instead of {one.expected}"
+    return one.check.describe(
+        SentenceParts(str(one.object), one.path, one.expected, one.actual, shorten_line(one.actual))
+    )
 
 
 def shorten_line(line: str) -> str:

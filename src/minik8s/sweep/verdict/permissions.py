@@ -4,7 +4,6 @@ A program that runs as an administrator is judged by the roles of a ServiceAccou
 of its undisturbed requests. A program to which the sweep has given all permissions is judged by its own roles.
 """
 
-import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple
@@ -12,14 +11,14 @@ from typing import NamedTuple
 import msgspec
 
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.sweep.disturbances.field_values import MARK
+from minik8s.harness.denied_permissions import denied_permission
 from minik8s.sweep.observation.comparable_objects import Document, ObjectId
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.outcomes import RunOutcome
+from minik8s.sweep.specs.field_values import MARK
 from minik8s.sweep.verdict.findings import Finding, last_requests
 
-_FORBIDDEN = re.compile(r'User "([^"]+)" cannot \w+ resource')
 _ACCOUNT = "system:serviceaccount:"
 _OF_ALL_USERS = ("selfsubjectaccessreviews", "selfsubjectrulesreviews", "selfsubjectreviews")
 _ROLE_KEYS = ("roles/", "rolebindings/", "clusterroles/", "clusterrolebindings/")
@@ -149,10 +148,10 @@ class Permissions:
         for request in _distinct_requests(requests):
             user = self._assumed or request.user
             self._unused[user] = {each: None for each in self._unused.get(user, ()) if not each.allows(request)}
-            match = _FORBIDDEN.search(request.message) if request.code == 403 else None
-            if match or self._is_only_allowed_by_sweep(user, request):
+            denied = denied_permission(request.message) if request.code == 403 else None
+            if (denied and not denied.is_escalation) or self._is_only_allowed_by_sweep(user, request):
                 target = ObjectId((request.resource, request.namespace, ""))
-                account = (match[1] if match else user).removeprefix(_ACCOUNT).replace(":", "/")
+                account = (denied.user if denied else user).removeprefix(_ACCOUNT).replace(":", "/")
                 one = Difference(DifferenceKind.FORBIDDEN, 0, target, request.verb, actual=account)
                 found[one.id] = one
         return [each for name, each in found.items() if name not in self._usual]

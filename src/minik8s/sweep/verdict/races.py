@@ -43,7 +43,7 @@ def invert_differences(differences: Sequence[Difference]) -> list[Difference]:
         DifferenceKind.CHANGED: DifferenceKind.CHANGED,
     }
     return [
-        replace(each, kind=kinds[each.kind], expected=each.actual, actual=each.expected)
+        replace(each, kind=kinds[each.check], expected=each.actual, actual=each.expected)
         for each in differences
         if each.kind in kinds
     ]

@@ -10,16 +10,16 @@ from math import comb
 
 from minik8s.sweep.disturbances.catalog import INJECTIONS
 from minik8s.sweep.disturbances.disturbance import Disturbance
+from minik8s.sweep.observation.check import Trait
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, main_difference, root_cause_sort_key
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
 from minik8s.sweep.verdict.findings import Finding, build_finding
+from minik8s.sweep.verdict.proof import Doubt, FailurePolicy, doubt_about
 
 _CHANCE_MAX = 0.01
 """A cause is accepted if its repetitions would show the result by chance with less than this probability."""
 _REPETITIONS_MAX = 10
-_PROVEN_AT_ONCE = (DifferenceKind.FORBIDDEN, DifferenceKind.REASSIGNED, DifferenceKind.REVIVED, DifferenceKind.INVALID)
-"""Kinds of differences that have happened, so that neither a slow run nor a later recovery excuses them."""
 
 Effect = Hashable
 
@@ -42,12 +42,7 @@ def effect_key(difference: Difference) -> Effect:
 
 def _is_proven_at_once(difference: Difference) -> bool:
     """A crash in the program's own code has happened, too. A mere exit may be due to a busy machine."""
-    return difference.kind in _PROVEN_AT_ONCE or (difference.kind == DifferenceKind.PANICKED and bool(difference.path))
-
-
-def _group_key(disturbance: Disturbance, effect: Effect) -> tuple[Effect, bool]:
-    """A change of the spec involves no failure, so it has another cause than a failure with the same effect."""
-    return effect, INJECTIONS[disturbance.kind].group == "spec"
+    return difference.has(Trait.AT_ONCE) or (difference.kind == DifferenceKind.PANICKED and bool(difference.path))
 
 
 def probability_at_least(seen: int, runs: int, chance: float) -> float:
@@ -70,12 +65,13 @@ class ReproductionTrial:
     """How many repetitions have no result yet."""
     error: str = ""
     """Why a repetition could not be made."""
-    shortened_wait_s: float = 0.0
-    """How long the programs had to recover, if the budget did not allow the whole time."""
+    doubt: Doubt | None = None
+    """Why it would prove no bug, even if all repetitions ended in the same way."""
+    group_key: Hashable = None
     pending_retry_s: float = 0.0
     """How long a repetition would have had to wait for a retry of the programs, if it could not."""
     is_doubtful: bool = False
-    """Whether the programs have recovered from the same effect after another disturbance."""
+    """Whether it will hardly be a finding, for example as the programs have recovered from this effect before."""
 
 
 @dataclass
@@ -90,17 +86,26 @@ class _EffectGroup:
     unconfirmed: list[ReproductionTrial] = field(default_factory=list)
     failed: list[ReproductionTrial] = field(default_factory=list)
     """Those whose repetitions could not be made."""
+    mended: list[ReproductionTrial] = field(default_factory=list)
+    """Those whose effect a restart of the programs removes. After another disturbance, it may last."""
 
 
 class ReproductionTracker:
     """The disturbances that had an effect, with the results of their repetitions."""
 
-    def __init__(self, baseline: Baseline, undisturbed: Sequence[RunOutcome], order: Sequence[Disturbance]) -> None:
+    def __init__(
+        self,
+        baseline: Baseline,
+        undisturbed: Sequence[RunOutcome],
+        order: Sequence[Disturbance],
+        policy: FailurePolicy | None = None,
+    ) -> None:
         """`order`: the disturbances that explain a result best come first."""
         self._baseline, self._undisturbed = baseline, len(undisturbed)
+        self._policy = policy or FailurePolicy()
         self._order = {each: number for number, each in enumerate(order)}
         self._missing = {*order}  # disturbances without a first run
-        self._groups: dict[tuple[Effect, bool], _EffectGroup] = {}
+        self._groups: dict[Hashable, _EffectGroup] = {}
         self._tolerated: dict[str, list[Finding]] = {}  # by their IDs
         self._known: set[tuple[Disturbance, Effect]] = set()
         self._by_chance = Counter(
@@ -152,6 +157,7 @@ class ReproductionTracker:
         trial.runs += 1
         if trial.effect in map(effect_key, differences):
             trial.seen += 1
+            trial.doubt = trial.doubt or doubt_about(trial.disturbance, differences, outcome)
             best = main_difference(differences)
             rank, known_rank = root_cause_sort_key(best), root_cause_sort_key(main_difference(trial.differences))
             # Only the first of these runs has waited for the retries of the programs, so it explains more.
@@ -168,16 +174,26 @@ class ReproductionTracker:
         effect = effect_key(main_difference(differences))
         if (disturbance, effect) not in self._known:
             self._known.add((disturbance, effect))
-            group = self._groups.setdefault(_group_key(disturbance, effect), _EffectGroup(self._by_chance[effect]))
             trial = ReproductionTrial(disturbance, effect, differences, outcome)
+            trial.doubt = doubt_about(disturbance, differences, outcome)
+            # A change of the spec has another cause than a fault with the same effect. And no question hides a finding.
+            trial.group_key = effect, INJECTIONS[disturbance.kind].group == "spec", self._would_fail(trial)
+            group = self._groups.setdefault(trial.group_key, _EffectGroup(self._by_chance[effect]))
             if _is_proven_at_once(main_difference(differences)) and not (group.cause or group.by_chance):
                 group.cause = trial
             else:
                 group.trials.append(trial)
 
+    def _would_fail(self, trial: ReproductionTrial) -> bool:
+        return self._policy.fails_on(trial.disturbance, main_difference(trial.differences).check, trial.doubt)
+
     def _judge_trial(self, trial: ReproductionTrial) -> bool:
         """Decide about a disturbance when all its repetitions have ended. Returns whether it is a cause."""
-        group = self._groups[_group_key(trial.disturbance, trial.effect)]
+        group = self._groups[trial.group_key]
+        if trial.doubt is Doubt.SLOW_RETRY and not self._would_fail(trial) and trial not in group.mended:
+            group.mended.append(trial)
+            group.trials = [other for other in group.trials if other is not trial]
+            group.current = None if group.current is trial else group.current
         if trial in group.trials and not (trial.seen or trial.error):
             group.trials.remove(trial)
             group.unconfirmed.append(trial)
@@ -206,12 +222,13 @@ class ReproductionTracker:
                 group.trials.remove(first)
             if group.current and not group.current.waiting:
                 found.append((group.current, self._repetitions_needed(group, group.current, is_hurried)))
-            if group.unconfirmed and not group.by_chance:
+            if (group.unconfirmed or group.mended) and not group.by_chance:
                 # The programs recover from this effect after a pause. The other disturbances need not wait in turn.
                 found += [(each, 1) for each in group.trials if not (each.runs or each.waiting or each.error)]
         for trial, count in found:
             trial.waiting = count
-            trial.is_doubtful = bool(self._groups[_group_key(trial.disturbance, trial.effect)].unconfirmed)
+            group = self._groups[trial.group_key]
+            trial.is_doubtful = bool(group.unconfirmed or group.mended) or not self._would_fail(trial)
         return found
 
     def _repetitions_needed(self, group: _EffectGroup, trial: ReproductionTrial, is_hurried: bool) -> int:
@@ -229,8 +246,13 @@ class ReproductionTracker:
     def confirmed_causes(self) -> list[tuple[ReproductionTrial, list[Disturbance], int]]:
         """The confirmed causes, each with other disturbances of the same effect, and its number of undisturbed runs."""
         confirmed = [(group.cause, group) for group in self._groups.values() if group.cause]
+        confirmed += [(group.mended[0], group) for group in self._groups.values() if group.mended and not group.cause]
         return [
-            (cause, [each.disturbance for each in (*group.failed, *group.trials)], group.by_chance)
+            (
+                cause,
+                [each.disturbance for each in (*group.failed, *group.mended, *group.trials) if each is not cause],
+                group.by_chance,
+            )
             for cause, group in sorted(confirmed, key=lambda each: self._order[each[0].disturbance])
         ]
 
@@ -257,7 +279,7 @@ class ReproductionTracker:
     @property
     def pending_effects(self) -> list[list[ReproductionTrial]]:
         """For each effect that has yet to be repeated, the trials that have shown it."""
-        groups = (group for group in self._groups.values() if not group.cause)
+        groups = (group for group in self._groups.values() if not (group.cause or group.mended))
         return [alike for group in groups if (alike := [*filter(None, (group.current, *group.trials))])]
 
     @property
@@ -266,9 +288,7 @@ class ReproductionTracker:
         findings = []
         groups = (group for group in self._groups.values() if not group.cause)
         retried = ([each for each in group.failed if each.pending_retry_s] for group in groups)
-        effects = {
-            _group_key(each[0].disturbance, each[0].effect): each for each in (*self.pending_effects, *retried) if each
-        }
+        effects = {each[0].group_key: each for each in (*self.pending_effects, *retried) if each}
         for first, *others in effects.values():
             found = build_finding(first.disturbance, first.differences, first.outcome, 1 + first.seen, 1 + first.runs)
             found.alike, found.pending_retry_s = [each.disturbance for each in others], first.pending_retry_s

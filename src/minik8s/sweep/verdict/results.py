@@ -4,8 +4,10 @@ from dataclasses import dataclass, field
 
 from minik8s.harness.skipped_checks import SkippedCheck
 from minik8s.sweep.disturbances.disturbance import Disturbance
+from minik8s.sweep.observation.differences import main_difference
 from minik8s.sweep.observation.outcomes import RunOutcome
 from minik8s.sweep.verdict.findings import Finding
+from minik8s.sweep.verdict.proof import Doubt, FailurePolicy, doubt_about
 
 
 @dataclass
@@ -13,7 +15,7 @@ class SweepResult:
     """The findings of a sweep, with its duration, its number of disturbances, and what it could not find out."""
 
     findings: list[Finding] = field(default_factory=list)
-    """Those that do harm and are not accepted: they fail the sweep."""
+    """The problems that fail the sweep."""
     disturbances: int = 0
     """The number of disturbances that took effect."""
     unconfirmed: list[Disturbance] = field(default_factory=list)
@@ -53,6 +55,22 @@ class SweepResult:
     """For each resource, how many fields of its schema were set in a spec that the programs have accepted."""
     provided: list[str] = field(default_factory=list)
     """The kinds of other projects that the clusters had in addition to the operator's manifests."""
+    questions: list[Finding] = field(default_factory=list)
+    """The problems that do not fail the sweep, as they prove no bug."""
+
+    def add_problem(self, problem: Finding, policy: FailurePolicy) -> None:
+        """Add a problem to the findings or to the questions."""
+        problem.doubt = problem.doubt or doubt_about(problem.disturbance, problem.differences, problem.outcome)
+        if policy.fails_on(problem.disturbance, main_difference(problem.differences).check, problem.doubt):
+            self.findings.append(problem)
+        else:
+            problem.doubt = problem.doubt or Doubt.NEWER_CHECK
+            self.questions.append(problem)
+
+    @property
+    def problems(self) -> list[Finding]:
+        """The findings, and then the questions."""
+        return [*self.findings, *self.questions]
 
     @property
     def has_ended_early(self) -> bool:

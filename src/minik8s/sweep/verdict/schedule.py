@@ -2,7 +2,7 @@
 
 A repetition mostly waits for a program that does not recover, and needs no CPU meanwhile. So another cluster takes its
 place, up to the greatest number of clusters. Repetitions get at most half of these while other runs are left. Runs with
-generated specs get two thirds of the rest, as most bugs need a certain spec, and no fault.
+generated specs get half of the rest, but with a budget they wait for the disturbances that can prove most.
 """
 
 import zlib
@@ -13,11 +13,12 @@ from dataclasses import dataclass, replace
 from statistics import fmean
 from typing import NamedTuple
 
+from minik8s.sweep.disturbances.catalog import PROVING_KINDS
 from minik8s.sweep.disturbances.disturbance import Disturbance
+from minik8s.sweep.verdict.aged_runs import Age
 from minik8s.sweep.verdict.reproduction import ReproductionTrial
 
 _IDLE_MIN = 0.15
-_RECOVER_MIN_S = 20.0
 URGENT = -1
 """The rank of a generated spec for which a finding waits."""
 
@@ -37,10 +38,11 @@ class Shard(NamedTuple):
 class PlannedRun:
     """A run that a sweep wants to make."""
 
-    disturbance: Disturbance | None  # None: an undisturbed run that waits for the loser of a race to recover
+    disturbance: Disturbance | None  # None: an undisturbed run that waits for as long as a repetition does
     trial: ReproductionTrial | None = None  # what it repeats
     is_second: bool = False  # whether the first run with the disturbance did not reach its request
     spec_rank: int | None = None  # for a generated spec: its place among the others; below 0 if a finding waits for it
+    age: Age | None = None  # for an undisturbed run that is compared with repetitions
 
     @property
     def is_repetition(self) -> bool:
@@ -49,7 +51,7 @@ class PlannedRun:
 
     @property
     def is_doubtful(self) -> bool:
-        """Whether it repeats an effect that will probably pass, so that new effects come first."""
+        """Whether it repeats an effect that will hardly be a finding, so that others come first."""
         return bool(self.trial and self.trial.is_doubtful and not self.trial.seen)
 
     @property
@@ -67,6 +69,7 @@ class RunSchedule:
         """`run_s`: how long a first run may take. With a budget, there may be no end at which to repeat runs."""
         self._working_max, self._clusters_max, self._recover_s = clusters, max(clusters, clusters_max), recover_s
         self._repetitions_max = max(self._clusters_max // 2, int(has_budget))
+        self._first_kinds = PROVING_KINDS if has_budget else ()
         self._first_runs, self._repetitions = deque[PlannedRun](), deque[PlannedRun]()
         self._specs: list[PlannedRun] = []  # by their ranks
         self._running: dict[PlannedRun, tuple[float, bool]] = {}  # with its start, and whether it is patient
@@ -81,7 +84,7 @@ class RunSchedule:
                 continue
             queue = self._repetitions if each.is_repetition else self._first_runs
             # Findings wait for these runs: for a short repetition, and for all earlier disturbances.
-            is_urgent = each.is_second or (each.is_repetition and not each.waits_for_recovery)
+            is_urgent = each.is_second or each.age or (each.is_repetition and not each.waits_for_recovery)
             (queue.appendleft if is_urgent else queue.append)(each)
         self._repetitions = deque(sorted(self._repetitions, key=lambda each: each.is_doubtful))
 
@@ -159,11 +162,16 @@ class RunSchedule:
         return [*self._specs, *self._first_runs, *self._repetitions]
 
     def _take_next(self) -> PlannedRun:
-        repetitions = sum(each.is_repetition for each in self._running)
-        if self._repetitions and repetitions < self._repetitions_max:
+        repetitions = sum(each.is_repetition and not each.age for each in self._running)
+        following = self._first_runs[0].disturbance if self._first_runs else None
+        may_prove = bool(following and following.kind in self._first_kinds)
+        may_repeat = self._repetitions and repetitions < self._repetitions_max
+        if may_repeat and not (may_prove and self._repetitions[0].is_doubtful):
             return self._repetitions.popleft()
+        if may_prove:
+            return self._first_runs.popleft()
         specs = sum(each.spec_rank is not None for each in self._running)
-        has_turn = not self._first_runs or 3 * specs < 2 * (len(self._running) - repetitions + 1)
+        has_turn = not self._first_runs or 2 * specs < len(self._running) - repetitions + 1
         if self._specs and (has_turn or self._specs[0].spec_rank == URGENT):
             return self._specs.pop(0)
         return (self._first_runs or self._repetitions).popleft()
@@ -173,16 +181,6 @@ class RunSchedule:
             is_patient and now_s - begun_s > 2 * self._run_s for begun_s, is_patient in self._running.values()
         )
         return len(self._running) < min(self._working_max + waiting, self._clusters_max)
-
-
-def recovery_wait_s(recover_s: float, left_s: float, longest_pause_s: float, *, may_retry: bool) -> float:
-    """Return how long a repetition waits for the programs, if the budget has only `left_s` for that.
-
-    A shorter wait needs evidence that nothing more is to come. The programs must have no failed work that they may
-    retry, and must not have paused for nearly as long in any run.
-    """
-    is_enough = left_s >= max(_RECOVER_MIN_S, 2 * longest_pause_s) and not may_retry
-    return min(recover_s, left_s) if is_enough else recover_s
 
 
 def with_one_of_each_kind_first(planned: Sequence[Disturbance], start: int) -> list[Disturbance]:

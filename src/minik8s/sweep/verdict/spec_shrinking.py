@@ -2,8 +2,7 @@
 
 A spec with a problem or an obstacle is divided, and each part gets a run. That finds the part with the problem, and it
 also tries the fields that the problem has hidden. If a message or a leftover names some fields, these form one part.
-A spec that was refused is first tried with its repair, if it has one. A spec that can be updated gets further runs, in
-which one field is updated at a time.
+A spec that can be updated gets further runs, in which one field is updated at a time.
 """
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
@@ -15,9 +14,15 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from minik8s.harness.finding_ids import error_signature
+from minik8s.sweep.checks.field_updates import fields_to_update, specs_for_fields
+from minik8s.sweep.checks.spec_problems import changes_named_in
+from minik8s.sweep.checks.update_differences import is_stuck_rollout
 from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget
-from minik8s.sweep.disturbances.field_updates import fields_to_update, specs_for_fields
-from minik8s.sweep.disturbances.schema_changes import (
+from minik8s.sweep.disturbances.spec_plan import CREATED, FIELD_UPDATED, SPEC_KINDS, UPDATED
+from minik8s.sweep.observation.difference_kinds import DifferenceKind
+from minik8s.sweep.observation.differences import Difference, is_harmful, root_cause_sort_key
+from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
+from minik8s.sweep.specs.schema_changes import (
     Path,
     change_path,
     join_changes,
@@ -26,12 +31,6 @@ from minik8s.sweep.disturbances.schema_changes import (
     with_prerequisites,
     without_changes,
 )
-from minik8s.sweep.disturbances.spec_problems import changes_named_in
-from minik8s.sweep.disturbances.update_differences import is_stuck_rollout
-from minik8s.sweep.disturbances.updated_specs import CREATED, FIELD_UPDATED, SPEC_KINDS, UPDATED
-from minik8s.sweep.observation.difference_kinds import DifferenceKind
-from minik8s.sweep.observation.differences import Difference, is_harmful, root_cause_sort_key
-from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
 from minik8s.sweep.verdict.reproduction import effect_key
 
 _PARTS = 4
@@ -45,10 +44,7 @@ _METADATA = "metadata"
 """The effect that labels or annotations stay. A program that merges them does so for all its objects and fields."""
 _METADATA_VALUE = "value in metadata"
 """The effect that a label or an annotation keeps its old value. No merging explains that."""
-_OF_CREATION = (
-    *(DifferenceKind.DROPPED, DifferenceKind.DANGLING, DifferenceKind.MALFORMED),
-    *(DifferenceKind.REPLACED, DifferenceKind.UNREPAIRED, DifferenceKind.OVERWRITTEN),
-)
+_OF_CREATION = (DifferenceKind.DROPPED, DifferenceKind.REPLACED)
 """The kinds of differences that need no update, and that hide no others."""
 _OF_UPDATE = (DifferenceKind.OUTDATED, DifferenceKind.EXTRA, DifferenceKind.LEFT)
 """The kinds of differences that leave the programs able to handle further updates."""
@@ -165,9 +161,7 @@ class SpecShrinker:
         refused = with_prerequisites([each for each in asked if each not in result.changes], asked)
         if 0 < len(refused) < len(asked):  # The cluster may allow them without the others.
             yield _with_changes(disturbance, refused)
-        if result.outcome.repaired_changes:
-            yield _with_changes(disturbance, result.outcome.repaired_changes)
-        elif result.outcome.obstacle:
+        if result.outcome.obstacle:
             yield from (_with_changes(disturbance, each) for each in self._parts_past_obstacle(result) if each)
 
     def _parts_past_obstacle(self, result: SpecResult) -> list[list[str]]:
@@ -232,7 +226,7 @@ class SpecShrinker:
         search.others = [each for each in search.others if each is not result]
         known = next((cause for cause in search.causes if {*cause} <= {*result.changes}), None)
         first = result.effects[effect][0]
-        if search.causes and (first.kind in (*_OF_CREATION, DifferenceKind.UNAPPLIED) or is_stuck_rollout(first)):
+        if search.causes and (first.kind in _OF_CREATION or is_stuck_rollout(first)):
             return
         if known or len(search.causes) >= (1 if effect == _METADATA else _CAUSES_MAX):
             rest = without_changes(result.changes, leaf_changes(known or _named(result, result.effects[effect])))
@@ -291,8 +285,7 @@ def _rounds(result: SpecResult, differences: Sequence[Difference]) -> list[list[
 def _named(result: SpecResult, differences: Sequence[Difference]) -> list[str]:
     """Return the changes to which some differences point."""
     if differences[0].kind == DifferenceKind.DROPPED:
-        paths = differences[0].path, *differences[0].expected.split()
-        return [each for each in result.changes if ".".join(change_path(each)) in paths]
+        return [each for each in result.changes if ".".join(change_path(each)) == differences[0].path]
     culprits = [result.outcome.culprits[each.id] for each in differences if each.id in result.outcome.culprits]
     return culprits or changes_named_in(
         " ".join(f"{each.path} {each.actual} {each.expected}" for each in differences), result.changes

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.harness.denied_permissions import DeniedPermission, denied_permission
 from minik8s.install.stand_ins import all_permissions_binding, missing_definitions
 from minik8s.sweep.disturbances.admission_mutations import label_or_annotation_patch_cel, mutating_policy
 from minik8s.sweep.observation.comparable_objects import Document, ObjectId, values_in_most_runs
@@ -21,8 +22,6 @@ from minik8s.sweep.observation.server_pods import COMPLETION, completed_server_c
 from minik8s.sweep.verdict.findings import Finding, last_requests
 
 _RBAC = "rbac.authorization.k8s.io"
-_FORBIDDEN = re.compile(r'User "([^"]+)" cannot (\w+) resource "([^"]+)" in API group "([^"]*)"')
-_ESCALATION = re.compile(r'user "([^"]+)".* is attempting to grant RBAC permissions')
 
 
 class Workaround(NamedTuple):
@@ -39,13 +38,6 @@ class Workaround(NamedTuple):
     """The users that get all permissions. `permissions.Permissions` then finds the requests that their roles forbid."""
     needs_new_runs: bool = True
     """Whether the undisturbed runs may end differently with it. A permission for Events changes nothing."""
-
-
-class _Grant(NamedTuple):
-    user: str
-    verb: str
-    resource: str
-    group: str
 
 
 def find_workaround(
@@ -66,8 +58,8 @@ def find_workaround(
 
 def role_for_resource(request: LoggedRequest, verbs: Sequence[str]) -> list[Document]:
     """Return the objects that allow some verbs for the resource of a request; none unless roles have forbidden it."""
-    match = _FORBIDDEN.search(request.message)
-    return _role_with_binding(_Grant(match[1], "all", match[3], match[4]), verbs) if match else []
+    denied = denied_permission(request.message)
+    return _role_with_binding(denied._replace(verb="all"), verbs) if denied and not denied.is_escalation else []
 
 
 def has_other_objects(before: Baseline, after: Baseline) -> bool:
@@ -114,14 +106,12 @@ def _may_be_probe(request: LoggedRequest) -> bool:
     return request.verb == "get" or (request.verb == "list" and not request.may_be_stale)
 
 
-def _refused_for_permissions(run: RunOutcome) -> Iterator[tuple[_Grant, LoggedRequest]]:
+def _refused_for_permissions(run: RunOutcome) -> Iterator[tuple[DeniedPermission, LoggedRequest]]:
     """Yield what the roles have forbidden to the end of a run. A program may give itself further roles."""
     last = {(each.verb, each.resource, each.namespace): each for each in (*run.start_requests, *run.requests)}
     for request in (each for each in last.values() if each.code == 403):
-        if match := _FORBIDDEN.search(request.message):
-            yield _Grant(*match.groups()), request
-        elif match := _ESCALATION.search(request.message):
-            yield _Grant(match[1], "escalate", "roles", _RBAC), request
+        if denied := denied_permission(request.message):
+            yield denied, request
 
 
 def _is_about(problem: Difference, request: LoggedRequest) -> bool:
@@ -129,12 +119,12 @@ def _is_about(problem: Difference, request: LoggedRequest) -> bool:
     return is_same and problem.kind == DifferenceKind.REFUSED
 
 
-def _role_with_binding(grant: _Grant, verbs: Sequence[str] = ()) -> list[Document]:
+def _role_with_binding(grant: DeniedPermission, verbs: Sequence[str] = ()) -> list[Document]:
     """Return the objects that allow a request. A sweep does not judge bindings that begin with `system:`."""
     # An informer watches what it has listed, and a program binds the roles that it has created.
     usual = {"list": ["list", "watch"], "escalate": ["escalate", "bind"]}
     verbs = verbs or usual.get(grant.verb, [grant.verb])
-    resources = ["roles", "clusterroles"] if grant.verb == "escalate" else [grant.resource]
+    resources = ["roles", "clusterroles"] if grant.is_escalation else [grant.resource]
     name = f"system:minik8s:{':'.join(grant).replace('/', ':')}"
     common = {"apiVersion": f"{_RBAC}/v1", "metadata": {"name": name}}
     binding = {

@@ -24,7 +24,7 @@ export function summarySections(view, moments, problems, failures) {
   const isBad = Boolean(summary) || problems.length > 0 || warnings.length > 0;
   return [
     h("h1", {}, title || `Cluster ${cluster}`),
-    h(`p.verdict.${isBad ? "bad" : "ok"}`, {}, first),
+    h(`p.verdict.${isBad ? "bad" : "ok"}`, {}, ...first.split(/`([^`]+)`/).map((part, index) => (index % 2 ? h("code", {}, part) : part))),
     rest.length > 0 && h("pre.report", {key: "report", tabindex: "0"}, rest.join("\n").replace(/^\n+/, "")),
     problems.length > 0 && h("div.problems", {key: "problems"},
       summary && h("h2", {}, view.isServed ? "What does not work now" : "What did not work at the end"),

@@ -1,0 +1,201 @@
+"""Tries the manifests, programs and samples of a repository, until its operator reacts to a sample."""
+
+import hashlib
+import os
+from collections.abc import Sequence
+from dataclasses import replace
+from itertools import islice
+from pathlib import Path
+
+import click
+
+from minik8s.cli.sweep_programs import ProjectUnderTest, add_project_programs, with_programs
+from minik8s.cli.sweep_progress import print_once
+from minik8s.install import manifest_discovery
+from minik8s.install.container_replacement import (
+    all_containers,
+    operator_containers,
+)
+from minik8s.install.errors import InstallError
+from minik8s.install.inferred_definitions import infer_definitions
+from minik8s.install.makefile import run_variables
+from minik8s.install.manifest_rendering import Document, render
+from minik8s.install.manifest_repair import (
+    invented_value,
+    unset_variables,
+)
+from minik8s.install.project import generated_manifests_directory
+from minik8s.install.sample_candidates import SampleCandidate
+from minik8s.install.stand_ins import definitions_without_webhooks, operator_deployment
+from minik8s.kit.crypto.tls import write_private_file
+from minik8s.kubectl.connection.yaml_text import dump_yaml
+from minik8s.sweep.setup.operator_trial import OperatorStartError, Reaction
+from minik8s.sweep.setup.sample_trial import ChosenSample, NoDefinitionError, choose_sample, definitions_for_manifest
+from minik8s.sweep.setup.scenario import Scenario, has_own_network
+
+_OTHER_MANIFESTS_MAX, _VARIABLES_MAX = 2, 8
+_SEPARATE_NODES = 3
+"""For pods that must not share a node. Most samples have at most as many replicas."""
+
+
+def try_installations(
+    projects: Sequence[ProjectUnderTest], base: Scenario, found: Sequence[Document], has_changes: bool
+) -> tuple[ProjectUnderTest, ChosenSample]:
+    """Choose a sample with the first program that reacts to one.
+
+    If it does not work with the manifests that were `found`, the repository's other manifests are tried. If it starts
+    with none of them, the likeliest program is tried without them.
+    """
+    errors, best = [], None
+    for project in projects:
+        try:
+            started, chosen = _try_samples(project, base, has_changes=has_changes)
+            if chosen.reaction or project is projects[0]:
+                best = started, chosen
+            if chosen.reaction:
+                break
+        except InstallError as error:
+            if project is projects[0] and not isinstance(error, OperatorStartError):
+                raise
+            errors.append(error)
+            if project is not projects[-1]:
+                print_once(f"{error}\nthe program does not start, so that of another Deployment is tried")
+    problem = _problem_of_manifests(best[1]) if best else _first_line(errors[0])
+    if found and problem:
+        # Manifests with which the program starts at all are closer to the project than generated ones.
+        project, least = (best[0], max(best[1].reaction, Reaction.CREATES)) if best else (projects[0], Reaction.WRITES)
+        best = _try_other_manifests(project, base, problem, least, has_changes) or best
+    if best:
+        return best
+    if not (documents := _generated_installation(found, base.namespace)):
+        raise errors[0]
+    print_once(f"{errors[0]}\nthe program does not start with these manifests, so it is tried with generated ones")
+    install = replace(projects[0].install, paths=[write_manifest("operator", documents)], values=(), deployments=())
+    problem = _first_line(errors[0]) if all_containers(found) else ""
+    other = projects[0]._replace(install=install, install_problem=problem)
+    try:
+        return _try_samples(other, base, has_changes=has_changes)
+    except InstallError:
+        raise errors[0] from None
+
+
+def _first_line(error: InstallError) -> str:
+    return str(error).partition("\n")[0].removesuffix(":")
+
+
+def _problem_of_manifests(chosen: ChosenSample) -> str:
+    if chosen.forbidden:
+        return f"the roles forbid `{chosen.forbidden}`, so the program does not get to its work"
+    return "the program creates no object for any sample" if chosen.reaction < Reaction.CREATES else ""
+
+
+def _try_other_manifests(
+    first: ProjectUnderTest, base: Scenario, problem: str, least: Reaction, has_changes: bool
+) -> tuple[ProjectUnderTest, ChosenSample] | None:
+    """Return the project with other manifests of the repository, if the program reacts at `least` so with them."""
+    if first.install.values or click.get_current_context().params.get("deployment"):
+        return None  # The user means the first manifests.
+    problem = f"with {', '.join(map(str, first.install.paths))}, {problem}"
+    others = manifest_discovery.find_other_manifests(Path(), first.install.paths)
+    for paths, documents in islice(others, _OTHER_MANIFESTS_MAX):
+        print_once(problem)
+        print_once(f"trying other manifests: {', '.join(map(str, paths))}")
+        install = replace(first.install, paths=paths, deployments=())
+        try:
+            project = with_programs(first._replace(install=install, passed_over=problem), documents)[0]
+            project, chosen = _try_samples(project, base, has_changes=has_changes)
+        except InstallError as error:
+            print_once(str(error))
+            continue
+        if chosen.reaction >= least and not chosen.forbidden:
+            return project, chosen
+    return None
+
+
+def _generated_installation(found: Sequence[Document], namespace: str) -> list[Document]:
+    """Return manifests that run the operator as `make run` would; nothing if they would add nothing to those found."""
+    containers = operator_containers(found)
+    of_make = {name: value for name, value in run_variables(Path()).items() if name not in os.environ}
+    if not (containers or (found and of_make)):
+        return []
+    # Kubebuilder's programs serve no webhooks with this variable, and so need no certificate.
+    variables = [{"name": name, "value": value} for name, value in ({"ENABLE_WEBHOOKS": "false"} | of_make).items()]
+    own = [each for container in containers[:1] for each in container.container.get("env") or ()]
+    variables += [each for each in own if each["name"] != "ENABLE_WEBHOOKS"]
+    return [*definitions_without_webhooks(found), *operator_deployment(namespace, variables)]
+
+
+def _try_samples(
+    project: ProjectUnderTest, base: Scenario, *, has_changes: bool
+) -> tuple[ProjectUnderTest, ChosenSample]:
+    """Choose a sample. If the program lacks a variable or its definitions, it gets them, and is started again."""
+    while True:
+        scenario = add_project_programs(base, project, 1)
+        print_once("starting the operator, to find a sample that it reacts to")
+        try:
+            return project, choose_sample(scenario, Path(), has_other_kinds=has_changes)
+        except NoDefinitionError:
+            if not (definitions := infer_definitions(Path())):
+                raise
+            if (path := write_manifest("definitions", definitions)) in project.install.paths:
+                raise
+            names = [each["metadata"]["name"] for each in definitions]
+            install = replace(project.install, paths=[path, *project.install.paths])
+            project = project._replace(install=install, inferred_definitions=names)
+        except OperatorStartError as error:
+            assert scenario.installation
+            unset = unset_variables(str(error).partition("\n")[2]) if has_own_network(scenario) else []
+            names = [each for each in unset if each not in project.variables and each not in os.environ]
+            if not names or len(project.variables) >= _VARIABLES_MAX:
+                raise
+            namespace = scenario.installation.containers[0].namespace
+            invented = {each: invented_value(each, namespace) for each in names}
+            project = project._replace(variables={**project.variables, **invented})
+
+
+def with_chosen_sample(project: ProjectUnderTest, chosen: ChosenSample) -> ProjectUnderTest:
+    """Return the project with a sample and what the clusters need for it, and print what is invented."""
+    project = project._replace(steps=[sample_path(chosen.sample)], provided=chosen.provided)
+    if names := ", ".join(f"{each['kind']} {each['metadata']['name']}" for each in chosen.invented):
+        print_once(f"the sample names objects that the repository lacks, so they are invented: {names}")
+    paths = [*project.install.paths]  # So the printed command has what the clusters need, too.
+    if labels := ", ".join(map("=".join, chosen.node_labels.items())):
+        print_once(f"the node gets the labels that the sample's pods select: {labels}")
+    if chosen.needs_more_nodes:
+        print_once(f"the clusters get {_SEPARATE_NODES} nodes, as the sample's pods must not share one")
+    if labels or chosen.needs_more_nodes:
+        metadata = (
+            {"name": f"node-{number}", "labels": {**chosen.node_labels}}
+            for number in range(_SEPARATE_NODES if chosen.needs_more_nodes else 1)
+        )
+        nodes = [{"apiVersion": "v1", "kind": "Node", "metadata": each} for each in metadata]
+        paths.append(write_manifest("node", nodes))
+    if chosen.namespaces:
+        print_once(f"the clusters get the namespaces that the sample names: {', '.join(chosen.namespaces)}")
+        namespaces = [
+            {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": each}} for each in chosen.namespaces
+        ]
+        paths.append(write_manifest("namespaces", namespaces))
+    return project._replace(install=replace(project.install, paths=paths))
+
+
+def with_provided_kinds(project: ProjectUnderTest, base: Scenario) -> ProjectUnderTest:
+    """Return the project with those kinds of other projects that do its own manifest no harm."""
+    objects = render(project.steps[0], namespace=base.namespace)
+    return project._replace(provided=definitions_for_manifest(add_project_programs(base, project, 1), Path(), objects))
+
+
+def sample_path(sample: SampleCandidate) -> Path:
+    """Return a manifest with the objects of a sample. If the repository has none, it is written outside of it."""
+    if sample.is_unchanged:
+        return sample.source.path
+    print_once(f"the sample is made from {sample.source}")
+    return write_manifest("sample", sample.objects)
+
+
+def write_manifest(name: str, documents: Sequence[Document]) -> Path:
+    text = "---\n".join(map(dump_yaml, documents)).encode()
+    file = generated_manifests_directory() / f"{name}-{hashlib.sha256(text).hexdigest()[:8]}.yaml"
+    file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    write_private_file(file, text)  # It may contain Secrets.
+    return file

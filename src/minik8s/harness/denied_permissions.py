@@ -1,0 +1,30 @@
+"""Recognizes in a response of the API server that the roles of a user lack a permission. Pure."""
+
+import re
+from typing import NamedTuple
+
+_FORBIDDEN = re.compile(r'User "([^"]+)" cannot (\w+) resource "([^"]+)"(?: in API group "([^"]*)")?')
+_ESCALATION = re.compile(r'user "([^"]+)".* is attempting to grant RBAC permissions')
+
+
+class DeniedPermission(NamedTuple):
+    """A permission that a user would have needed for a request."""
+
+    user: str
+    verb: str
+    resource: str
+    group: str
+
+    @property
+    def is_escalation(self) -> bool:
+        """Whether the request itself is allowed, but grants permissions that its user does not have."""
+        return self.verb == "escalate"
+
+
+def denied_permission(message: str) -> DeniedPermission | None:
+    """Return the permission that a response names; None for any other error, such as that of a quota."""
+    if match := _FORBIDDEN.search(message):
+        return DeniedPermission(*match.groups(""))
+    if match := _ESCALATION.search(message):
+        return DeniedPermission(match[1], "escalate", "roles", "rbac.authorization.k8s.io")
+    return None

@@ -1,0 +1,91 @@
+"""Finds the sample that a repository keeps in one of the usual places."""
+
+import re
+from collections.abc import Sequence
+from pathlib import Path
+
+from minik8s.install.errors import InstallError
+from minik8s.install.manifest_lookup import Document, api_group_of, kinds_defined_by_crds, workloads
+from minik8s.install.manifest_rendering import is_kustomization
+from minik8s.install.usual_places import matching_paths, read_objects
+
+_SAMPLES = (
+    "config/samples",
+    "*samples",
+    "example*",
+    "docs/examples",
+    "docs/*/samples",
+    "hack/samples",
+    "manifests",
+    "deploy",
+    "yaml",
+    "*/config/samples",
+)
+_TESTS = ("test", "tests", "*/*/*/tests")
+_SAMPLE_BYTES_MAX, _SAMPLES_READ_MAX = 20_000, 40
+_ENDINGS = (".yaml", ".yml")
+
+
+def find_sample(root: Path, documents: Sequence[Document]) -> Path:
+    """Return a manifest with a custom resource of the operator that needs nothing else. Raises InstallError."""
+    kinds = kinds_defined_by_crds(documents)
+    if not kinds:
+        raise InstallError("the manifests define no custom resources: name a manifest with --apply")
+    namespaces = {"default", *(each["metadata"]["name"] for each in documents if each["kind"] == "Namespace")}
+    for folder in matching_paths(root, (*_SAMPLES, *_TESTS)):
+        if folder.parts[-2:] == ("config", "samples") and is_kustomization(folder):
+            objects = read_objects(folder)
+            if is_sample(objects, kinds, namespaces) and len(objects) <= len(kinds):
+                return folder
+        for file in _ranked_sample_files(folder, [kind for _, kind in kinds], operator_names(root, documents)):
+            if is_sample(read_objects(file), kinds, namespaces):
+                return file
+    names = ", ".join(sorted(kind for _, kind in kinds)[:5])
+    raise InstallError(f"found no sample of {names} with a spec, in config/samples or examples/: name one with --apply")
+
+
+def is_sample(objects: Sequence[Document], kinds: set[tuple[str, str]], namespaces: set[str]) -> bool:
+    """Whether a manifest has objects of these kinds, no placeholder, and nothing that a cluster lacks. Pure."""
+    own = [each for each in objects if (api_group_of(each), each["kind"]) in kinds]
+    known = namespaces | {each["metadata"]["name"] for each in objects if each["kind"] == "Namespace"}
+    return (
+        bool(own)
+        and all(
+            each.keys() - {"apiVersion", "kind", "metadata", "spec"} or _has_non_scaffold_spec(each) for each in own
+        )
+        and all(each in own or "." not in api_group_of(each).removesuffix(".authorization.k8s.io") for each in objects)
+        and all((each["metadata"].get("namespace") or "default") in known for each in objects)
+        and not any(re.search(r"[$<{]", each["metadata"]["name"]) for each in objects)
+    )
+
+
+def _has_non_scaffold_spec(document: Document) -> bool:
+    """Whether a custom resource is more than what Kubebuilder generates, whose `spec` is null or has only `foo`."""
+    spec = document.get("spec", {})
+    return isinstance(spec, dict) and spec.keys() != {"foo"}
+
+
+def operator_names(root: Path, documents: Sequence[Document]) -> str:
+    """Return the names of the repository and of the operator's workloads, which often contain its main kind."""
+    names = [root.resolve().name.lower(), *(each["metadata"]["name"] for each in workloads(documents))]
+    return "".join(names).replace("-", "")
+
+
+def _ranked_sample_files(folder: Path, kinds: Sequence[str], words: str) -> list[Path]:
+    """Return the files that mention a kind: first those of the operator's main kind, with a plain name, and short."""
+    mention = re.compile(rf"^kind: *[\"']?({'|'.join(map(re.escape, kinds))})\b", re.MULTILINE)
+    ranked = []
+    for file in folder.rglob("*"):
+        if file.suffix in _ENDINGS and file.is_file() and file.stat().st_size < _SAMPLE_BYTES_MAX:
+            text = file.read_text(errors="replace")
+            if found := [kind.lower() for kind in mention.findall(text)]:
+                is_main = any(re.sub("(cluster|application|deployment)$", "", kind) in words for kind in found)
+                is_plain = re.search("minimal|simple|basic|hello|quick", str(file.relative_to(folder)))
+                is_old = is_outdated_sample(file.relative_to(folder))
+                ranked.append((not is_main, is_old, not is_plain, len(found), min(map(len, found)), len(text), file))
+    return [each[-1] for each in sorted(ranked)[:_SAMPLES_READ_MAX]]
+
+
+def is_outdated_sample(path: Path) -> bool:
+    """Whether the path of a sample says that it shows an earlier way to use the operator. Pure."""
+    return re.search(r"(?i)legacy|deprecated|(?<![a-z])old(?![a-z])", str(path)) is not None

@@ -1,0 +1,40 @@
+"""Finds the objects that outlive their resource in an undisturbed run. Pure."""
+
+import re
+from collections.abc import Iterator
+
+from minik8s.sweep.observation.check import Basis, Check, Trait
+from minik8s.sweep.observation.comparable_objects import Document, object_id
+from minik8s.sweep.observation.difference_kinds import DifferenceKind
+from minik8s.sweep.observation.differences import Difference
+from minik8s.sweep.observation.end_state_problems import is_custom_resource
+from minik8s.sweep.observation.outcomes import RunOutcome
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
+
+CHECK = Check("left", DifferenceKind.LEFT.sentence, Basis.INTENT, Trait.AT_DELETION | Trait.ONE_FOR_ALL, since=2)
+_WITH_DATA = ("PersistentVolumeClaim", "PersistentVolume", "Secret", "Job", "Namespace", "CustomResourceDefinition")
+
+
+def find(run: RunOutcome, undisturbed: UndisturbedRuns) -> Iterator[Difference]:
+    """Yield the objects that are named after a deleted resource. Others may be shared by all resources."""
+    phase = len(run.steps)
+    left = [one for documents in run.phases[phase:] for one in documents if not one.get("isDeleted")]
+    is_deleting = any("deletionTimestamp" in one["metadata"] or undisturbed.is_in_manifest(one) for one in left)
+    if is_deleting or not undisturbed.is_finished:
+        return
+    names = "|".join(re.escape(resource["metadata"]["name"]) for resource in undisturbed.primary_objects)
+    for document in sorted(left, key=_rank):
+        target, metadata = object_id(document, undisturbed.names), document["metadata"]
+        is_own = target in undisturbed.created_objects and re.search(rf"(^|[-.:])({names})($|[-.:])", metadata["name"])
+        if is_own and target.kind not in _WITH_DATA and not metadata.get("ownerReferences"):
+            yield Difference(CHECK, phase, target, expected="0", actual="1")
+
+
+def _rank(document: Document) -> tuple[bool, bool, str]:
+    """The first object gives the ID, which users have accepted."""
+    kind = document["kind"]
+    return (
+        is_custom_resource(document),
+        kind in ("ConfigMap", "ServiceAccount"),
+        f"{kind}:{document['metadata']['name']}",
+    )

@@ -1,0 +1,70 @@
+"""Finds how one resource harms the objects of another one. Pure."""
+
+from collections.abc import Iterator, Sequence
+
+from minik8s.api.syntax.selectors import label_selector_matches
+from minik8s.sweep.checks.readiness_claims import dependents, owned_objects
+from minik8s.sweep.checks.replaced_objects import replaced_pods, rewritten_objects
+from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, object_id
+from minik8s.sweep.observation.difference_kinds import DifferenceKind
+from minik8s.sweep.observation.differences import Difference
+from minik8s.sweep.observation.end_state_problems import custom_resources
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
+
+SECOND_NAME = "second"
+
+
+def services_with_foreign_pods(documents: Sequence[Document], names: NamePatterns) -> Iterator[Difference]:
+    """Yield the Services of the scenario's resource that also select pods of the second one. Pure.
+
+    The second resource has a copy of the spec. So a selector that the user has written into the spec does not count.
+    """
+    resources = custom_resources(documents)
+    second = [
+        each for one in resources if one["metadata"]["name"] == SECOND_NAME for each in dependents(one, documents)
+    ]
+    for resource in (each for each in resources if each["metadata"]["name"] != SECOND_NAME):
+        for service in (each for each in dependents(resource, documents) if each["kind"] == "Service"):
+            selector = service["spec"].get("selector")
+            is_own = resource["metadata"]["name"] in service["metadata"]["name"] and service not in second
+            is_own = is_own and not _is_part_of(selector, resource.get("spec"))
+            pods = (each["metadata"].get("labels") for each in second if each["kind"] == "Pod")
+            if selector and is_own and any(label_selector_matches({"matchLabels": selector}, each) for each in pods):
+                text = "also selects the pods of the other resource"
+                yield Difference(DifferenceKind.DANGLING, 0, object_id(service, names), "spec.selector", actual=text)
+
+
+def _is_part_of(labels: object, value: object) -> bool:
+    parts = value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
+    return labels == value or any(_is_part_of(labels, each) for each in parts)
+
+
+def exclusive_objects(
+    resource: Document, documents: Sequence[Document], *, is_alone_in_namespace: bool
+) -> list[Document]:
+    """Return the objects that a resource cannot share with another one, with their pods. Pure."""
+    name, namespace = resource["metadata"]["name"], resource["metadata"]["namespace"]
+    configured = str(resource.get("spec"))
+    owned = owned_objects([resource], documents)
+    found = [
+        each
+        for each in documents
+        if each["metadata"].get("namespace") == namespace and each is not resource and not each.get("isDeleted")
+        if f"-{name}-" in f"-{(own := each['metadata']['name'])}-"
+        or (each in owned and (is_alone_in_namespace or f"Name': {own!r}" in configured))
+    ]
+    return [*found, *(each for each in owned_objects(found, documents) if each not in found)]
+
+
+def harm_to_objects(
+    before: Sequence[Document], after: Sequence[Document], undisturbed: UndisturbedRuns
+) -> list[Difference]:
+    """Return which objects of the programs were deleted, replaced or rewritten, and whose pods were replaced. Pure."""
+    existing = {object_id(each, undisturbed.names) for each in after}
+    lost = [
+        Difference(DifferenceKind.LOST, 0, one)
+        for one in dict.fromkeys(object_id(each, undisturbed.names) for each in before)
+        if one in undisturbed.created_objects and one not in existing and one.kind not in ("Pod", "Job")
+    ]
+    changed = [*lost, *rewritten_objects(before, after, undisturbed)]
+    return changed or replaced_pods(DifferenceKind.REPLACED, before, after, undisturbed)

@@ -1,0 +1,160 @@
+"""Finds the custom resources whose status says that they work although their pods or claims do not. Pure."""
+
+import re
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from minik8s.harness.changes import BASE
+from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, ObjectId, object_id
+from minik8s.sweep.observation.difference_kinds import DifferenceKind
+from minik8s.sweep.observation.differences import Difference
+from minik8s.sweep.observation.end_state_problems import custom_resources, is_custom_resource, is_ready
+from minik8s.sweep.observation.server_pods import is_server_pod
+from minik8s.sweep.observation.workloads import WORKLOADS
+from minik8s.why.conditions import conditions_of, is_outdated, overall_readiness, phase_of
+
+_OTHER_THAN_SERVING = re.compile(r"active|succe\w+|completed?|bound", re.IGNORECASE)
+"""Phases that count as ready, but say nothing about pods."""
+_READY_COUNTS = ("readyReplicas", "availableReplicas", "numberReady", "numberAvailable")
+
+
+def untrue_statuses(
+    documents: Sequence[Document], usual: Sequence[Document], names: NamePatterns, phase: int = 0
+) -> Iterator[Difference]:
+    """Yield the resources that say that they work without a ready pod, or with a claim that is not bound.
+
+    `usual`: the objects at the end of the same step in an undisturbed run. They tell which resources need pods.
+    """
+    with_pods = {
+        object_id(each, names)
+        for each in filter(is_custom_resource, usual)
+        if any(map(is_ready, _servers(dependents(each, usual))))
+    }
+    resources = [each for each in documents if is_custom_resource(each) and _is_present(each)]
+    for resource in sorted(resources, key=lambda each: "ownerReferences" in each["metadata"]):
+        target, own = object_id(resource, names), dependents(resource, documents)
+        pods = _servers(own)
+        claim = readiness_claim(resource, has_running_pod=any(_phase(each) == "Running" for each in pods))
+        unbound = [each for each in own if each["kind"] == "PersistentVolumeClaim" and _phase(each) != "Bound"]
+        if claim and target in with_pods and not any(map(is_ready, pods)):
+            state = "runs" if claim.lower() == "running" else "is ready"
+            problem = f"none of its pods {state}" if pods else "it has no pod"
+            yield Difference(DifferenceKind.UNTRUE, phase, target, "pods", claim, problem)
+        elif claim and unbound and _has_usually_bound_claims(usual):
+            problem = f"{object_id(unbound[0], names)} is not bound"
+            yield Difference(DifferenceKind.UNTRUE, phase, target, "claims", claim, problem)
+
+
+def readiness_claim(resource: Document, *, has_running_pod: bool) -> str:
+    """Return the words with which a status says that the pods of the current spec work; empty if it does not.
+
+    The phase Running is true of a pod that runs and is not ready.
+    """
+    status = resource.get("status")
+    if not isinstance(status, dict) or is_outdated(status, resource):
+        return ""
+    is_working, evidence, _ = overall_readiness(resource)
+    is_true_anyway = _OTHER_THAN_SERVING.fullmatch(evidence) or (has_running_pod and evidence.lower() == "running")
+    if is_working and not is_true_anyway:
+        return evidence
+    return next(iter(_ready_counts(status)), "")
+
+
+def untrue_statuses_of_workload(
+    documents: Sequence[Document], usual: Sequence[Document], names: NamePatterns, target: ObjectId
+) -> Iterator[Difference]:
+    """Yield the resources whose status hides that one of their workloads has no ready pod.
+
+    Such a status says that the resource is ready and shows no reaction, although no other workload has the same images.
+    """
+    before = {object_id(each, names): each.get("status") for each in filter(is_custom_resource, usual)}
+    for resource in custom_resources(documents):
+        own, status = serving_workloads(resource, documents), resource.get("status")
+        workload = next((each for each in own if object_id(each, names) == target), None)
+        if not workload or not isinstance(status, dict) or is_outdated(status, resource):
+            continue
+        if any(map(is_ready, pods_of(workload, documents))):
+            continue
+        is_replaceable = any(each is not workload and _images(each) == _images(workload) for each in own)
+        has_reacted = _summary(status) != _summary(before.get(object_id(resource, names)))
+        is_working, evidence, _ = overall_readiness(resource)
+        is_claimed = is_working and not (_OTHER_THAN_SERVING.fullmatch(evidence) or evidence.lower() == "running")
+        if is_claimed and not (is_replaceable or has_reacted):
+            problem = f"no pod of {target} is ready"
+            yield Difference(DifferenceKind.UNTRUE, 0, object_id(resource, names), "pods", evidence, problem)
+
+
+def serving_workloads(resource: Document, documents: Sequence[Document]) -> list[Document]:
+    """Return the workloads of a resource that should have pods which run until they are stopped."""
+    own = (each for each in dependents(resource, documents) if each["kind"] in WORKLOADS)
+    return [each for each in own if each.get("spec", {}).get("replicas") != 0]
+
+
+def pods_of(workload: Document, documents: Sequence[Document]) -> list[Document]:
+    """Return the pods of a workload that are not being deleted."""
+    return _servers(owned_objects([workload], documents))
+
+
+def _ready_counts(status: Any) -> list[str]:
+    """Return the counts of ready pods above 0 that a status has under the names of Kubernetes' own workloads."""
+    fields = status if isinstance(status, dict) else {}
+    return [f"`{name}: {fields[name]}`" for name in _READY_COUNTS if isinstance(fields.get(name), int) and fields[name]]
+
+
+def _true_conditions(status: Any) -> list[str]:
+    return sorted(str(each.get("type")) for each in conditions_of(status) if each.get("status") == "True")
+
+
+def _summary(status: Any) -> tuple[str, list[str], list[str]]:
+    return phase_of(status), _true_conditions(status), _ready_counts(status)
+
+
+def _images(workload: Document) -> set[str]:
+    return {each.get("image") for each in workload["spec"]["template"]["spec"]["containers"]}
+
+
+def dependents(resource: Document, documents: Sequence[Document]) -> list[Document]:
+    """Return the objects that belong to a resource, directly or through others.
+
+    If it is the only resource, those without an owner belong to it, too, unless the user has applied them.
+    """
+    existing = [*filter(_is_present, documents)]
+    is_alone = [each["metadata"].get("uid") for each in custom_resources(existing)] == [resource["metadata"].get("uid")]
+    found = [each for each in existing if is_alone and _is_unowned_object_of_program(each)]
+    return [*found, *owned_objects([resource, *found], existing)]
+
+
+def owned_objects(owners: Sequence[Document], documents: Sequence[Document]) -> list[Document]:
+    """Return the objects whose owner references lead to one of these owners."""
+    existing = [*filter(_is_present, documents)]
+    found: list[Document] = []
+    while owners:
+        uids = {each["metadata"].get("uid") for each in owners}
+        owners = [each for each in existing if uids & _owner_uids(each) and each not in found]
+        found += owners
+    return found
+
+
+def _is_unowned_object_of_program(document: Document) -> bool:
+    is_applied = "kubectl.kubernetes.io/last-applied-configuration" in (document["metadata"].get("annotations") or ())
+    return not (is_applied or BASE in document or _owner_uids(document) or is_custom_resource(document))
+
+
+def _has_usually_bound_claims(usual: Sequence[Document]) -> bool:
+    return all(_phase(each) == "Bound" for each in usual if each["kind"] == "PersistentVolumeClaim")
+
+
+def _servers(documents: Sequence[Document]) -> list[Document]:
+    return [*filter(is_server_pod, documents)]
+
+
+def _owner_uids(document: Document) -> set[str]:
+    return {each.get("uid") for each in document["metadata"].get("ownerReferences") or ()}
+
+
+def _is_present(document: Document) -> bool:
+    return not (document.get("isDeleted") or "deletionTimestamp" in document["metadata"])
+
+
+def _phase(document: Document) -> str:
+    return str(document.get("status", {}).get("phase"))

@@ -1,0 +1,67 @@
+"""Finds the objects and pods that the programs have replaced or rewritten between two moments. Pure."""
+
+from collections.abc import Iterator, Sequence
+
+from minik8s.sweep.observation.check import Check
+from minik8s.sweep.observation.comparable_objects import Document, comparable_fields, object_id
+from minik8s.sweep.observation.difference_kinds import DifferenceKind
+from minik8s.sweep.observation.differences import Difference
+from minik8s.sweep.observation.write_loops import changed_paths
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns, is_long_running_pod
+
+
+def replaced_pods(
+    kind: Check, before: Sequence[Document], after: Sequence[Document], undisturbed: UndisturbedRuns
+) -> list[Difference]:
+    """Return a difference for each object of the programs whose running pods are gone, with the field that changed."""
+    earlier, later = _index_by_uid(before), _index_by_uid(after)
+    found = {}
+    for uid, pod in earlier.items():
+        if is_long_running_pod(pod) and not (uid in later and is_long_running_pod(later[uid])):
+            owner = pod
+            while object_id(owner, undisturbed.names) not in undisturbed.created_objects and (
+                above := _find_owner(owner, earlier)
+            ):
+                owner = above
+            target = object_id(owner, undisturbed.names)
+            found[target] = Difference(
+                kind, 0, target, actual=_describe_change(owner, later.get(owner["metadata"]["uid"], owner))
+            )
+    return [*found.values()]
+
+
+def rewritten_objects(
+    before: Sequence[Document], after: Sequence[Document], undisturbed: UndisturbedRuns
+) -> Iterator[Difference]:
+    """Yield the objects of the programs that were replaced, or whose contents have changed."""
+    later = {_object_key(each): each for each in after}
+    for old in before:
+        target, new = object_id(old, undisturbed.names), later.get(_object_key(old))
+        if not new or target not in undisturbed.created_objects or target.kind in ("Pod", "Job"):
+            continue
+        was, now = comparable_fields(old), comparable_fields(new)
+        paths = [path for path in was | now if was.get(path) != now.get(path)]
+        if old["metadata"]["uid"] != new["metadata"]["uid"]:
+            yield Difference(DifferenceKind.RECREATED, 0, target)
+        elif path := next((each for each in paths if not each.startswith(("metadata.", "status."))), ""):
+            yield Difference(DifferenceKind.REWRITTEN, 0, target, path)
+
+
+def _describe_change(old: Document, new: Document) -> str:
+    if not (path := next(changed_paths(old.get("spec"), new.get("spec"), "spec"), "")):
+        return ""
+    is_reordered = "[" in path and comparable_fields({"spec": old["spec"]}) == comparable_fields({"spec": new["spec"]})
+    return f", as the order of `{path.rpartition('[')[0]}` changes" if is_reordered else f", as `{path}` changes"
+
+
+def _index_by_uid(documents: Sequence[Document]) -> dict[str, Document]:
+    return {each["metadata"]["uid"]: each for each in documents}
+
+
+def _find_owner(document: Document, by_uid: dict[str, Document]) -> Document | None:
+    owners = document["metadata"].get("ownerReferences", ())
+    return next((by_uid[each["uid"]] for each in owners if each["uid"] in by_uid), None)
+
+
+def _object_key(document: Document) -> tuple[str, str, str]:
+    return document["kind"], document["metadata"].get("namespace", ""), document["metadata"]["name"]

@@ -1,0 +1,259 @@
+"""Tells what is wrong with the programs from what is wrong with a generated spec. Pure.
+
+A schema allows many specs that make no sense. If a program rejects one, or passes an invalid value on to Kubernetes,
+this is an obstacle for the run, and no finding.
+"""
+
+import re
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.harness.denied_permissions import denied_permission
+from minik8s.harness.failures import error_lines, is_refused, message_of_json_log_line
+from minik8s.harness.finding_ids import error_signature
+from minik8s.install.sample_references import invented_inputs
+from minik8s.sweep.checks.harm_classification import new_failure_status_or_warning, status_failures
+from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, ObjectId, object_id
+from minik8s.sweep.observation.difference_kinds import DifferenceKind
+from minik8s.sweep.observation.differences import Difference
+from minik8s.sweep.observation.end_state_problems import (
+    built_in_beta_version,
+    is_ready,
+    removed_version_in,
+    status_text,
+)
+from minik8s.sweep.observation.outcomes import StateAfterStep
+from minik8s.sweep.specs.invented_values import invented_values_in
+from minik8s.sweep.specs.schema_changes import Path, change_path, field_schema, value_at, without_changes
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
+
+_LOST_QUOTES = re.compile(r"cannot unmarshal (bool|number) into .* of type string")
+_OWN_FAILURE = re.compile(
+    r"cannot unmarshal (bool|number) into .* of type string|ReadString: expects|cannot convert (int64|bool) to string|"
+    r"expected string, got &|resourceVersion should not be set|no kind is registered for the type|"
+    r"cross-namespace owner references are disallowed|must not have a namespace-scoped owner"
+)
+"""A string that has lost its quotes in a template, or a wrong use of the client library."""
+_TOO_LONG = "must be no more than 63"
+_EMPTY_VALUE = re.compile(r'Required value|Invalid value: (""|0|null|"null"|\[\]|\{\})|must specify|must be specified')
+_CONFLICT = re.compile(
+    r"must (not )?be (less|greater(?! than or equal to 0)|equal)|cannot be (both|greater)|may not specify more than"
+)
+"""How the API server says that two values do not fit together, such as a request and its limit."""
+_COMMON_WORDS = ("name", "spec", "enabled", "create", "value")
+_FIXED_NAME = re.compile(
+    r"storage|persist|claim|pvc|podmanagementpolicy|headless|clusterip|ipfamil|servicename|bootstrap|initdb|restore"
+)
+_FIXED_DESCRIPTION = re.compile(
+    r"immutable|can ?not be (changed|updated|modified)|only (\w+ ){0,3}(at|on|during|when) (\w+ ){0,3}creat|initial",
+    re.IGNORECASE,
+)
+
+
+class Rejection(NamedTuple):
+    """A sign that the programs do not accept a spec, or that its pods cannot run in this cluster."""
+
+    source: str
+    message: str  # in the words of the programs or of the cluster
+
+    def __str__(self) -> str:
+        return f"{self.source}: {self.message}"
+
+
+def changes_named_in(text: str, changes: Sequence[str]) -> list[str]:
+    """Return the changes whose invented values a text contains; or else those whose fields it names."""
+    values, text = invented_values_in(text.lower().replace("_", "-")) | invented_values_in(text), text.lower()
+    by_value = [each for each in changes if invented_values_in(each) & values]
+    by_path = [each for each in changes if re.search(rf"{re.escape('.'.join(change_path(each)).lower())}\b", text)]
+    names = {each: change_path(each)[-1].lower() for each in changes}
+    by_name = [each for each, name in names.items() if name not in _COMMON_WORDS and re.search(rf"\b{name}\b", text)]
+    return by_value or by_path or by_name
+
+
+def allowed_changes(
+    changes: Sequence[str], refusal: Callable[[Sequence[str]], str], accepted: Sequence[str] = ()
+) -> list[str]:
+    """Return the `accepted` changes with as many of the others as a function does not refuse."""
+    if not (changes and (reason := refusal([*accepted, *changes]))):
+        return [*accepted, *changes]
+    if len(changes) == 1:
+        return [*accepted]
+    if 0 < len(named := changes_named_in(reason, changes)) < len(changes):
+        return allowed_changes(without_changes(changes, named), refusal, accepted)
+    first, second = changes[: len(changes) // 2], changes[len(changes) // 2 :]
+    allowed = allowed_changes(first, refusal, accepted)
+    return allowed_changes(without_changes(second, {*first} - {*allowed}), refusal, allowed)
+
+
+def is_fixed_at_creation(change: str, schema: Document) -> bool:
+    """Whether a change concerns a field that cannot be updated, or whose update usually has no effect."""
+    path = change_path(change)
+    schemas = [field_schema(schema, path[:length]) for length in range(2, len(path) + 1)]
+    rules = (rule.get("rule", "") for each in schemas for rule in each.get("x-kubernetes-validations", ()))
+    is_described = _FIXED_DESCRIPTION.search(field_schema(schema, path).get("description", ""))
+    return bool(_FIXED_NAME.search(change.lower().replace("ephemeral-storage", "")) or is_described) or any(
+        "oldSelf" in each for each in rules
+    )
+
+
+def refused_objects(
+    requests: Iterable[LoggedRequest], events: Iterable[Document], names: NamePatterns
+) -> list[Difference]:
+    """Return the requests of the programs, and the pods of their workloads, whose last attempt was refused."""
+    last = {(each.verb, each.resource, each.namespace, names.name_pattern(each.name)): each for each in requests}
+    found = [
+        Difference(
+            DifferenceKind.REFUSED, 0, ObjectId(place), verb, actual=f"{each.code} {each.message}", code=each.code
+        )
+        for (verb, *place), each in last.items()
+        if is_refused(each)
+        and (each.code in (400, 422) or _LOST_QUOTES.search(each.message) or denied_permission(each.message))
+        if not _is_overcome(each, last.values())
+    ]
+    for each in (
+        each for each in events if each.get("reason") == "FailedCreate" and "is invalid" in each.get("message", "")
+    ):
+        owner = each["involvedObject"]
+        place = ["pods", owner.get("namespace", ""), f"{names.name_pattern(owner['name'])}-*"]
+        found.append(Difference(DifferenceKind.REFUSED, 0, ObjectId(place), "create", actual=each["message"], code=422))
+    return [*{each.id: each for each in found}.values()]
+
+
+def _is_overcome(refused: LoggedRequest, requests: Iterable[LoggedRequest]) -> bool:
+    """Whether the program has written the object in another way, for example by deleting and creating it."""
+    return any(
+        (each.resource, each.name) == (refused.resource, refused.name) and each.has_changed and each.at > refused.at
+        for each in requests
+    )
+
+
+def is_due_to_spec(refusal: Difference, changes: Sequence[str], resource: Document, schema: Document) -> bool:
+    """Whether an object may be refused because the spec has an invalid value, or lacks a value that it needs."""
+    if _LOST_QUOTES.search(refusal.actual) or denied_permission(refusal.actual):
+        return False
+    if refusal.code == 400:  # A value has the wrong syntax, and the message does not say which.
+        return True
+    reason = refusal.actual.partition(" is invalid")[2] or refusal.actual
+    is_zero = any(each.endswith("=0") for each in changes) and re.search(r"\b0\b", reason)
+    is_incomplete = _EMPTY_VALUE.search(reason) and any(_has_gaps(each, resource, schema) for each in changes)
+    is_conflict = _CONFLICT.search(reason) and any(_field_words(each) & _field_words(reason) for each in changes)
+    is_passed_on = any(f"Invalid value: {each.partition('=')[2]}:" in reason for each in changes if each.endswith('"'))
+    return bool(changes_named_in(reason, changes) or is_zero or is_incomplete or is_conflict or is_passed_on)
+
+
+def _field_words(text: str) -> set[str]:
+    """Return the words in a text and in its field names, in the singular, without those that any path has."""
+    words = {each.lower().removesuffix("s") for each in re.findall(r"[A-Z]?[a-z]{3,}", text)}
+    return words - {*_COMMON_WORDS, "template", "container"}
+
+
+def removed_version_errors(errors: Sequence[str], usual: Sequence[str], changes: Sequence[str]) -> list[Difference]:
+    """Return a difference if a program keeps using a removed version of an API, unless the spec asks for it."""
+    versions = {line: removed_version_in(message_of_json_log_line(line)) for line in error_lines(errors, usual)}
+    own = (line for line, version in versions.items() if version and not any(version in each for each in changes))
+    return [Difference(DifferenceKind.ERRORS, actual=line, error=line) for line in own][:1]
+
+
+def removed_version_requests(
+    requests: Sequence[LoggedRequest], usual: Sequence[LoggedRequest], changes: Sequence[str]
+) -> list[Difference]:
+    """Return a difference if a program only tries to create objects of a kind in a version that has been removed.
+
+    Clients without discovery send such a request, and their error is a mere «not found».
+    """
+    others = (*usual, *(each for each in requests if each.code < 400))
+    excused = {each.resource for each in others if each.verb == "create"}
+    for each in (each for each in requests if (each.verb, each.code) == ("create", 404)):
+        version = built_in_beta_version(each.path)
+        if version and each.resource not in excused and not any(version in change for change in changes):
+            target, text = ObjectId((each.resource, each.namespace, "")), f"404 the cluster does not serve {version}"
+            return [Difference(DifferenceKind.REFUSED, 0, target, "create", actual=text, code=404)]
+    return []
+
+
+def own_failures(rejections: Iterable[Rejection]) -> list[Difference]:
+    """Return a difference if what looks like the rejection of a spec is an error of the client library."""
+    messages = [rejection.message for rejection in rejections if _OWN_FAILURE.search(rejection.message)]
+    return [Difference(DifferenceKind.BLOCKED, actual=message, error=message) for message in messages[:1]]
+
+
+def inputs_of_other_sample(sample: Document, changed: Document, known: Sequence[Document]) -> list[Document]:
+    """Return the Secrets and ConfigMaps that only the changed resource names, except the `known` ones."""
+    changed = changed | {"metadata": {"namespace": sample["metadata"].get("namespace") or "default"}}
+    present = [each for each in known if each["kind"] in ("Secret", "ConfigMap")]
+    return invented_inputs([changed, *present, *invented_inputs([sample])])
+
+
+def is_too_long(refusal: Difference) -> bool:
+    """Whether the program has made a name too long. No generated name is longer than a label may be."""
+    return _TOO_LONG in refusal.actual
+
+
+def _has_gaps(change: str, resource: Document, schema: Document) -> bool:
+    """Whether a change omits a field, or if some fields are not set in the blocks around it or within its value."""
+    path = change_path(change)
+    within = [*_block_paths(value_at(resource, path), path)]
+    # The spec itself always has unset fields. So it only counts for a change that has no other block.
+    around = [path[:length] for length in range(2, len(path))]
+    return change.endswith("=null") or any(
+        _has_unset_fields(value_at(resource, each), field_schema(schema, each))
+        for each in [*around, *within] or [path[:1]]
+    )
+
+
+def _block_paths(value: object, path: Path) -> Iterator[Path]:
+    if isinstance(value, dict):
+        yield path
+    parts = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list) else ()
+    for name, part in parts:
+        yield from _block_paths(part, (*path, str(name)))
+
+
+def _has_unset_fields(block: object, schema: Document) -> bool:
+    if not isinstance(block, dict):
+        return False
+    unset = (schema.get("properties") or {}).keys() - block.keys() - {"optional", "namespace"}
+    return bool(unset or schema.get("x-kubernetes-preserve-unknown-fields"))
+
+
+def rejections(end: StateAfterStep, undisturbed: UndisturbedRuns, events: Sequence[Document]) -> Iterator[Rejection]:
+    """Yield the rejections that the undisturbed runs do not have."""
+    resources = [each for each in end.documents if undisturbed.is_in_manifest(each)]
+    is_confirmed = any(map(is_ready, resources))  # A warning on the way to this state does not matter.
+    usual_lines = [line for run in undisturbed.runs for line in run.error_log]
+    usual_texts = [
+        *map(message_of_json_log_line, usual_lines),
+        *(text for each in undisturbed.usual_objects.values() for text in status_failures(each)),
+    ]
+    usual = {*map(error_signature, usual_texts)}  # Addresses, ports and generated names do not make an error new.
+    reported = (each.actual for each in new_failure_status_or_warning(end, undisturbed, [] if is_confirmed else events))
+    logged = map(message_of_json_log_line, error_lines(end.errors, usual_lines))
+    for verb, texts in (("reports", reported), ("logs", logged)):
+        yield from (Rejection(f"the program {verb}", each) for each in texts if error_signature(each) not in usual)
+    is_waiting = any(unready_resources(end, undisturbed))
+    for pod in (each for each in end.documents if each["kind"] == "Pod"):
+        # A Deployment replaces a pod that has never started. Other owners wait for it.
+        owners = {each["kind"] for each in pod["metadata"].get("ownerReferences", ())}
+        is_usual = (
+            value_at(undisturbed.usual_objects.get(object_id(pod, undisturbed.names)), ("status", "phase")) == "Pending"
+        )
+        if (
+            value_at(pod, ("status", "phase")) == "Pending"
+            and not is_usual
+            and (is_waiting or not owners & {"ReplicaSet", "DaemonSet"})
+        ):
+            warnings = [
+                each.get("message", "")
+                for each in events
+                if each["involvedObject"].get("uid") == pod["metadata"]["uid"] and each.get("type") == "Warning"
+            ]
+            yield Rejection("a pod does not start", warnings[-1] if warnings else status_text(pod))
+
+
+def unready_resources(end: StateAfterStep, undisturbed: UndisturbedRuns) -> Iterator[str]:
+    """Yield the status of each resource that is ready in the undisturbed runs, and not in this one."""
+    for each in (each for each in end.documents if undisturbed.is_in_manifest(each)):
+        usual = undisturbed.usual_objects.get(object_id(each, undisturbed.names))
+        if usual and is_ready(usual) and not is_ready(each):
+            yield f"the resource does not become ready: {status_text(each)}"

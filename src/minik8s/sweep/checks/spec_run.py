@@ -1,0 +1,221 @@
+"""Tells what is wrong in a run with a generated spec, at any moment of it. It only reads the run."""
+
+import re
+from collections.abc import Iterator, Sequence
+from functools import cached_property
+from itertools import chain
+
+from minik8s.harness.failures import error_lines, message_of_json_log_line
+from minik8s.harness.stack_traces import is_crash
+from minik8s.sweep.checks.followed_values import reset_defaults, unused_values
+from minik8s.sweep.checks.harm_classification import is_derived_object_id
+from minik8s.sweep.checks.missed_updates import missed_spec_change_effects
+from minik8s.sweep.checks.observed_run import ObservedRun
+from minik8s.sweep.checks.spec_problems import (
+    Rejection,
+    is_due_to_spec,
+    is_too_long,
+    own_failures,
+    refused_objects,
+    rejections,
+    removed_version_errors,
+    removed_version_requests,
+    unready_resources,
+)
+from minik8s.sweep.checks.update_differences import (
+    HISTORY_KINDS,
+    classify_update_leftovers,
+    does_lasting_harm,
+    is_stuck_rollout,
+    is_zero_or_unset,
+    outdated_despite_waiting,
+    unobserved_generation,
+    with_whole_names,
+)
+from minik8s.sweep.observation.comparable_objects import Document, ObjectId, State, comparable_state, object_id
+from minik8s.sweep.observation.difference_kinds import DifferenceKind
+from minik8s.sweep.observation.differences import Difference
+from minik8s.sweep.observation.server_pods import is_task_pod
+from minik8s.sweep.observation.stuck_workloads import stuck_objects
+from minik8s.sweep.setup.scenario import has_created_object
+from minik8s.sweep.specs.schema_changes import (
+    apply_changes,
+    object_schema,
+)
+
+_IN_ID = re.compile(r"panic|NullPointerException|(Key|Type|Attribute)Error: ")
+"""Users have accepted these crashes by their message, and all others by the exit code."""
+
+
+def crash_differences(log: Sequence[str], usual: Sequence[str], exit_codes: Sequence[int]) -> list[Difference]:
+    """Return a difference if a program has ended or panicked. `usual`: the errors of the undisturbed runs."""
+    crashes = [line for line in error_lines(log, usual) if is_crash(f"{line} {message_of_json_log_line(line)}")]
+    ends = [f"it ends with the exit code {code}" for code in exit_codes]
+    texts = [*filter(_IN_ID.search, crashes), *ends, *crashes]
+    return [Difference(DifferenceKind.PANICKED, actual=text, error=text) for text in texts[:1]]
+
+
+class SpecRun:
+    """A run in which one resource of the manifest has a generated spec."""
+
+    def __init__(self, run: ObservedRun, target_id: ObjectId) -> None:
+        self.run, self.target_id = run, target_id
+        self.references: list[Document] = []
+        """The objects that the run has created, as the spec refers to them."""
+        self._earlier_requests = self._earlier_events = 0
+
+    @cached_property
+    def sample(self) -> Document:
+        """The resource as the manifest has it."""
+        sample = self.find_resource(self.run.undisturbed.manifest_objects)
+        assert sample
+        return sample
+
+    @cached_property
+    def schema(self) -> Document:
+        """The schema of the resource."""
+        return object_schema(self.sample, self.run.undisturbed.definitions)
+
+    @property
+    def changed_sample(self) -> Document:
+        """The resource with the generated spec."""
+        return apply_changes(self.sample, self.run.outcome.spec_changes)
+
+    def begin_next_spec(self) -> None:
+        """Leave out the requests and Events so far. They are about an earlier spec."""
+        self._earlier_requests, self._earlier_events = len(self.run.requests), len(self.run.events())
+
+    def rejections(self) -> Iterator[Rejection]:
+        """Yield the signs that the programs do not accept the current spec."""
+        return rejections(self.run.state_after_step(), self.run.undisturbed, self._events)
+
+    def refusals(self) -> list[Difference]:
+        """Return the objects that the API server only refuses with the current spec."""
+        undisturbed, requests = self.run.undisturbed, self.run.requests[self._earlier_requests :]
+        usual = {refusal.id for refusal in refused_objects(undisturbed.requests, (), undisturbed.names)}
+        return [one for one in refused_objects(requests, self._events, undisturbed.names) if one.id not in usual]
+
+    def failures(self) -> list[Difference]:
+        """Return the crash, the refused objects or the errors that no value of the spec explains."""
+        refusals = self.refusals()
+        own = [refusal for refusal in refusals if not self._is_due_to_spec(refusal)] or self._removed_versions()
+        return self.find_crash() or own or ([] if refusals else own_failures(self.rejections()))
+
+    def wrong_objects(self) -> list[Difference]:
+        """Return the values of the spec that have got lost."""
+        undisturbed, documents = self.run.undisturbed, self.run.changed_objects()
+        if not (resource := self.find_resource(documents)):
+            return []
+        changes = self.run.outcome.spec_changes
+        lost = [*reset_defaults(changes, resource, self.schema, self.target_id)]
+        may_be_in_secret = any(one.object.kind == "Secret" for one in self._comparable(self.run.differences()))
+        if undisturbed.is_finished and not may_be_in_secret:
+            lost += unused_values(changes, resource, self.made_objects(documents), self.target_id)
+        return lost
+
+    def creation_obstacle(self) -> str:
+        """Return why the spec does not work here; "" if nothing shows that."""
+        if not self.find_resource(self.run.changed_objects()):
+            return "the program deletes the resource"
+        errors = error_lines(self.run.outcome.error_log, self._usual_errors)
+        if errors and self.run.undisturbed.created_objects and not any(map(has_created_object, self.run.requests)):
+            # A program that gives up for good logs its reason only once.
+            return f"the program logs: {message_of_json_log_line(errors[0])}"
+        return next(
+            chain(map(str, self.rejections()), unready_resources(self.run.state_after_step(), self.run.undisturbed)), ""
+        )
+
+    def update_obstacle(self) -> str:
+        """Return why the update cannot be compared with a creation; "" if it can."""
+        differences = self.run.differences()
+        for each in filter(self._is_in_target_spec, differences):
+            return f"the resource keeps `{each.path}`, which admission or the program has derived from the first spec"
+        return str(next(self.rejections(), ""))
+
+    def find_crash(self) -> list[Difference]:
+        """Return a difference if a program has ended or panicked."""
+        found = crash_differences(self.run.outcome.error_log, self._usual_errors, self.run.exit_codes())
+        # An invented Secret or ConfigMap may lack a key that the program rightly expects.
+        has_data = any(each["kind"] in ("Secret", "ConfigMap") for each in self.references)
+        return [each for each in found if not (has_data and "KeyError" in each.actual)]
+
+    def leftovers(self, created: State) -> list[Difference]:
+        """Return what differs from a creation with the manifest."""
+        undisturbed, documents = self.run.undisturbed, self.run.changed_objects()
+        found = [with_whole_names(each, documents, undisturbed.names) for each in self.harmful(self.run.differences())]
+        if not undisturbed.is_finished:
+            return outdated_despite_waiting(found, created, self.current_state())
+        if found or stuck_objects(documents) or not (resource := self.find_resource(documents)):
+            return found
+        return unobserved_generation(resource, undisturbed.usual_objects[self.target_id], undisturbed.names)
+
+    def stuck_rollouts(self) -> list[Difference]:
+        """Return the Deployments that keep an old pod, for example because the new one cannot run beside it."""
+        return [each for each in self.run.differences() if is_stuck_rollout(each)]
+
+    def missed_effects(self, usual: State, created: State) -> list[Difference]:
+        """Return what a creation with the generated spec has changed, and the update to it has not."""
+        missed = [*missed_spec_change_effects(self.current_state(), usual, created)]
+        # The resource may keep a default of the manifest's spec. Then the update and the creation are not comparable.
+        own = [*filter(self._is_in_target_spec, missed)]
+        is_comparable = self.run.undisturbed.is_finished and all(map(is_zero_or_unset, own))
+        return self.harmful([each for each in missed if each not in own]) if is_comparable else []
+
+    def harmful(self, differences: list[Difference]) -> list[Difference]:
+        """Return those differences from a creation that the programs should remove."""
+        classified = classify_update_leftovers(self._comparable(differences))
+        return [each for each in classified if does_lasting_harm(each, self.target_id)]
+
+    def made_objects(self, documents: Sequence[Document]) -> list[Document]:
+        """Leave out the objects that the run itself has applied."""
+        undisturbed = self.run.undisturbed
+        return [
+            each
+            for each in documents
+            if not (undisturbed.is_in_manifest(each) or self._is_reference(object_id(each, undisturbed.names)))
+        ]
+
+    def find_resource(self, documents: Sequence[Document]) -> Document | None:
+        """Return the resource among some objects; None if it is gone."""
+        return next((each for each in documents if object_id(each, self.run.undisturbed.names) == self.target_id), None)
+
+    def current_state(self) -> State:
+        """Return the objects in the form in which they are compared."""
+        return comparable_state(self.run.changed_objects(), self.run.undisturbed.names)
+
+    def _removed_versions(self) -> list[Difference]:
+        run, changes = self.run, self.run.outcome.spec_changes
+        logged = removed_version_errors(run.state_after_step().errors, self._usual_errors, changes)
+        return logged or removed_version_requests(run.requests, run.undisturbed.requests, changes)
+
+    @property
+    def _usual_errors(self) -> list[str]:
+        return [line for run in self.run.undisturbed.runs for line in run.error_log]
+
+    def _comparable(self, differences: list[Difference]) -> list[Difference]:
+        own = [one for one in differences if not is_derived_object_id(one.object, self.run.undisturbed)]
+        return [each for each in own if not (self._is_history(each) or self._is_reference(each.object))]
+
+    def _is_history(self, difference: Difference) -> bool:
+        """Like a Job, a pod that runs to completion need not follow a later spec."""
+        usual = self.run.undisturbed.usual_objects.get(difference.object)
+        is_change_of_task = difference.kind == DifferenceKind.CHANGED and usual is not None and is_task_pod(usual)
+        return is_change_of_task or difference.object.kind in HISTORY_KINDS
+
+    def _is_reference(self, one: ObjectId) -> bool:
+        return any(object_id(each, self.run.undisturbed.names) == one for each in self.references)
+
+    def _is_in_target_spec(self, difference: Difference) -> bool:
+        is_in_spec = difference.path.partition(".")[0] not in ("", "metadata", "status")
+        return is_in_spec and difference.object == self.target_id
+
+    def _is_due_to_spec(self, refusal: Difference) -> bool:
+        """A creation has worked with both specs of an update. So neither of them excuses a refusal then."""
+        outcome = self.run.outcome
+        if outcome.spec_updates or is_too_long(refusal):
+            return False
+        return is_due_to_spec(refusal, outcome.spec_changes, self.changed_sample, self.schema)
+
+    @property
+    def _events(self) -> list[Document]:
+        return self.run.events()[self._earlier_events :]

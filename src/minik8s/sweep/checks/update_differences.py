@@ -1,0 +1,128 @@
+"""Tells which differences between an update and a creation, and between two reconciliations, do harm. Pure."""
+
+import json
+import re
+from collections.abc import Iterable, Iterator, Sequence
+
+import msgspec
+from msgspec.structs import replace
+
+from minik8s.harness.changes import StoreChange
+from minik8s.sweep.observation.comparable_objects import (
+    Document,
+    NamePatterns,
+    ObjectId,
+    State,
+    object_id,
+)
+from minik8s.sweep.observation.difference_kinds import DifferenceKind
+from minik8s.sweep.observation.differences import Difference, is_harmful, is_health_field, is_number_change
+from minik8s.sweep.observation.workloads import WORKLOADS, resources_of
+from minik8s.sweep.observation.write_loops import changed_paths
+from minik8s.sweep.specs.field_values import MARK
+from minik8s.sweep.specs.schema_changes import (
+    value_at,
+)
+
+HISTORY_KINDS = ("Job", "Namespace", "PersistentVolumeClaim", "PersistentVolume")
+"""Objects of these kinds record what has happened, or hold data. They need not follow the spec."""
+_KEPT_ON_PURPOSE = ("PersistentVolumeClaim", "PersistentVolume", "CustomResourceDefinition")
+"""Deleting an object of these kinds would delete the data of users."""
+IMMUTABLE_PATHS = ("spec.volumeClaimTemplates", "spec.selector.matchLabels", "spec.podManagementPolicy")
+_WORKLOAD_KEYS = tuple(f"{resource}/" for resource in resources_of(*WORKLOADS))
+
+
+def does_lasting_harm(difference: Difference, resource: ObjectId) -> bool:
+    """Whether the programs must remove a difference between an update of a resource and its creation."""
+    if difference.path.startswith("status."):  # That of a workload follows from its spec, or from `is_stuck_rollout`.
+        is_own = difference.object == resource and bool(difference.expected)
+        return is_own and is_health_field(difference) and is_harmful(difference)
+    is_secret = difference.object.kind == "Secret"  # It is often all that can read old data.
+    is_kept = is_secret and difference.kind in (DifferenceKind.EXTRA, DifferenceKind.LEFT)
+    return is_harmful(difference) and not (is_kept or difference.path.startswith(IMMUTABLE_PATHS))
+
+
+def outdated_despite_waiting(differences: Sequence[Difference], before: State, after: State) -> list[Difference]:
+    """Return what an update has missed although the resource never gets ready.
+
+    A program that waits for its pods may not get to each object, so only those count that it has written.
+    """
+    written = {target for target in {*before, *after} if before.get(target) != after.get(target)}
+    return [one for one in differences if one.kind == DifferenceKind.OUTDATED and one.object in written]
+
+
+def is_restart_trigger(difference: Difference) -> bool:
+    """Whether pods have a further annotation that is not from the spec. Programs add one to restart them."""
+    is_annotation = difference.path.startswith("spec.template.metadata.annotations.")
+    return is_annotation and not (difference.expected or MARK in difference.path + difference.actual)
+
+
+def is_zero_or_unset(difference: Difference) -> bool:
+    """Whether a field only differs by the `false` or 0 that programs in Go add when they write a whole object."""
+    return {difference.expected, difference.actual} <= {"", "false", "0"}
+
+
+def is_stuck_rollout(difference: Difference) -> bool:
+    """Whether a Deployment has more pods than after a creation."""
+    is_count = (difference.object.kind, difference.path) == ("Deployment", "status.replicas")
+    return is_count and is_number_change(difference) and int(difference.actual or 0) > int(difference.expected or 0)
+
+
+def with_whole_names(difference: Difference, documents: Sequence[Document], names: NamePatterns) -> Difference:
+    """Add the names of objects that undisturbed runs do not have. Their pattern hides the parts that are new."""
+    if difference.kind != DifferenceKind.EXTRA or "*" not in difference.object.name:
+        return difference
+    own = (each["metadata"]["name"] for each in documents if object_id(each, names) == difference.object)
+    return msgspec.structs.replace(difference, path=", ".join(sorted(own)))
+
+
+def unobserved_generation(resource: Document, usual: Document, names: NamePatterns) -> list[Difference]:
+    """Return a difference if the status of a resource is about an earlier spec, and that of the `usual` one is not."""
+    generations = [
+        (each["metadata"].get("generation"), value_at(each, ("status", "observedGeneration")))
+        for each in (resource, usual)
+    ]
+    (current, observed), (usual_current, usual_observed) = generations
+    if not observed or observed == current or usual_observed != usual_current:
+        return []
+    place = object_id(resource, names), "status.observedGeneration"
+    return [Difference(DifferenceKind.OUTDATED, 0, *place, expected=str(current), actual=str(observed))]
+
+
+def reordered_templates(changes: Iterable[StoreChange], names: NamePatterns) -> Iterator[Difference]:
+    """Yield the workloads whose pods were replaced only because of another order, as that of a map in Go."""
+    templates: dict[str, Document] = {}
+    for change in (each for each in changes if each.value and each.key.startswith(_WORKLOAD_KEYS)):
+        workload = msgspec.json.decode(change.value)
+        old, new = templates.get(change.key), workload["spec"]["template"]
+        templates[change.key] = new
+        if old and old != new and _sorted_words(old) == _sorted_words(new):
+            path = next(changed_paths(old, new, "spec.template")).rpartition("[")[0] or "spec.template"
+            yield Difference(
+                DifferenceKind.REPLACED, 0, object_id(workload, names), actual=f", as the order of `{path}` changes"
+            )
+
+
+def _sorted_words(template: Document) -> list[str]:
+    """Return the words of a template, also those of a list in a string. A time or a number is one word."""
+    return sorted(re.findall(r"[\w.:-]+", json.dumps(template).replace("\\n", " ")))
+
+
+def classify_update_leftovers(differences: Sequence[Difference]) -> list[Difference]:
+    """Return the differences between an update and a creation, each of a kind that tells whether it does harm."""
+    return [
+        replace(each, kind=DifferenceKind.OUTDATED) if _is_outdated(each) else each
+        for each in differences
+        if not is_restart_trigger(each)
+        if not (
+            each.object.kind in _KEPT_ON_PURPOSE
+            and each.kind in (DifferenceKind.EXTRA, DifferenceKind.LEFT, DifferenceKind.CHANGED)
+        )
+    ]
+
+
+def _is_outdated(difference: Difference) -> bool:
+    # Additional labels and annotations are harmless elsewhere.
+    is_set_by_program = is_harmful(difference) and not difference.path.startswith("status.")
+    is_invented = MARK in difference.path
+    return difference.kind == DifferenceKind.CHANGED and (is_invented or is_set_by_program)

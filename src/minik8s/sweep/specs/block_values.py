@@ -1,0 +1,83 @@
+"""The values with which a block or a list is set for the first time. Pure.
+
+Schemas require few fields, and programs refuse a block that lacks what it is about, such as an Ingress without a host.
+So a block has a least value, which the schema accepts, and a working one, which the program probably accepts.
+"""
+
+import re
+from typing import Any
+
+from minik8s.sweep.observation.comparable_objects import Document
+from minik8s.sweep.specs.invented_values import invented_name
+from minik8s.sweep.specs.kubernetes_values import claim_value
+from minik8s.sweep.specs.scalar_values import other_values, reference_value, required_string
+from minik8s.sweep.specs.schema_changes import Path
+
+SWITCH = re.compile(r"enabled?|create|deploy|install")
+"""The names of the fields that switch a whole block on."""
+_ESSENTIAL = re.compile(r"hosts?|hostname|domain|url|endpoint|provider|bucket|maxReplicas|mountPath|schedule")
+_SAID_TO_BE_REQUIRED = re.compile(
+    r"(^|[.(] ?)(Required|Mandatory)\b(?! (if|when|for|only))|\bis (required|mandatory)\."
+)
+_ALTERNATIVE = re.compile(r"namespace|secret|configmap|claim|from|ref$", re.IGNORECASE)
+"""Such fields of an item often exclude each other."""
+_PLAIN_ITEM_FIELDS_MAX = 6
+"""If the schema requires nothing of an item with so few fields, its author has probably not marked any as required."""
+
+
+def least_value(path: Path, schema: Document) -> Any:
+    """Return the least valid value for a field; None if a required part of it cannot be invented."""
+    return _first_value(path, schema, is_working=False)
+
+
+def working_value(path: Path, schema: Document) -> Any:
+    """Return the least value together with the fields that a program probably needs, too."""
+    return _first_value(path, schema, is_working=True)
+
+
+def essential_fields(path: Path, schema: Document) -> Document:
+    """Return values for the optional fields of a block without which it is of no use."""
+    properties = schema.get("properties") or {}
+    is_plain_item = path[-1].isdecimal() and not schema.get("required") and len(properties) <= _PLAIN_ITEM_FIELDS_MAX
+    values = {
+        name: working_value((*path, name), own)
+        for name, own in properties.items()
+        if "default" not in own and "deprecated" not in own.get("description", "").lower()
+        if _ESSENTIAL.fullmatch(name)
+        or _SAID_TO_BE_REQUIRED.search(own.get("description", ""))
+        or (is_plain_item and (own.get("type") == "string" or name == "port") and not _ALTERNATIVE.search(name))
+    }
+    return {name: value for name, value in values.items() if value}
+
+
+def _first_value(path: Path, schema: Document, *, is_working: bool) -> Any:
+    if "default" in schema and schema.get("type") != "object":
+        return schema["default"]
+    if (known := reference_value(path, schema)) is not None:
+        return known
+    if claim := claim_value(schema):
+        return claim
+    if schema.get("type") == "object":
+        return _first_block(path, schema, is_working=is_working)
+    if schema.get("type") == "array":
+        item = _first_value((*path, "0"), schema.get("items") or {}, is_working=is_working)
+        return [] if path[-1] == "containers" else None if item is None else [item]
+    if schema.get("type") == "boolean":
+        return bool(SWITCH.fullmatch(path[-1]))
+    if path[-1] == "maxReplicas" and schema.get("type") == "integer":
+        return min(schema.get("maximum", 5), 5)  # It must not be less than the replicas and their minimum.
+    return next(iter(other_values(path, schema, None)), None)
+
+
+def _first_block(path: Path, schema: Document, *, is_working: bool) -> Document | None:
+    properties, is_item = schema.get("properties") or {}, path[-1].isdecimal()
+    names = [*schema.get("required", ()), *(["name"] if is_item and "name" in properties else ())]
+    if is_item and "stdin" in properties and "image" in properties:  # No schema requires a container's image.
+        names.append("image")
+    parts = {name: _first_value((*path, name), properties.get(name, {}), is_working=is_working) for name in names}
+    if is_item and "name" in parts and parts["name"] is None:
+        parts["name"] = invented_name(path)
+    parts |= {name: required_string((*path, name), properties.get(name, {})) for name in names if parts[name] is None}
+    if None in parts.values():
+        return None
+    return (essential_fields(path, schema) if is_working else {}) | parts

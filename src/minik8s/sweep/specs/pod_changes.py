@@ -1,0 +1,67 @@
+"""Finds changes of a sample that give its pods another template or other settings, and need nothing else. Pure."""
+
+import re
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from minik8s.sweep.observation.comparable_objects import Document
+from minik8s.sweep.specs.field_values import alternative_string
+from minik8s.sweep.specs.kubernetes_values import kubernetes_value
+from minik8s.sweep.specs.schema_changes import (
+    Path,
+    alternatives_to_set_fields,
+    desired_state,
+    field_schema,
+    format_addition,
+    format_change,
+    is_path_name,
+    unpullable_image_changes,
+    value_at,
+)
+
+_SETTINGS = re.compile(r"tolerations|podAnnotations|env|envs|envVars|[a-z]+Env")
+LABELS = re.compile(r"labels|[a-z]+(?<!match)Labels")
+ANNOTATIONS = re.compile(r"annotations|podAnnotations")
+_AROUND_PODS = ("spec", "metadata", "template", "pod", "podTemplate", "podSpec", "deployment", "scheduling")
+"""Blocks that switch no further component on when they are set."""
+_CHANGES_MAX = 8
+
+
+def additions(resource: Document, schema: Document, names: re.Pattern[str]) -> list[str]:
+    """Return changes that add entries to the fields with some names, in the components that a resource has."""
+    value, spec_schema, root = desired_state(resource, schema)
+    found = sorted(_additions(value or {}, spec_schema, root, names), key=lambda each: len(each[0]))
+    return [format_addition(*each) for each in found[:_CHANGES_MAX]]
+
+
+def template_changes(resource: Document, schema: Document) -> list[str]:
+    """Return changes of the settings of a resource's pods, or else of an image or of annotations."""
+    paths = (path for path, _ in unpullable_image_changes(resource, schema))
+    images = ((path, alternative_string(path[-1], value_at(resource, path), {"type": "string"})) for path in paths)
+    image = [format_change(*each) for each in images][:1]
+    return additions(resource, schema, _SETTINGS) or image or additions(resource, schema, ANNOTATIONS)
+
+
+def settings_changes(resource: Document, schema: Document, config_maps: Sequence[Document]) -> list[str]:
+    """Return a change of the field with the longest value that one of some ConfigMaps has, if there is one."""
+    settings = "\n".join(text for each in config_maps for text in (each.get("data") or {}).values())
+    values = {
+        format_change(path, other): str(value_at(resource, path))
+        for path, other in alternatives_to_set_fields(resource, schema)
+    }
+    copied = (change for change, old in values.items() if re.search(rf"(?<!\w){re.escape(old)}(?!\w)", settings))
+    return sorted(copied, key=lambda change: -len(values[change]))[:1]
+
+
+def _additions(value: Document, schema: Document, path: Path, names: re.Pattern[str]) -> Iterator[tuple[Path, Any]]:
+    for name in filter(is_path_name, schema.get("properties") or ()):
+        own_path, own_schema, own = (*path, name), field_schema(schema, [name]), value.get(name)
+        is_structure = name in _AROUND_PODS
+        if names.fullmatch(name) and (added := kubernetes_value(own_path, own_schema)):
+            yield own_path, added
+        elif re.search(r"(?i)storage|persist|claim|pvc|selector", name):  # These cannot be updated.
+            continue
+        elif isinstance(own, list) and own and isinstance(own[0], dict):
+            yield from _additions(own[0], own_schema.get("items") or {}, (*own_path, "0"), names)
+        elif isinstance(own, dict) or (own is None and is_structure and not own_schema.get("required")):
+            yield from _additions(own or {}, own_schema, own_path, names)

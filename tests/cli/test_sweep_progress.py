@@ -1,0 +1,23 @@
+"""The lines of a sweep fit a terminal, and come often."""
+
+from queue import SimpleQueue
+
+import click
+import pytest
+
+from minik8s.cli.sweep_progress import SweepProgress, wrap_lines
+
+
+def test_sentences_are_wrapped_but_commands_and_ids_are_not() -> None:
+    sentence = "   " + "a long-name " * 30
+    assert max(map(len, wrap_lines(sentence).splitlines())) <= 120
+    assert wrap_lines(sentence).split() == sentence.split()
+    whole = f"To repeat this run: minik8s sweep {sentence}\n\nID: {'a' * 200}"
+    assert wrap_lines(whole) == whole
+
+
+def test_a_silence_is_filled(monkeypatch: pytest.MonkeyPatch) -> None:
+    lines: SimpleQueue[str] = SimpleQueue()
+    monkeypatch.setattr(click, "echo", lambda line, err: lines.put(line))
+    with SweepProgress().never_silent(0.01):
+        assert lines.get(timeout=60).startswith("still working")
