@@ -20,7 +20,8 @@ def update_settings(site: Object) -> bool:
     template = {"metadata": {"labels": {"app": name}}, "spec": {"containers": [{"name": "web", "image": "web:1"}]}}
     create_once(site, "configmaps", name, data=data)
     create_once(site, "deployments", name, spec={"selector": {"matchLabels": {"app": name}}, "template": template})
-    is_outdated = get(site, "configmaps", name)["data"] != data
+    settings = get(site, "configmaps", name)  # After the deletion, the garbage collector may have removed it.
+    is_outdated = settings is not None and settings["data"] != data
     patch(site, "configmaps", name, data=data)
     return is_outdated
 
