@@ -43,6 +43,7 @@ LONG = (
     "tests/install/",
     "tests/why/",
     # Tutorials, browsers, Java and benchmarks.
+    "tests/released/test_examples.py",
     "tests/e2e/test_tutorials.py",
     "tests/e2e/test_awkward_machine.py",
     "tests/e2e/test_java.py",

@@ -71,6 +71,11 @@ def run(commands: str, directory: Path, home: Path, prefix: Sequence[str] = ()) 
     return output, Path(last_line)
 
 
+def steps_of(page: Path) -> list[tuple[str, str, str]]:
+    """The language, the text and the shown output of each block that a reader follows."""
+    return _BLOCK.findall(page.read_text())
+
+
 def missing_lines(expected: list[str], output: str) -> list[str]:
     """The expected lines that the output lacks, apart from numbers, names of pods, and the width of columns."""
 
