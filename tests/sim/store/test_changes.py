@@ -53,3 +53,34 @@ def test_a_write_whose_leader_lost_the_majority_has_an_unknown_outcome():
         assert (await Client(world).call("Put", key=b"a")).error == errors.REQUEST_TIMED_OUT.text
 
     play(scene)
+
+
+def test_three_of_four_voters_elect_a_leader_after_a_removal_that_could_only_reach_the_removed_one():
+    async def scene(world, leader, followers):
+        removed, *others = followers
+        for other in others:
+            other.pause()
+        leader.create_task(leader.raft.remove_member(removed.name))
+        await asyncio.sleep(0.1)
+        assert removed.name not in leader.raft.configuration
+        for process in (leader, *others):
+            process.machine.kill()
+        for other in others:
+            other.machine.start()
+        await world.expect("a majority elects a leader", lambda: not world.leader())
+
+    play(scene, members=4)
+
+
+def test_two_voters_elect_a_leader_after_a_power_failure_during_a_removal():
+    async def scene(world, leader, followers):
+        (removed,) = followers
+        leader.machine.stalled_until_s = world.loop.time() + 1
+        leader.create_task(leader.raft.remove_member(removed.name))
+        await asyncio.sleep(0.1)
+        assert removed.name not in leader.raft.configuration
+        leader.machine.kill(cuts_power=True)
+        leader.machine.start()
+        await world.expect("a majority elects a leader", lambda: not world.leader())
+
+    play(scene, members=2)

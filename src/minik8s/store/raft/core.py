@@ -449,6 +449,9 @@ class RaftCore(PeerTrackingMixin):
     def _send_entries(self, peer: str, progress: FollowerProgress) -> bool:
         """Send a follower the entries that it lacks, as far as the connection takes them. Returns whether any were
         sent."""
+        if peer in self._leaving and self._leaving[peer].index > self.commit_index():
+            # If it alone had its removal, it would neither stand for election nor vote for a shorter log.
+            return False
         node = self._nodes[peer]
         for sent in range(_BATCHES_AT_ONCE):
             first = self._next_indexes[node]
