@@ -19,8 +19,10 @@ from minik8s.store.raft.messages import (
     ProposeBatch,
     ReadReply,
     ReadRequest,
+    SnapshotChunk,
 )
 from minik8s.store.raft.node import RaftNode
+from minik8s.store.raft.snapshots import SnapshotFrameEncoder, SnapshotHeader
 from tests.factories import scenario
 from tests.ports import free_port
 from tests.store.raft.members import QUICK, Ledger, Members, configs
@@ -271,3 +273,21 @@ async def test_repeated_change_of_the_members_succeeds_only_when_it_is_applied_h
 
         await until(answer)
         assert isinstance(removal.exception(), ProposalTimeout)
+
+
+@pytest.mark.parametrize("snapshot", ["received", "own"])
+@scenario
+async def test_new_member_starts_again_if_a_snapshot_was_due_before_its_log_was_written(tmp_path, snapshot):
+    config = configs(tmp_path, "ab", joins=True, snapshot_entries=2, read_retry_s=0.01, **QUICK)["a"]
+    frames = SnapshotFrameEncoder()
+    data = frames.encode_header(SnapshotHeader(5, 1, None)) + frames.encode_end()
+    async with follower(config, disk=FileRaftStorage(config, asyncio.Event().wait)) as (node, network):
+        await until(lambda: node.leader)
+        if snapshot == "own":
+            node.on_message("b", AppendEntries(1, 0, 5, 1, 0, [(1, b"\x01")] * 4))
+        else:
+            node.on_message("b", SnapshotChunk(1, 5, 1, 0, data))
+            node.on_message("b", SnapshotChunk(1, 5, 1, len(data), b""))
+        await until(lambda: any(config.data_dir.glob("snap/*.snap")) or network.sent.count(ReadRequest) > 5)
+    with contextlib.closing(FileRaftStorage(config)) as disk:
+        assert (await disk.open()).joins

@@ -175,11 +175,9 @@ class RaftNode:
             self.opened.set()
             async with asyncio.TaskGroup() as group:
                 self._group = group
-                assert self._keeper
                 group.create_task(self._writer.run())
                 group.create_task(self._run_network())
-                group.create_task(self._receiver.run())
-                group.create_task(self._keeper.run(lambda: self.applied_index))
+                group.create_task(self._start_snapshots(group))
                 group.create_task(self._catch_up.run(self.read_index, lambda: self.leader is not None))
                 self._turns.schedule_soon()
                 await error
@@ -190,6 +188,13 @@ class RaftNode:
         # Until its log is applied, this member does not know which peers should have data.
         await self.replayed.wait()
         await self._network.run(self)
+
+    async def _start_snapshots(self, group: asyncio.TaskGroup) -> None:
+        # After a crash, a snapshot without a log would look like a log that was lost.
+        await self._writer.wait_for_first_term()
+        assert self._keeper
+        group.create_task(self._receiver.run())
+        group.create_task(self._keeper.run(lambda: self.applied_index))
 
     def _recover_state(self, state: RecoveredLogState) -> None:
         """Restore the state on disk, and create the parts of the node. Raises StartError."""

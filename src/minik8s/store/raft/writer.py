@@ -35,6 +35,12 @@ class JournalWriter:
                     self._has_written.clear()
                     await self._has_written.wait()
 
+    async def wait_for_first_term(self) -> None:
+        """Wait until the log on disk has a term."""
+        while not self._journal.durable_term:
+            self._has_written.clear()
+            await self._has_written.wait()
+
     async def run(self) -> None:
         """Write until cancelled. Raises the errors of the disk."""
         journal = self._journal
