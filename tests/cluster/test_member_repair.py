@@ -4,7 +4,9 @@ import asyncio
 import shutil
 
 import pytest
+from click.testing import CliRunner
 
+from minik8s.cli import store_member
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.faults.outage import FaultError
 from minik8s.cluster.member_repair import MemberRepair
@@ -14,6 +16,7 @@ from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.cluster.writer import CONFIGMAPS, Writer, api_of
 from tests.e2e.harness import MINIK8S, run
 from tests.factories import scenario
+from tests.ports import free_port
 from tests.store.replicas import Replicas
 from tests.waiting import until, wait_until
 
@@ -83,3 +86,14 @@ def test_directory_of_something_else_is_refused(tmp_path):
     (tmp_path / "letter.txt").touch()
     with pytest.raises(ClusterError, match="not the data directory of a store member"):
         MemberRepair("s0", tmp_path, [], None, last_resort="")
+
+
+def test_mount_point_is_refused_before_the_member_is_removed(tmp_path, monkeypatch):
+    monkeypatch.setattr("os.path.ismount", tmp_path.samefile)
+    with pytest.raises(ClusterError, match="is a mount point"):
+        MemberRepair("s0", tmp_path, [], None, last_resort="")
+
+
+def test_mistyped_directory_is_refused_before_the_member_is_removed(tmp_path):
+    arguments = ["s0", "--member-dir", str(tmp_path / "typo"), "--endpoints", f"127.0.0.1:{free_port()}"]
+    assert "typo does not exist" in CliRunner().invoke(store_member.repair, arguments).output

@@ -255,6 +255,8 @@ def repair(
         return
     if cluster or data_dir:
         raise click.UsageError("--name and --data-dir select a cluster of `minik8s up`, which needs no --member-dir")
+    if not member_dir.exists():
+        raise click.UsageError(f"{member_dir} does not exist. If {name} has lost this directory, create it first")
     last_resort = "If --endpoints is right, and the others do not return, use a backup: minik8s store snapshot restore"
     with exit_with_message_on_error(ClusterError):
         steps = MemberRepair(name, member_dir, client.urls, client.identity, last_resort=last_resort)

@@ -48,6 +48,11 @@ class MemberRepair:
         contents = {path.name for path in self._data_dir.glob("*")}
         if contents and contents.isdisjoint({"wal", "snap", _FIRST_STATE}):
             raise ClusterError(f"{data_dir} is not the data directory of a store member")
+        if os.path.ismount(self._data_dir):
+            raise ClusterError(
+                f"{data_dir} is a mount point, so it cannot be renamed. Stop {name}, move its data into a "
+                "subdirectory, and use that as its data directory"
+            )
         refusal = f"{name} cannot be repaired without a healthy majority, and nothing was changed"
         try:
             members = StoreMembership(urls, identity).list_members()
