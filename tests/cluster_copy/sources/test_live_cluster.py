@@ -42,7 +42,7 @@ class ScriptedServer:
     """Serves lists in pages. It answers nothing but GET."""
 
     def __init__(self, kubeconfig: Path) -> None:
-        self.kubeconfig = kubeconfig
+        self.kubeconfig, self.version = kubeconfig, "v1.22.4"
         self.lists: dict[str, list[Document]] = {"/api/v1/nodes": [dumped_node()], PODS: []}
         self.statuses: dict[str, list[int]] = {}  # by path, for its next requests
         self.requests: list[tuple[str, dict[str, str]]] = []
@@ -54,7 +54,7 @@ class ScriptedServer:
         if status == 410:
             del self.lists[path][0]  # The cluster has changed since the first page.
         if path == "/version" and status == 200:
-            return 200, {"gitVersion": "v1.22.4"}
+            return 200, {"gitVersion": self.version}
         if status != 200 or path not in self.lists:
             status = 404 if status == 200 else status
             return status, {"kind": "Status", "code": status, "reason": "Unauthorized" if status == 401 else ""}
@@ -104,6 +104,18 @@ def test_lists_are_read_in_pages_and_secrets_are_not_requested(server: ScriptedS
     assert contents.complete_kinds == {resource.kind for resource in COPIED_RESOURCES}
     assert [query.get("continue") for path, query in server.requests if path == PODS] == [None, "2", "4"]
     assert all("limit" in query and "secret" not in path for path, query in server.requests[1:])
+
+
+@pytest.mark.parametrize(
+    ("version", "nodes", "message"), [("v1.20.15", 1, "needs 1.21"), ("v1.21.0", 1001, "1001 nodes")]
+)
+def test_an_old_or_huge_cluster_is_refused_before_its_pods_are_read(
+    server: ScriptedServer, version: str, nodes: int, message: str
+) -> None:
+    server.version, server.lists["/api/v1/nodes"] = version, [dumped_node(f"node-{number}") for number in range(nodes)]
+    with pytest.raises(CopyError, match=message):
+        server.read(SourceLimits(requests_per_second=10_000))
+    assert PODS not in dict(server.requests)
 
 
 def test_list_begins_again_when_its_pages_expire(server: ScriptedServer) -> None:

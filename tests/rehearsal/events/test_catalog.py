@@ -84,3 +84,13 @@ def test_a_copied_workload_is_only_scaled_if_it_has_a_ready_pod(place: str, is_s
     objects = [*web("Deployment", 1, [place]), document("autoscaling/v2", "HorizontalPodAutoscaler", "web", spec=spec)]
     installed = InstalledSource(SourceVersions(SourceVersion(())), state([*nodes(), *objects]), is_copy=True)
     assert any(each.kind == "scale" for each in plan_events(installed)) == is_scaled
+
+
+def test_only_nodes_with_the_same_workloads_stand_for_each_other() -> None:
+    installed = InstalledSource(
+        SourceVersions(SourceVersion(())), state([*nodes(), *web("Deployment", 2, ["node-0", "node-1"])])
+    )
+    first, second, empty = (
+        event.signature(installed.state) for event in plan_events(installed, EventName("lose")).values()
+    )
+    assert first == second != empty

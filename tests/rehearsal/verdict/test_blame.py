@@ -11,8 +11,9 @@ from minik8s.cluster_copy.sources.limits import SourceLimits
 from minik8s.rehearsal.observation.recording import StepKind
 from minik8s.rehearsal.reports.environment_redaction import hide_environment
 from minik8s.rehearsal.verdict import copy_limits
+from minik8s.rehearsal.verdict.findings import EventName, EventOutcome, RehearsalResult
 from minik8s.rehearsal.verdict.judgement import judge
-from tests.rehearsal.objects import RecordingBuilder, document, nodes, web
+from tests.rehearsal.objects import RecordingBuilder, document, nodes, pod, web
 
 
 @pytest.mark.parametrize(
@@ -70,3 +71,25 @@ def test_only_the_large_object_of_a_long_list_is_not_parsed() -> None:
 def test_a_page_only_shows_harmless_annotations() -> None:
     annotations = {"kapp.k14s.io/original": "H4sI", "deployment.kubernetes.io/revision": "2"}
     assert [*hide_environment({"annotations": annotations})["annotations"].values()] == ["(hidden)", "2"]
+
+
+def test_workloads_that_wait_for_one_claim_give_one_finding() -> None:
+    def objects(waiting: str) -> list[dict]:
+        pods = [pod("holder", "node-0"), pod("first", waiting), pod("second", waiting)]
+        for user in pods:
+            user["spec"]["volumes"] = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
+        spec = {"accessModes": ["ReadWriteOnce"]}
+        return [*pods, document("v1", "PersistentVolumeClaim", "data", spec=spec, status={"phase": "Bound"})]
+
+    builder = RecordingBuilder(objects("node-0")).step(StepKind.DRAIN, objects("node-1 starting"), has_waited=True)
+    result = RehearsalResult(outcomes=[EventOutcome(EventName("drain"), "", 0, judge(builder.recording)[0])])
+    result.conclude({}, has_all_events=False)
+    assert [len(found.alike) for found in result.findings] == [1]
+
+
+def test_the_change_for_a_preempted_pod_names_who_has_taken_its_place() -> None:
+    message = "Preempted by pod Pod/urgent on node node-0"
+    event = document("v1", "Event", "a", reason="Preempted", involvedObject={"name": "victim"}, message=message)
+    builder = RecordingBuilder([pod("victim", "node-0")])
+    (problem,), _ = judge(builder.step(StepKind.DRAIN, [pod("urgent", "node-0"), event], has_waited=True).recording)
+    assert "Add room for Pod shop/urgent" in problem.explanation.change

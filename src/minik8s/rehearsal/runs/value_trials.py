@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from minik8s.install.errors import InstallError
 from minik8s.install.helm_charts import HelmRelease, is_refusal_by_chart, render_templates
 from minik8s.install.manifest_lookup import CRD, api_group_of
+from minik8s.rehearsal.errors import RehearsalError
 from minik8s.rehearsal.observation.cluster_state import Document, reference_to
 from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
 from minik8s.rehearsal.setup.chart import FieldPath, HelmChart, fields_of
@@ -20,8 +21,9 @@ from minik8s.rehearsal.verdict.failed_actions import shorten
 from minik8s.rehearsal.verdict.problems import Problem, ProblemKind
 from minik8s.rehearsal.verdict.wiring import SourceWiring
 
-_INVALID = (400, 422, 500)
+_INVALID = (400, 422)
 """Other refusals depend on the objects that exist, and a dry run creates none."""
+_NOT_IN_SCHEMA = "failed to create typed patch object"  # A server-side apply says this with the status 500.
 _LACKS_VALUE = re.compile(
     r'Required value|Forbidden|Invalid value: (""|0|null)|omits key field|error calling|at <|may not be empty'
 )
@@ -119,9 +121,11 @@ class ValueTrials:
             if status < 300:
                 accepted.append(response)
                 templates[reference_to(response)] = template
-            elif status in _INVALID:
+            elif status in _INVALID or _NOT_IN_SCHEMA in str(response.get("message")):
                 is_whole, effect = False, f"the API server refuses {reference_to(document)}"
                 yield ValueFault(ProblemKind.REFUSED, effect, shorten(str(response.get("message"))), template)
+            elif status >= 500:
+                raise RehearsalError(f"{reference_to(document)} cannot be checked: {response.get('message')}")
         for found in SourceWiring(accepted, self._cluster.state).check() if is_whole else ():
             if isinstance(found, Problem):
                 yield ValueFault(found.kind, found.effect, found.explanation.cause, templates[found.subject])
