@@ -12,7 +12,13 @@ from contextlib import closing
 
 from prometheus_client import CollectorRegistry, Counter
 
-from minik8s.kit.net.relay import RelayConnection, connect_socket, parse_sockaddr, relay_accepted_socket
+from minik8s.kit.net.relay import (
+    RelayConnection,
+    connect_socket,
+    join_connections,
+    parse_sockaddr,
+    relay_accepted_socket,
+)
 from minik8s.kit.process.health import Check
 from minik8s.kit.process.listener import ConnectionAcceptor, ConnectionTasks
 from minik8s.kit.process.log import get_logger
@@ -45,6 +51,7 @@ class EgressRelay:
         self.registry = CollectorRegistry()
         self._port, self._gate, self._way, self._clock = port, gate, way, clock
         self._is_listening = False
+        self._tasks = ConnectionTasks()
         self._connections = Counter(
             "minik8s_egress_connections", "Connections to the outside.", ["result"], registry=self.registry
         )
@@ -60,10 +67,10 @@ class EgressRelay:
         names = UdpServiceForwarder(OWN_NETWORK.listen(socket.SOCK_DGRAM, address), nowhere, flows, self._gate)
         catch_all = UdpEgressForwarder(flows, self._gate, clock=self._clock)
         try:
-            async with ConnectionTasks() as connections, asyncio.TaskGroup() as group:
+            async with self._tasks, asyncio.TaskGroup() as group:
                 group.create_task(flows.run())
                 listener = OWN_NETWORK.listen(socket.SOCK_STREAM, address)
-                with closing(ConnectionAcceptor(listener, self._relay_client, connections)):
+                with closing(ConnectionAcceptor(listener, self._relay_client, self._tasks)):
                     self._is_listening = True
                     log.info("relaying connections to the outside", port=self._port)
                     group.create_task(self._way.supervise_program())
@@ -75,6 +82,19 @@ class EgressRelay:
         finally:
             names.close()
             catch_all.close()
+
+    def accept(self, client: RelayConnection) -> None:
+        """Connects a client that the caller has accepted to its original destination, while `run` runs."""
+        self._tasks.create_task(self._relay_connection(client))
+
+    async def _relay_connection(self, client: RelayConnection) -> None:
+        assert client.transport is not None
+        try:
+            server = await self._connect_to_original_destination(client.transport.get_extra_info("socket"))
+        except OSError:
+            client.reset()
+        else:
+            join_connections(client, server)
 
     def _nameservers(self) -> list[str]:
         """Returns the machine's IPv4 name servers. They may change when the machine changes its network."""
