@@ -1,6 +1,7 @@
 """Watch streams over a history: order, completeness, progress, compaction, slow clients."""
 
 import asyncio
+import cProfile
 import random
 
 import pytest
@@ -362,3 +363,24 @@ def test_unread_watch_responses_apply_backpressure_to_new_requests():
         await asyncio.wait_for(waiting, 120)
 
     asyncio.run(main())
+
+
+def test_idle_watchers_add_no_work_to_a_write():
+    def calls_of_a_put(watchers: int) -> int:
+        world = World()
+        for number in range(watchers):
+            world.watch(f"/w/{number:04}/", f"/w/{number:04}0")
+            world.watch(f"/w/{number:04}")
+        with cProfile.Profile() as profile:
+            world.put("/w/9999/a")
+        return sum(entry.callcount for entry in profile.getstats() if "minik8s/store/" in str(entry.code))
+
+    assert calls_of_a_put(500) == calls_of_a_put(1) > 0
+
+
+@pytest.mark.parametrize(("keys", "value_bytes"), [(1000, 10), (1, 1_000_000)])
+def test_events_of_a_large_revision_are_encoded_once(keys, value_bytes):
+    world = World()
+    world.put(*map(str, range(keys)), value="v" * value_bytes)
+    encoded = {record: world.hub.encoded_event(record, prev_kv=True) for record in world.mvcc.changes_at(2)}
+    assert all(world.hub.encoded_event(record, prev_kv=True) is event for record, event in encoded.items())

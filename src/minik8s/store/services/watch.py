@@ -7,17 +7,17 @@ complete, as they come from one history. If a slow watcher needs revisions that 
 compact revision, as in etcd.
 """
 
-from collections import defaultdict
-from collections.abc import Iterable
 from dataclasses import dataclass
+from itertools import chain
 from typing import Protocol
 
-from minik8s.kit.data.bounded_cache import BoundedCache
+from minik8s.kit.data.bounded_cache import SizeLimitedCache
 from minik8s.store import protobuf_encoding
+from minik8s.store.services.range_index import KeyRange, RangeIndex
 from minik8s.store.state.mvcc import KeyVersion, Mvcc, in_range
 
-_CACHED_EVENTS_MAX = 256
-_CACHED_EVENT_BYTES_MAX = 64 * 1024
+_CACHED_EVENTS_BYTES = 4 << 20
+_CACHE_ENTRY_BYTES = 1024  # for the entry itself, and the version that it keeps in memory
 
 
 @dataclass(slots=True, eq=False)
@@ -58,28 +58,27 @@ class WatchHub:
 
     def __init__(self, mvcc: Mvcc) -> None:
         self.mvcc = mvcc
-        self._by_key: defaultdict[bytes, dict[Watcher, RevisionListener]] = defaultdict(dict)
-        self._by_range: dict[Watcher, RevisionListener] = {}
+        self._watchers: dict[KeyRange, dict[Watcher, RevisionListener]] = {}
+        self._ranges = RangeIndex()  # the keys of _watchers
         self._waiting: set[RevisionListener] = set()
         # Most watchers are at the newest revision, so each event is encoded once for all of them.
-        self._encoded: BoundedCache[tuple[KeyVersion, bool], bytes] = BoundedCache(_CACHED_EVENTS_MAX)
+        self._encoded = _new_event_cache()
         self.watcher_count = 0
 
     def add_watcher(self, watcher: Watcher, stream: RevisionListener) -> None:
-        (self._by_range if watcher.end else self._by_key[watcher.key])[watcher] = stream
+        self._watchers.setdefault((watcher.key, watcher.end), {})[watcher] = stream
+        self._ranges.add(watcher.key, watcher.end)
         self.watcher_count += 1
         if watcher.next_revision <= self.mvcc.revision:
             self._mark_unsynced(watcher, stream)
 
     def remove_watcher(self, watcher: Watcher) -> None:
         self.watcher_count -= 1
-        if watcher.end:
-            del self._by_range[watcher]
-            return
-        watchers = self._by_key[watcher.key]
+        watchers = self._watchers[watcher.key, watcher.end]
         del watchers[watcher]
         if not watchers:
-            del self._by_key[watcher.key]
+            del self._watchers[watcher.key, watcher.end]
+            self._ranges.remove(watcher.key, watcher.end)
 
     def notify_on_next_revision(self, stream: RevisionListener) -> None:
         """Notify `stream` once, of the next revision."""
@@ -90,10 +89,14 @@ class WatchHub:
         self._waiting.discard(stream)
 
     def revision_committed(self, revision: int) -> None:
-        for record in self.mvcc.changes_at(revision):
-            if watchers := self._by_key.get(record.key):
-                self._mark_matching_unsynced(watchers.items(), record, revision)
-            self._mark_matching_unsynced(self._by_range.items(), record, revision)
+        if self._watchers:
+            changes = self.mvcc.changes_at(revision)
+            written = [record.key for record in changes if record.version]
+            if written:
+                self._mark_matching_unsynced(written, revision, is_deletion=False)
+            if len(written) < len(changes):
+                deleted = [record.key for record in changes if not record.version]
+                self._mark_matching_unsynced(deleted, revision, is_deletion=True)
         if self._waiting:
             waiting, self._waiting = self._waiting, set()
             for stream in waiting:
@@ -109,16 +112,13 @@ class WatchHub:
         """Let every watcher continue at its position, never before it (etcd's issue 15271). If that was compacted, it
         is cancelled."""
         current = self.mvcc.revision
-        for watcher, stream in [
-            *self._by_range.items(),
-            *((w, s) for by in self._by_key.values() for w, s in by.items()),
-        ]:
+        for watcher, stream in chain.from_iterable(watchers.items() for watchers in self._watchers.values()):
             if not watcher.is_behind and watcher.next_revision <= current:
                 # The watcher has received everything up to here; other revisions contain nothing for it.
                 watcher.next_revision = max(watcher.next_revision, revision_before + 1)
                 if watcher.next_revision <= current:
                     self._mark_unsynced(watcher, stream)
-        self._encoded.clear()
+        self._encoded = _new_event_cache()
         waiting, self._waiting = self._waiting, set()
         for stream in waiting:
             stream.revision_committed(current)
@@ -126,20 +126,16 @@ class WatchHub:
     def encoded_event(self, record: KeyVersion, *, prev_kv: bool) -> bytes:
         """Encode the Event of a change as field 11 of WatchResponse (events)."""
         encoded = self._encoded.get((record, prev_kv))
-        if encoded is None:
-            encoded = self._encode_event(record, prev_kv)
-            if len(encoded) <= _CACHED_EVENT_BYTES_MAX:
-                self._encoded.put((record, prev_kv), encoded)
-        return encoded
+        return encoded or self._encoded.put((record, prev_kv), self._encode_event(record, prev_kv))
 
-    def _mark_matching_unsynced(
-        self, watchers: Iterable[tuple[Watcher, RevisionListener]], record: KeyVersion, revision: int
-    ) -> None:
-        for watcher, stream in watchers:
-            if not watcher.is_behind and watcher.next_revision <= revision and watcher.matches(record):
-                # There was nothing for this watcher before, so it can start at this revision.
-                watcher.next_revision = revision
-                self._mark_unsynced(watcher, stream)
+    def _mark_matching_unsynced(self, keys: list[bytes], revision: int, *, is_deletion: bool) -> None:
+        for key_range in self._ranges.containing_any(keys):
+            for watcher, stream in self._watchers[key_range].items():
+                is_wanted = watcher.deletes if is_deletion else watcher.puts
+                if is_wanted and not watcher.is_behind and watcher.next_revision <= revision:
+                    # There was nothing for this watcher before, so it can start at this revision.
+                    watcher.next_revision = revision
+                    self._mark_unsynced(watcher, stream)
 
     def _mark_unsynced(self, watcher: Watcher, stream: RevisionListener) -> None:
         watcher.is_behind = True
@@ -151,3 +147,7 @@ class WatchHub:
         if prev_kv and before >= self.mvcc.compact_revision and (old := self.mvcc.get(record.key, before)):
             event += protobuf_encoding.renumber_field(3, old.framed)
         return protobuf_encoding.message_field(11, event)
+
+
+def _new_event_cache() -> SizeLimitedCache[tuple[KeyVersion, bool], bytes]:
+    return SizeLimitedCache(_CACHED_EVENTS_BYTES, lambda _, encoded: len(encoded) + _CACHE_ENTRY_BYTES)
