@@ -17,3 +17,12 @@ def test_member_published_with_a_reused_name_replaces_the_old_member():
     for member_id in (1, 2):
         machine.apply(commands.PUBLISH + rpc.Member(ID=member_id, name="s1").SerializeToString())
     assert list(machine.members) == [2]
+
+
+def test_transaction_may_read_a_past_revision_with_the_largest_limit():
+    machine, put = StoreStateMachine(), rpc.PutRequest(key=b"a")
+    machine.apply(commands.PUT + put.SerializeToString())
+    read = rpc.RangeRequest(key=b"a", range_end=b"b", revision=2, limit=2**63 - 1)
+    request = rpc.TxnRequest(success=[rpc.RequestOp(request_put=put), rpc.RequestOp(request_range=read)])
+    response = rpc.TxnResponse.FromString(machine.apply(commands.TXN + request.SerializeToString()).body)
+    assert [kv.mod_revision for kv in response.responses[1].response_range.kvs] == [2]

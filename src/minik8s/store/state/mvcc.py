@@ -147,7 +147,7 @@ class Mvcc:
             first, last = self._range_bounds(self._live, key, end)
             stop = min(last, first + limit) if limit else last
             return [self._versions[k][-1] for k in self._live[first:stop]], max(last - first, 0)
-        records = list(islice(self._records_at(key, end, at), limit or None))
+        records = list(islice(self._records_at(key, end, at), min(limit, len(self._keys)) or None))
         return records, self._count_keys_at_revision(key, end, at) if limit and len(records) == limit else len(records)
 
     def count(self, key: bytes, end: bytes, *, revision: int = 0) -> int:
