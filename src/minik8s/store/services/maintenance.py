@@ -8,7 +8,7 @@ from minik8s.store import protobuf_encoding
 from minik8s.store.backups import backup
 from minik8s.store.errors import BAD_TRANSFEREE, NO_LEADER, NOT_LEADER, EtcdError
 from minik8s.store.services.service import VERSION, KvWatchLeaseService
-from minik8s.store.state import commands
+from minik8s.store.state import commands, long_reads
 from minik8s.wire.etcd import rpc_pb2
 
 _SNAPSHOT_DUTY = 0.25  # the share of time that a backup may keep the event loop busy
@@ -69,24 +69,24 @@ class MaintenanceService:
 
     async def hash(self, request: rpc_pb2.HashRequest) -> rpc_pb2.HashResponse:
         """Compute a hash over all data of a member: versions, compact revision, and leases."""
-        service = self._service
-        crc, _ = service.mvcc.hash_kv()
-        crc = zlib.crc32(protobuf_encoding.integer_field(1, service.mvcc.compact_revision), crc)
-        for lease in sorted(service.machine.space.leases, key=lambda lease: lease.id):
+        leases = list(self._service.machine.space.leases)
+        keys = await self.hash_kv(rpc_pb2.HashKVRequest())
+        crc = zlib.crc32(protobuf_encoding.integer_field(1, keys.compact_revision), keys.hash)
+        for lease in sorted(leases, key=lambda lease: lease.id):
             crc = zlib.crc32(
                 protobuf_encoding.integer_field(1, lease.id) + protobuf_encoding.integer_field(2, lease.ttl_s), crc
             )
-        return rpc_pb2.HashResponse(header=service.response_header(service.mvcc.revision), hash=crc)
+        return rpc_pb2.HashResponse(header=keys.header, hash=crc)
 
     async def hash_kv(self, request: rpc_pb2.HashKVRequest) -> rpc_pb2.HashKVResponse:
         mvcc = self._service.mvcc
-        crc, revision = mvcc.hash_kv(request.revision)
-        return rpc_pb2.HashKVResponse(
+        response = rpc_pb2.HashKVResponse(
             header=self._service.response_header(mvcc.revision),
-            hash=crc,
             compact_revision=mvcc.compact_revision,
-            hash_revision=revision,
+            hash_revision=mvcc.resolve_revision(request.revision),
         )
+        response.hash = await self._service.run_steps(long_reads.hash_steps(mvcc, response.hash_revision))
+        return response
 
     async def defragment(self, request: rpc_pb2.DefragmentRequest) -> rpc_pb2.DefragmentResponse:
         """Does nothing, as compaction frees space at once. As in etcd, the response has no header."""

@@ -10,10 +10,10 @@ Before a permission is checked, `admit` waits until the member's state (`raft.li
 """
 
 import random
-from asyncio import sleep
+from asyncio import Lock, sleep
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
-from typing import Any
+from contextlib import closing, contextmanager
+from typing import Any, TypeVar, cast
 
 import msgspec
 
@@ -49,7 +49,7 @@ from minik8s.store.services.callers import ANONYMOUS, Caller, CallerIdentifier, 
 from minik8s.store.services.lease_timers import LeaseTimers
 from minik8s.store.services.watch import WatchHub
 from minik8s.store.services.watch_stream import WatchStream
-from minik8s.store.state import alarms, commands, key_permissions, snapshot, txn
+from minik8s.store.state import alarms, commands, key_permissions, long_reads, snapshot, txn
 from minik8s.store.state import range as ranges
 from minik8s.store.state.auth_store import READ
 from minik8s.store.state.state_machine import ApplyResult, StoreStateMachine
@@ -60,8 +60,9 @@ log = get_logger(__name__)
 VERSION = "3.6.4"
 """The etcd release whose API this store supports. API servers read it to find out what the store can do."""
 
+_T = TypeVar("_T")
 _LEASE_TTL_MAX_S = 9_000_000_000
-_SWEEP_PAUSE_S = 0.002  # A write takes several passes of the event loop, which must not wait for a step each.
+_STEP_PAUSE_S = 0.002  # A write takes several passes of the event loop, which must not wait for a step each.
 _ETCD_ERRORS: dict[type[raft.RaftError], EtcdErrorKind] = {
     raft.NoLeader: NO_LEADER,
     raft.NotStarted: STOPPED,
@@ -130,6 +131,7 @@ class KvWatchLeaseService:
             token_ttl_s=config.token_ttl_s,
             accepts_certificates=config.accepts_certificate_users,
         )
+        self._step_turn = Lock()
         # The last header and its encoded parts, with the cluster id, term and revision that they contain.
         self._identity: tuple[int, int] | None = None
         self._header_revision: int | None = None
@@ -151,7 +153,10 @@ class KvWatchLeaseService:
         if self.auth.is_enabled:
             await self.check_read(caller, parsed.key, parsed.range_end)
         self.machine.alarms.check_read()
-        return self._encode_header(self.mvcc.revision) + ranges.execute_range(self.mvcc, parsed)
+        header = self._encode_header(self.mvcc.revision)
+        if long_reads.is_long(self.mvcc, parsed):
+            return await self.run_steps(long_reads.range_steps(self.mvcc, parsed, header))
+        return header + ranges.execute_range(self.mvcc, parsed)
 
     async def put(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
         request_validation.check_put(protobuf_encoding.decode(rpc_pb2.PutRequest, request))
@@ -181,7 +186,18 @@ class KvWatchLeaseService:
     async def purge_compacted(self) -> None:
         """Delete the versions that are compacted, in steps between which requests are served."""
         while self.mvcc.purge_compacted():  # noqa: ASYNC110  It works, and waits for nothing.
-            await sleep(_SWEEP_PAUSE_S)
+            await sleep(_STEP_PAUSE_S)
+
+    async def run_steps(self, steps: long_reads.Steps[_T]) -> _T:
+        """Run the first step at once, and serve other requests before each further one."""
+        with closing(steps):
+            while True:
+                try:
+                    next(steps)
+                except StopIteration as end:
+                    return cast(_T, end.value)
+                async with self._step_turn:  # Several long reads take turns, or they would fill each other's pauses.
+                    await sleep(_STEP_PAUSE_S)
 
     # Watch
 

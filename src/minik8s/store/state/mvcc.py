@@ -15,6 +15,7 @@ import zlib
 from bisect import bisect_right
 from collections import deque
 from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from itertools import chain, islice
 from typing import NamedTuple
 
@@ -55,6 +56,16 @@ def _mod_revision(record: KeyVersion) -> int:
     return record.mod_revision
 
 
+def _version_at(versions: list[KeyVersion], revision: int) -> KeyVersion | None:
+    record = versions[-1]
+    if revision and record.mod_revision > revision:
+        index = bisect_right(versions, revision, key=_mod_revision)
+        if not index:
+            return None
+        record = versions[index - 1]
+    return record if record.version else None
+
+
 def _count_compactable_versions(versions: list[KeyVersion], revision: int) -> int:
     """Return how many of the oldest versions of a key a compaction at `revision` deletes."""
     newest = bisect_right(versions, revision, key=_mod_revision) - 1
@@ -85,6 +96,29 @@ class MvccSnapshot(NamedTuple):
                 yield versions[oldest]
 
 
+class PinnedRange:
+    """The keys of a range at one moment. The versions that they had stay readable, also if they are compacted."""
+
+    def __init__(self, keys: list[bytes], versions: dict[bytes, list[KeyVersion]], compact_revision: int) -> None:
+        self.keys = keys  # in order, including deleted ones
+        self._versions = versions  # shared with Mvcc, which appends later versions
+        self._kept: dict[bytes, list[KeyVersion]] = {}
+        self._compact_revision = compact_revision
+
+    def keep(self, key: bytes) -> None:
+        """Keep the versions of a key, before a compaction replaces their list."""
+        self._kept.setdefault(key, self._versions[key])
+
+    def get(self, key: bytes, revision: int) -> KeyVersion | None:
+        """Return the version of one of `keys` at `revision`, or None if it did not exist then."""
+        return _version_at(self._kept.get(key) or self._versions[key], revision)
+
+    def uncompacted_versions(self, key: bytes) -> list[KeyVersion]:
+        """Return the versions of one of `keys` that were not compacted at that moment, and perhaps later ones."""
+        versions = self._kept.get(key) or self._versions[key]
+        return versions[_count_compactable_versions(versions, self._compact_revision) :]
+
+
 class Mvcc:
     """All keys with their versions. Changes are collected under revision + 1 until `commit`; reads see them."""
 
@@ -98,6 +132,7 @@ class Mvcc:
         self._batches: list[tuple[KeyVersion, ...]] = []
         self._first_batch = 2  # the revision of _batches[0]
         self._pending: list[KeyVersion] = []
+        self._pins: list[PinnedRange] = []
         # Compacted batches whose keys may have versions to delete.
         self._unswept: deque[tuple[KeyVersion, ...]] = deque()
         # The last count of a range at a past revision, for its next page: (end, revision) → (key, count).
@@ -123,15 +158,7 @@ class Mvcc:
         """Return the version of `key` at `revision` (0: now), or None if it did not exist then. The revision must be
         available."""
         versions = self._versions.get(key)
-        if not versions:
-            return None
-        record = versions[-1]
-        if revision and record.mod_revision > revision:
-            index = bisect_right(versions, revision, key=_mod_revision)
-            if not index:
-                return None
-            record = versions[index - 1]
-        return record if record.version else None
+        return _version_at(versions, revision) if versions else None
 
     def range(self, key: bytes, end: bytes, *, revision: int = 0, limit: int = 0) -> tuple[list[KeyVersion], int]:
         """Return the first `limit` (0: all) records of [key, end) in the order of keys, and the number of all matching
@@ -153,6 +180,24 @@ class Mvcc:
     def count(self, key: bytes, end: bytes, *, revision: int = 0) -> int:
         """Return the number of keys in [key, end) at `revision`. Raises the same errors as `range`."""
         return self.range(key, end, revision=revision, limit=1)[1]
+
+    def count_candidates(self, key: bytes, end: bytes, revision: int) -> int:
+        """Return how many keys `range` visits without a limit. Raises the same errors."""
+        keys = self._live if self.resolve_revision(revision) == self.read_revision else self._keys
+        first, last = self._range_bounds(keys, key, end)
+        return max(last - first, 0)
+
+    @contextmanager
+    def pin_range(self, key: bytes, end: bytes) -> Iterator[PinnedRange]:
+        """Keep the present keys of [key, end) readable while the state changes."""
+        first, last = self._range_bounds(self._keys, key, end)
+        pin = PinnedRange(self._keys[first:last], self._versions, self.compact_revision)
+        pins = self._pins  # After `replace_state`, the pin has the old versions to itself.
+        pins.append(pin)
+        try:
+            yield pin
+        finally:
+            pins.remove(pin)
 
     def resolve_revision(self, revision: int) -> int:
         """Return the revision to read at; 0 or less means now. Raises EtcdError if it is compacted or in the future."""
@@ -348,6 +393,8 @@ class Mvcc:
         keep = _count_compactable_versions(versions, revision)
         if not keep:
             return
+        for pin in self._pins:
+            pin.keep(key)
         self.size_bytes -= sum(len(record.framed) for record in versions[:keep])
         if keep == len(versions):
             del self._versions[key]

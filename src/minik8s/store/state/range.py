@@ -7,7 +7,7 @@ from minik8s.store import protobuf_encoding
 from minik8s.store.state.mvcc import KeyVersion, Mvcc
 from minik8s.wire.etcd import rpc_pb2
 
-_BY_TARGET: dict[int, Callable[[KeyVersion], Any]] = {
+SORT_KEYS: dict[int, Callable[[KeyVersion], Any]] = {
     rpc_pb2.RangeRequest.KEY: lambda record: record.key,
     rpc_pb2.RangeRequest.VERSION: lambda record: record.version,
     rpc_pb2.RangeRequest.CREATE: lambda record: record.create_revision,
@@ -24,22 +24,32 @@ def execute_range(mvcc: Mvcc, request: rpc_pb2.RangeRequest) -> bytes:
     if request.count_only:
         return protobuf_encoding.integer_field(4, mvcc.count(request.key, request.range_end, revision=request.revision))
     limit = max(request.limit, 0)
-    plain = _can_limit_during_scan(request)
+    plain = can_limit_during_scan(request)
     records, count = mvcc.range(
         request.key, request.range_end, revision=request.revision, limit=limit + 1 if limit and plain else 0
     )
-    if not plain:
-        records = _filter_by_revisions(records, request)
-    if request.sort_order or request.sort_target:
-        records = _sort_records(records, request)
+    if not plain or request.sort_target:
+        records = filter_and_sort(records, request)
     more = bool(limit) and len(records) > limit
     if more:
         del records[limit:]
-    kvs = [_encode_without_value(record) if request.keys_only else record.framed for record in records]
-    return b"".join(kvs) + protobuf_encoding.integer_field(3, more) + protobuf_encoding.integer_field(4, count)
+    kvs = encode_records(records, request)
+    return kvs + protobuf_encoding.integer_field(3, more) + protobuf_encoding.integer_field(4, count)
 
 
-def _can_limit_during_scan(request: rpc_pb2.RangeRequest) -> bool:
+def filter_and_sort(records: list[KeyVersion], request: rpc_pb2.RangeRequest) -> list[KeyVersion]:
+    """Apply the filters and the order of a request to records that are in the order of their keys."""
+    if not can_limit_during_scan(request):
+        records = _filter_by_revisions(records, request)
+    return _sort_records(records, request) if request.sort_order or request.sort_target else records
+
+
+def encode_records(records: list[KeyVersion], request: rpc_pb2.RangeRequest) -> bytes:
+    """Encode the field `kvs` of RangeResponse."""
+    return b"".join(map(_encode_without_value, records) if request.keys_only else [record.framed for record in records])
+
+
+def can_limit_during_scan(request: rpc_pb2.RangeRequest) -> bool:
     """Whether the limit can be applied during the scan. As in etcd, also with a sort target but no order: the rest is
     sorted."""
     return not (
@@ -65,7 +75,7 @@ def _filter_by_revisions(records: list[KeyVersion], request: rpc_pb2.RangeReques
 def _sort_records(records: list[KeyVersion], request: rpc_pb2.RangeRequest) -> list[KeyVersion]:
     # A target without an order sorts in ascending order. Python's sort keeps equal records in the order of their keys.
     descending = request.sort_order == rpc_pb2.RangeRequest.DESCEND
-    return sorted(records, key=_BY_TARGET[request.sort_target], reverse=descending)
+    return sorted(records, key=SORT_KEYS[request.sort_target], reverse=descending)
 
 
 def _encode_without_value(record: KeyVersion) -> bytes:

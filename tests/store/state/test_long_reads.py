@@ -1,0 +1,101 @@
+"""Reads and hashes in steps give the results of the plain ones, whatever happens between the steps."""
+
+import asyncio
+import random
+
+import pytest
+
+from minik8s.store.services.maintenance import MaintenanceService
+from minik8s.store.state import long_reads
+from minik8s.store.state.mvcc import FROM_KEY, Mvcc
+from minik8s.store.state.range import execute_range
+from minik8s.wire.etcd import rpc_pb2 as rpc
+from tests.factories import scenario
+from tests.store.serving import serving
+
+
+@pytest.fixture(autouse=True)
+def small_steps(monkeypatch):
+    monkeypatch.setattr(long_reads, "_KEYS_AT_ONCE_MAX", 3)
+    monkeypatch.setattr(long_reads, "_KEYS_PER_STEP", 3)
+    monkeypatch.setattr("minik8s.store.state.mvcc._SWEPT_AT_ONCE", 8)
+
+
+def change(mvcc: Mvcc, rng: random.Random) -> None:
+    for key in rng.sample([b"%02d" % number for number in range(20)], 3):
+        if mvcc.get(key) and rng.random() < 0.4:
+            mvcc.delete(key)
+        else:
+            mvcc.put(key, rng.choice([b"a", b"b", b"c"]), 0)
+    mvcc.commit()
+    if rng.random() < 0.2:
+        mvcc.compact(mvcc.revision)
+
+
+def history(seed: int) -> tuple[Mvcc, random.Random]:
+    mvcc, rng = Mvcc(), random.Random(seed)
+    for _ in range(20):
+        change(mvcc, rng)
+    return mvcc, rng
+
+
+def finish_among_changes(steps, mvcc: Mvcc, rng: random.Random):
+    while True:
+        try:
+            next(steps)
+        except StopIteration as end:
+            return end.value
+        change(mvcc, rng)
+        mvcc.purge_compacted()
+        if rng.random() < 0.05:
+            mvcc.replace_state(Mvcc())
+
+
+def test_range_in_steps_returns_the_keys_of_its_first_step():
+    for seed in range(400):
+        mvcc, rng = history(seed)
+        request = rpc.RangeRequest(
+            key=rng.choice([b"0", b"04"]),
+            range_end=rng.choice([b"17", FROM_KEY]),
+            revision=rng.choice([0, mvcc.compact_revision]),
+            limit=rng.choice([0, -1, 2**63 - 1, rng.randrange(15), rng.randrange(15)]),
+            sort_order=rng.randrange(3),
+            sort_target=rng.randrange(5),
+            keys_only=rng.random() < 0.3,
+            min_mod_revision=rng.choice([0, 0, 15]),
+        )
+        expected = b"header" + execute_range(mvcc, request)
+        assert finish_among_changes(long_reads.range_steps(mvcc, request, b"header"), mvcc, rng) == expected, seed
+
+
+def test_hash_in_steps_covers_the_versions_of_its_first_step():
+    for seed in range(100):
+        mvcc, rng = history(seed)
+        expected, revision = history(seed)[0].hash_kv(rng.choice([0, mvcc.compact_revision]))
+        assert finish_among_changes(long_reads.hash_steps(mvcc, revision), mvcc, rng) == expected, seed
+
+
+@pytest.mark.parametrize(
+    "read",
+    [
+        lambda service: service.range(rpc.RangeRequest(key=b"0", range_end=FROM_KEY).SerializeToString()),
+        lambda service: MaintenanceService(service).hash(rpc.HashRequest()),
+        lambda service: MaintenanceService(service).hash_kv(rpc.HashKVRequest()),
+    ],
+    ids=["Range", "Hash", "HashKV"],
+)
+@scenario
+async def test_member_writes_during_a_long_read_which_does_not_see_it(read):
+    async with serving() as (service, _):
+        for number in range(60):
+            await service.put(rpc.PutRequest(key=b"%d" % number).SerializeToString())
+        expected = await read(service)
+        reading, abandoned = asyncio.create_task(read(service)), asyncio.create_task(read(service))
+        await asyncio.sleep(0)
+        await service.delete_range(rpc.DeleteRangeRequest(key=b"9").SerializeToString())
+        await service.lease_grant(rpc.LeaseGrantRequest(TTL=100))
+        service.mvcc.compact(service.mvcc.revision)
+        abandoned.cancel()
+        assert not reading.done()
+        assert await reading == expected
+        assert not service.mvcc._pins
