@@ -101,6 +101,11 @@ NO_USERS = EtcdErrorKind(
 )
 
 
+def limit_reached(things: str, count_max: int) -> EtcdError:
+    """Return the error for a request that would create one too many of `things`, such as "leases"."""
+    return EtcdError(EtcdErrorKind("RESOURCE_EXHAUSTED", f"minik8s store: too many {things}: the limit is {count_max}"))
+
+
 def unimplemented(method: str) -> EtcdError:
     """Return the error for a call that this store does not support."""
     return EtcdError(EtcdErrorKind("UNIMPLEMENTED", f"minik8s store: {method} is not implemented"))

@@ -3,6 +3,7 @@
 import grpc
 import pytest
 
+from minik8s.store.errors import EtcdError
 from minik8s.store.services.maintenance import MaintenanceService
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.conformance.etcd.processes import open_channel
@@ -57,3 +58,43 @@ async def test_periodic_tasks_that_keep_failing_show_in_the_status():
         world.service.pending = 0
         await world.pass_s(1)
         assert not (await status(rpc.StatusRequest())).errors
+
+
+@scenario
+async def test_small_keys_fill_the_quota_with_their_index_until_they_are_compacted():
+    put = rpc.PutRequest(key=b"a").SerializeToString()
+    async with serving(quota_bytes=4000, index_quota_bytes_min=0) as (service, _):
+        for _ in range(10):
+            await service.put(put)
+        service.machine.restore(service.machine.snapshot())
+        with pytest.raises(EtcdError, match="database space exceeded"):
+            await service.put(put)
+        await service.compact(rpc.CompactionRequest(revision=service.mvcc.revision))
+        disarm = rpc.AlarmRequest(action="DEACTIVATE", memberID=service.config.member_id, alarm="NOSPACE")
+        await MaintenanceService(service).alarm(disarm)
+        for _ in range(9):
+            await service.put(put)
+        with pytest.raises(EtcdError, match="database space exceeded"):
+            await service.put(put)
+
+
+@scenario
+async def test_lease_beyond_the_limit_is_refused_until_another_ends():
+    grant = rpc.LeaseGrantRequest(TTL=1000)
+    async with serving(leases_max=1) as (service, _):
+        lease = await service.lease_grant(grant)
+        with pytest.raises(EtcdError, match="too many leases: the limit is 1"):
+            await service.lease_grant(grant)
+        await service.lease_revoke(rpc.LeaseRevokeRequest(ID=lease.ID))
+        await service.lease_grant(grant)
+
+
+@scenario
+async def test_watcher_beyond_the_limit_is_refused_until_another_ends():
+    create, cancel = rpc.WatchRequest(create_request={"key": b"a"}), rpc.WatchRequest(cancel_request={"watch_id": 0})
+    async with serving(watchers_max=1) as (_, address), open_channel(address, None) as channel:
+        requests = [request.SerializeToString() for request in (create, create, cancel, create)]
+        call = channel.stream_stream("/etcdserverpb.Watch/Watch")(iter(requests))
+        responses = [rpc.WatchResponse.FromString(await call.read()) for _ in requests]
+    assert [response.canceled for response in responses] == [False, True, True, False]
+    assert "too many watchers: the limit is 1" in responses[1].cancel_reason

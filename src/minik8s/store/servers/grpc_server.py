@@ -32,6 +32,7 @@ from minik8s.store.errors import (
     USER_EMPTY,
     EtcdError,
     EtcdErrorKind,
+    limit_reached,
     unimplemented,
 )
 from minik8s.store.raft.life import CallKind, LifeState
@@ -297,6 +298,8 @@ class _BidiStreamHandlers:
         self, stream: WatchStream, permissions: WatchPermissions, request: rpc_pb2.WatchCreateRequest
     ) -> None:
         try:
+            if self._service.hub.watcher_count >= self._service.config.watchers_max:
+                raise limit_reached("watchers", self._service.config.watchers_max)
             if request.start_revision >= 0:  # The stream refuses the other requests, and that error comes first.
                 await permissions.check_new_watcher(request.key or FROM_KEY, request.range_end)
         except EtcdError as error:

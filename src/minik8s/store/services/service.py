@@ -41,6 +41,7 @@ from minik8s.store.errors import (
     USER_EMPTY,
     EtcdError,
     EtcdErrorKind,
+    limit_reached,
 )
 from minik8s.store.raft import errors as raft
 from minik8s.store.raft.life import Admission, CallKind
@@ -96,6 +97,9 @@ class ServiceConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     accepts_certificate_users: bool = True  # the common name of a client certificate is the name of a user
     password_cost: int = passwords.COST
     response_bytes_max: int = (1 << 31) - 1  # as in etcd; protobuf cannot read a larger message
+    index_quota_bytes_min: int = 256 << 20  # The index of the versions may be as large as the quota, or as this.
+    watchers_max: int = 1_000_000  # on one member
+    leases_max: int = 1_000_000  # Grants that are in flight can exceed it.
 
 
 class KvWatchLeaseService:
@@ -228,6 +232,8 @@ class KvWatchLeaseService:
             await self.read_index()
             if self.machine.space.leases.find(request.ID):
                 raise EtcdError(LEASE_EXISTS)
+        if len(self.machine.space.leases) >= self.config.leases_max:
+            raise limit_reached("leases", self.config.leases_max)
         decided = rpc_pb2.LeaseGrantRequest(
             ID=request.ID or self._new_lease_id(), TTL=max(request.TTL, self.config.lease_ttl_min_s)
         )
@@ -374,7 +380,7 @@ class KvWatchLeaseService:
             raise EtcdError(REQUEST_TOO_LARGE)
         if self.pending >= self.config.pending_max:
             raise EtcdError(TOO_MANY_REQUESTS)
-        if 0 < self.config.quota_bytes < self.mvcc.size_bytes + len(command):
+        if self._exceeds_quota(command):
             await self._check_space_quota(command)
         self.pending += 1
         try:
@@ -393,6 +399,14 @@ class KvWatchLeaseService:
         assert isinstance(result, ApplyResult)
         return result
 
+    def _exceeds_quota(self, command: bytes) -> bool:
+        """Small keys need many times their size in memory, so their index has a quota, too."""
+        quota_bytes = self.config.quota_bytes
+        return quota_bytes > 0 and (
+            self.mvcc.size_bytes + len(command) > quota_bytes
+            or self.mvcc.index_bytes > max(quota_bytes, self.config.index_quota_bytes_min)
+        )
+
     async def _check_space_quota(self, command: bytes) -> None:
         """Reject a command that adds data, as the quota is reached, and raise the alarm NOSPACE for the whole
         cluster."""
@@ -402,6 +416,8 @@ class KvWatchLeaseService:
             log.error(
                 "the storage quota is reached: compact and delete keys, then disarm the alarm",
                 quota_bytes=self.config.quota_bytes,
+                size_bytes=self.mvcc.size_bytes,
+                index_bytes=self.mvcc.index_bytes,
             )
             raised = rpc_pb2.AlarmRequest(
                 action=rpc_pb2.AlarmRequest.ACTIVATE, memberID=self.config.member_id, alarm=rpc_pb2.NOSPACE

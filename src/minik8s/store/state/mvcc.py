@@ -30,6 +30,7 @@ FROM_KEY = b"\0"
 """As a range_end: all keys from `key` on."""
 _SWEPT_AT_ONCE = 2000  # versions; a few milliseconds
 _COUNTS_MAX = 64
+_VERSION_OVERHEAD_BYTES = 400  # the objects of a version that has a key and a revision to itself
 
 
 class KeyVersion(NamedTuple):
@@ -126,6 +127,7 @@ class Mvcc:
         self.revision = 1
         self.compact_revision = -1  # as etcd: compaction at 0 is allowed, once
         self.size_bytes = 0  # of all versions held
+        self.index_bytes = 0  # an estimate of the memory that they need beyond `size_bytes`
         self._versions: dict[bytes, list[KeyVersion]] = {}  # oldest first; never empty
         self._keys = SortedList()  # the keys of _versions
         self._live = SortedList()  # those whose newest version is no tombstone
@@ -336,6 +338,7 @@ class Mvcc:
                     mvcc.size_bytes -= len(held.pop().framed)
                 held.append(record)
                 mvcc.size_bytes += len(record.framed)
+        mvcc.index_bytes = sum(_index_bytes(key) * len(held) for key, held in versions.items())
         mvcc._keys = SortedList(versions)
         mvcc._live = SortedList(record.key for record in mvcc.live_records())
         return mvcc
@@ -384,6 +387,7 @@ class Mvcc:
         else:
             versions.append(record)
         self.size_bytes += len(record.framed)
+        self.index_bytes += _index_bytes(record.key)
         self._pending.append(record)
 
     def _drop_compacted_versions(self, key: bytes, revision: int) -> None:
@@ -396,6 +400,7 @@ class Mvcc:
         for pin in self._pins:
             pin.keep(key)
         self.size_bytes -= sum(len(record.framed) for record in versions[:keep])
+        self.index_bytes -= _index_bytes(key) * keep
         if keep == len(versions):
             del self._versions[key]
             self._keys.remove(key)
@@ -406,6 +411,10 @@ class Mvcc:
     @staticmethod
     def _range_bounds(keys: SortedList, key: bytes, end: bytes) -> tuple[int, int]:
         return keys.bisect_left(key), len(keys) if end == FROM_KEY else keys.bisect_left(end)
+
+
+def _index_bytes(key: bytes) -> int:
+    return _VERSION_OVERHEAD_BYTES + len(key)
 
 
 def _encode_key_value(key_value: kv_pb2.KeyValue) -> bytes:
