@@ -6,6 +6,7 @@ import pytest
 
 from minik8s.store.errors import COMPACTED, FUTURE_REVISION, EtcdError
 from minik8s.store.state.mvcc import FROM_KEY, Mvcc, in_range
+from minik8s.wire.etcd import kv_pb2
 
 
 def written(*changes: tuple[str, str | None]) -> Mvcc:
@@ -243,3 +244,16 @@ def test_incremental_compaction_does_not_affect_reads_snapshots_or_hashes(revisi
     restored = Mvcc.from_snapshot(pin, pin.older_versions())
     assert restored.hash_kv() == unswept.hash_kv() == swept.hash_kv()
     assert restored.size_bytes == unswept.size_bytes == swept.size_bytes
+
+
+@pytest.mark.parametrize("count", [1, 9])
+def test_deleting_few_or_most_keys_writes_the_tombstones_that_protobuf_encodes(count):
+    mvcc, keys = Mvcc(), [b"%d" % number * 200 for number in range(10)]
+    for key in keys:
+        mvcc.put(key, b"v", 0)
+    mvcc.commit()
+    mvcc.delete_keys(keys[:count])
+    mvcc.commit()
+    tombstones = [kv_pb2.Event(kv={"key": key, "mod_revision": 3}).SerializeToString() for key in keys[:count]]
+    assert [record.framed for record in mvcc.changes_at(3)] == tombstones
+    assert [record.key for record in mvcc.range(b"0", b"a")[0]] == keys[count:]

@@ -229,11 +229,19 @@ class Mvcc:
 
     def delete(self, key: bytes) -> None:
         """Delete `key`, which must exist, by writing a tombstone."""
+        self.delete_keys([key])
+
+    def delete_keys(self, keys: list[bytes]) -> None:
+        """Delete keys, which must exist, in the given order."""
         revision = self.revision + 1
-        self._live.remove(key)
-        self._append_record(
-            KeyVersion(key, 0, revision, 0, 0, _encode_key_value(kv_pb2.KeyValue(key=key, mod_revision=revision)))
-        )
+        field, mod_revision = protobuf_encoding.message_field, protobuf_encoding.integer_field(3, revision)
+        for key in keys:
+            self._append_record(KeyVersion(key, 0, revision, 0, 0, field(2, field(1, key) + mod_revision)))
+        if len(keys) * 4 > len(self._live):  # Then a new list takes less time.
+            self._live = SortedList(key for key in self._live if self._versions[key][-1].version)
+        else:
+            for key in keys:
+                self._live.remove(key)
 
     def commit(self) -> bool:
         """Make all changes since the last commit one revision. Returns False if there are none."""

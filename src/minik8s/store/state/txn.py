@@ -47,8 +47,9 @@ def delete_range(space: Keyspace, request: rpc_pb2.DeleteRangeRequest) -> bytes:
     """Delete keys. If there are none, this succeeds and creates no revision."""
     records, count = space.mvcc.range(request.key, request.range_end)
     for record in records:
-        space.leases.move_key(record.key, old=record.lease, new=0)
-        space.mvcc.delete(record.key)
+        if record.lease:
+            space.leases.move_key(record.key, old=record.lease, new=0)
+    space.mvcc.delete_keys([record.key for record in records])
     body = protobuf_encoding.integer_field(2, count)
     if request.prev_kv:
         body += b"".join([protobuf_encoding.renumber_field(3, record.framed) for record in records])
@@ -71,8 +72,7 @@ def txn(space: Keyspace, request: rpc_pb2.TxnRequest) -> bytes:
 def revoke_lease(space: Keyspace, lease_id: int) -> None:
     """End a lease and delete its keys, in their order. Raises EtcdError if the lease does not exist."""
     lease = space.leases.get(lease_id)
-    for key in sorted(lease.keys):
-        space.mvcc.delete(key)
+    space.mvcc.delete_keys(sorted(lease.keys))
     space.leases.remove(lease_id)
 
 
