@@ -1,11 +1,16 @@
-"""Our three replicas and three of Debian's etcd, measured in turn: the same flags, plain text, durable, one machine.
+"""Our three replicas and three of etcd, measured in turn: the same flags, durable, one machine.
 
 Unary load comes from h2load at the leader, watches and failovers from this process. Each round starts fresh clusters;
 ratios are medians over rounds of ours to etcd's. A server of the same grpcio that only echoes is the ceiling.
 
+put_tls_4k_100 has client certificates, TLS between the members and values of 4 kB; the other rows have plain text.
+event_N is the time in ms from a put to its event with N watchers. idle_watchers is the factor by which 10,000 idle
+watchers slow down a put. For these two, as for all times, a ratio below 1 means that we are ahead.
+
     scripts/bench store
     scripts/bench store --rounds 5 --json
     scripts/bench store --only put_100
+    scripts/bench store --etcd /opt/etcd-3.6/etcd
     scripts/bench store --keys 1000000
     scripts/bench store --catch-up-mb 1024
 """
@@ -13,6 +18,7 @@ ratios are medians over rounds of ours to etcd's. A server of the same grpcio th
 import argparse
 import asyncio
 import json
+import shutil
 import statistics
 import sys
 import tempfile
@@ -26,9 +32,9 @@ from typing import Any
 import grpc
 
 from minik8s.wire.etcd import rpc_pb2 as rpc
-from tests.bench import catchup, large
+from tests.bench import catchup, large, store_clients
 from tests.bench.h2load import h2load, has_h2load
-from tests.chaos.cluster import Cluster, has_etcd
+from tests.chaos.cluster import Cluster
 from tests.ports import free_port
 
 KEY, VALUE = b"bench/key", b"x" * 256
@@ -47,7 +53,8 @@ UNARY: dict[str, tuple[str, Any, int]] = {
     "range_linearizable_100": ("KV/Range", rpc.RangeRequest(key=KEY), 100),
     "range_serializable_100": ("KV/Range", rpc.RangeRequest(key=KEY, serializable=True), 100),
 }
-OTHERS = ("watch_p99", "failover")
+_EVENT_ROWS = {1: ("event_1_p50", "event_1_p99"), 1000: ("event_1000_p50", "event_1000_p99")}
+OTHERS = ("watch_p99", *_EVENT_ROWS[1], *_EVENT_ROWS[1000], "idle_watchers", "put_tls_4k_100", "failover")
 ECHOED = ("put_1", "put_100", "range_linearizable_100", "range_serializable_100")
 """The ceiling is measured with as many clients as these."""
 
@@ -67,6 +74,9 @@ class Figures:
     def medians(self) -> dict[str, float]:
         return {name: round(statistics.median(values), 3) for name, values in self.values.items()}
 
+    def ranges(self) -> dict[str, tuple[float, float]]:
+        return {name: (round(min(values), 3), round(max(values), 3)) for name, values in self.values.items()}
+
 
 @dataclass
 class Bench:
@@ -75,22 +85,25 @@ class Bench:
     wanted: tuple[str, ...]
     seconds: float
     failovers: int = 3  # in each round
+    etcd_program: str = "etcd"
     figures: dict[str, Figures] = field(
         default_factory=lambda: {kind: Figures() for kind in ("minik8s", "etcd", "echo")}
     )
 
     async def round(self, number: int) -> None:
         """Everything once, the order turned from round to round."""
-        kinds = ["minik8s", "etcd"] if has_etcd() else ["minik8s"]
+        kinds = ["minik8s", "etcd"] if shutil.which(self.etcd_program) else ["minik8s"]
         for kind in kinds if number % 2 else reversed(kinds):
             with tempfile.TemporaryDirectory(prefix=f"minik8s-bench-{kind}-") as directory:
                 await self._measure(kind, Path(directory))
+            if "put_tls_4k_100" in self.wanted:
+                await self._measure_tls(kind)
         await self._measure_echo()
 
     async def _measure(self, kind: str, directory: Path) -> None:
         figures = self.figures[kind]
         begun_s = time.monotonic()
-        async with Cluster(directory, kind=kind) as cluster:
+        async with Cluster(directory, kind=kind, etcd_program=self.etcd_program) as cluster:
             await cluster.settled()
             figures.add("start_up_s", time.monotonic() - begun_s)
             leader = await cluster.leader()
@@ -105,9 +118,26 @@ class Bench:
             figures.add(
                 "memory_mb", max(large.memory_bytes(process.pid) for process in cluster.processes.values()) / (1 << 20)
             )
+            await self._measure_watchers(cluster, figures)
             if "failover" in self.wanted:
                 for _ in range(self.failovers):
                     figures.add("failover", await failover_s(cluster))
+
+    async def _measure_watchers(self, cluster: Cluster, figures: Figures) -> None:
+        for watchers, (p50_name, p99_name) in _EVENT_ROWS.items():
+            if p50_name in self.wanted or p99_name in self.wanted:
+                p50_ms, p99_ms = await store_clients.event_latency_ms(cluster, watchers, self.seconds)
+                figures.add(p50_name, p50_ms)
+                figures.add(p99_name, p99_ms)
+        if "idle_watchers" in self.wanted:
+            figures.add("idle_watchers", await store_clients.slowdown_by_idle_watchers(cluster, 10_000, self.seconds))
+
+    async def _measure_tls(self, kind: str) -> None:
+        with tempfile.TemporaryDirectory(prefix=f"minik8s-bench-{kind}-") as directory:
+            async with Cluster(Path(directory), kind=kind, with_tls=True, etcd_program=self.etcd_program) as cluster:
+                await cluster.settled()
+                per_s = await store_clients.puts_per_s(cluster, clients=100, value_bytes=4096, seconds=self.seconds)
+                self.figures[kind].add("put_tls_4k_100", per_s)
 
     async def _unary(
         self, cluster: Cluster, figures: Figures, name: str, method: str, request: Any, clients: int
@@ -153,6 +183,7 @@ class Bench:
             "ratios": ratios(self.figures["etcd"], (*UNARY, *OTHERS)),
             "of_echo": ratios(self.figures["echo"], ECHOED),
             "figures": {kind: figures.medians() for kind, figures in self.figures.items()},
+            "ranges": {kind: figures.ranges() for kind, figures in self.figures.items()},
         }
 
 
@@ -247,18 +278,23 @@ def _encode(message: Any) -> bytes:
 def print_table(found: dict[str, Any], print_line: Callable[[str], None] = print) -> None:
     """The figures side by side."""
     figures = found["figures"]
-    print_line(f"{'':26}{'ours':>10}{'etcd':>10}{'echo':>10}{'to etcd':>10}{'to echo':>10}")
+    print_line(f"{'':26}{'ours':>10}{'etcd':>10}{'echo':>10}{'to etcd':>10}{'to echo':>10}  ranges: ours, etcd")
     for name in figures["minik8s"]:
         row = [figures[kind].get(name) for kind in ("minik8s", "etcd", "echo")]
         row += [found["ratios"].get(name), found["of_echo"].get(name)]
-        cells = ["" if value is None else f"{value:.0f}" if value >= 1000 else f"{value:.2f}" for value in row]
-        print_line(
-            f"{name:26}" + "".join(f"{cell:>{width}}" for cell, width in zip(cells, (10, 10, 10, 9, 9), strict=True))
-        )
+        cells = "".join(f"{_format(value):>10}" for value in row)
+        ranges = [found["ranges"][kind].get(name) for kind in ("minik8s", "etcd")]
+        print_line(f"{name:26}{cells}  " + ", ".join(" to ".join(map(_format, ends)) for ends in ranges if ends))
 
 
-async def run(rounds: int, wanted: tuple[str, ...], seconds: float, failovers: int = 3) -> dict[str, Any]:
-    bench = Bench(wanted, seconds, failovers)
+def _format(value: float | None) -> str:
+    return "" if value is None else f"{value:.0f}" if value >= 1000 else f"{value:.2f}"
+
+
+async def run(
+    rounds: int, wanted: tuple[str, ...], seconds: float, failovers: int = 3, etcd_program: str = "etcd"
+) -> dict[str, Any]:
+    bench = Bench(wanted, seconds, failovers, etcd_program)
     for number in range(rounds):
         await bench.round(number)
     return bench.as_json()
@@ -270,6 +306,7 @@ def main() -> int:
     parser.add_argument("--rounds", type=int, default=3, help="fresh clusters of each kind (3)")
     parser.add_argument("--seconds", type=float, default=3, help="of each load (3)")
     parser.add_argument("--only", default=",".join(names), help=f"which of {','.join(names)} (all)")
+    parser.add_argument("--etcd", metavar="PROGRAM", help="the etcd to compare with (that in PATH)")
     parser.add_argument("--json", action="store_true", help="print ratios and figures as JSON")
     parser.add_argument("--keys", type=int, help="instead, measure one member of ours with so many keys of 256 bytes")
     parser.add_argument("--catch-up-mb", type=int, help="instead, measure a member that joins with so much to learn")
@@ -285,7 +322,9 @@ def main() -> int:
         parser.error(f"no such measurement: {', '.join(sorted(unknown))}")
     if not has_h2load():
         parser.error("h2load is not installed: apt-get install nghttp2-client")
-    found = asyncio.run(run(args.rounds, wanted, args.seconds))
+    if args.etcd and not shutil.which(args.etcd):
+        parser.error(f"--etcd: {args.etcd} is not a program")
+    found = asyncio.run(run(args.rounds, wanted, args.seconds, etcd_program=args.etcd or "etcd"))
     if args.json:
         print(json.dumps(found))
     else:

@@ -14,7 +14,7 @@ from typing import Any
 
 import grpc
 
-from minik8s.kit.crypto.tls import CertificateAuthority
+from minik8s.kit.crypto.tls import CertificateAuthority, Identity
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.ports import free_port
 from tests.waiting import until
@@ -44,6 +44,7 @@ class Cluster:
         with_tls: bool = False,
         size: int = 3,
         flags: tuple[str, ...] = (),
+        etcd_program: str = "etcd",
     ) -> None:
         self.directory = directory
         self.kind = kind
@@ -53,14 +54,16 @@ class Cluster:
         self.advertised_peer_address = dict(self.peer_address)  # a proxy may stand here
         self.processes: dict[str, Process] = {}
         self.faults_directory: Path | None = None  # with it, members of our store apply the faults there
+        self.client_identity: Identity | None = None
         self._flags = flags
+        self._etcd_program = etcd_program
         self._scheme = "https" if with_tls else "http"
         self._channels: dict[str, grpc.aio.Channel] = {}
         if with_tls:
             authority = CertificateAuthority(directory / "pki")
             hosts = ["127.0.0.1", "localhost"]
             self._identities = {name: authority.issue(name, user=name, hosts=hosts) for name in self.names}
-            self._client = authority.issue("client", user="client")
+            self.client_identity = authority.issue("client", user="client")
 
     async def __aenter__(self) -> "Cluster":
         await asyncio.gather(*(self.start(name) for name in self.names))
@@ -95,7 +98,7 @@ class Cluster:
                 flags[f"{prefix}key-file"] = identity.key_file
                 flags[f"{prefix}trusted-ca-file"] = identity.ca_file
             flags["client-cert-auth"] = "true"
-        command = ("etcd",) if self.kind == "etcd" else _MINIK8S
+        command = (self._etcd_program,) if self.kind == "etcd" else _MINIK8S
         args = [f"--{flag}={value}" for flag, value in flags.items()]
         with (self.directory / f"{name}.log").open("ab") as log:
             self.processes[name] = await asyncio.create_subprocess_exec(
@@ -126,9 +129,9 @@ class Cluster:
 
     def new_channel(self, name: str) -> grpc.aio.Channel:
         """A channel of the caller's own."""
-        if self._scheme == "http":
+        if not self.client_identity:
             return grpc.aio.insecure_channel(self.address[name], _RECONNECT)
-        certificate, key, authority = self._client.read()
+        certificate, key, authority = self.client_identity.read()
         credentials = grpc.ssl_channel_credentials(authority, key, certificate)
         return grpc.aio.secure_channel(self.address[name], credentials, _RECONNECT)
 
