@@ -67,6 +67,8 @@ _CONSTANTS = {
     "services.autocompaction._REVISION_INTERVAL_S": (1,),
     "services.concurrency._SESSION_TTL_S": (2,),
     "services.watch._CACHED_EVENTS_BYTES": (3000, None),
+    "services.watch._SCANNED_CHANGES_MAX": (1, None),
+    "services.watch._SORTED_REVISIONS_MAX": (1, None),
     "services.watch_stream._REPLIES_MAX": (2, None),
     "services.watch_stream._REVISIONS_PER_RESPONSE": (1, 3, None),
     "services.watch_stream._REVISIONS_PER_TURN": (2, None),

@@ -2,6 +2,7 @@
 
 import asyncio
 import cProfile
+import itertools
 import random
 
 import pytest
@@ -10,7 +11,7 @@ from minik8s.store import protobuf_encoding
 from minik8s.store.errors import NO_LEADER, EtcdError
 from minik8s.store.services.watch import WatchHub
 from minik8s.store.services.watch_stream import WatchStream
-from minik8s.store.state.mvcc import Mvcc
+from minik8s.store.state.mvcc import Mvcc, in_range
 from minik8s.wire.etcd import rpc_pb2 as rpc
 
 
@@ -384,3 +385,20 @@ def test_events_of_a_large_revision_are_encoded_once(keys, value_bytes):
     world.put(*map(str, range(keys)), value="v" * value_bytes)
     encoded = {record: world.hub.encoded_event(record, prev_kv=True) for record in world.mvcc.changes_at(2)}
     assert all(world.hub.encoded_event(record, prev_kv=True) is event for record, event in encoded.items())
+
+
+def test_similar_watchers_each_get_their_part_of_large_revisions_in_the_order_of_writing():
+    world, keys = World(), [str(number) for number in random.Random(1).sample(range(50), 50)]
+    world.put(*keys)
+    world.mvcc.delete_keys([key.encode() for key in reversed(keys)])
+    world.commit()
+    history = [("put", key, 2) for key in keys] + [("delete", key, 3) for key in reversed(keys)]
+    watchers = 2 * list(itertools.product("12", ("", "3", "\0"), (2, 3), ([], ["NOPUT"], ["NODELETE"]), (False, True)))
+    for key, end, start, filters, prev_kv in watchers:
+        world.watch(key, end, start_revision=start, filters=filters, prev_kv=prev_kv)
+    responses = {response.watch_id: response for response in world.take()}
+    for watch_id, (key, end, start, filters, prev_kv) in enumerate(watchers):
+        watched = [event for event in history if in_range(event[1].encode(), key.encode(), end.encode())]
+        expected = [event for event in watched if event[2] >= start and f"NO{event[0].upper()}" not in filters]
+        assert events([responses[watch_id]]) == expected
+        assert all(event.HasField("prev_kv") == prev_kv for event in responses[watch_id].events if event.type)

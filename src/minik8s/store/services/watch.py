@@ -7,17 +7,21 @@ complete, as they come from one history. If a slow watcher needs revisions that 
 compact revision, as in etcd.
 """
 
+from array import array
+from bisect import bisect_left
 from dataclasses import dataclass
 from itertools import chain
 from typing import Protocol
 
-from minik8s.kit.data.bounded_cache import SizeLimitedCache
+from minik8s.kit.data.bounded_cache import BoundedCache, SizeLimitedCache
 from minik8s.store import protobuf_encoding
 from minik8s.store.services.range_index import KeyRange, RangeIndex
-from minik8s.store.state.mvcc import KeyVersion, Mvcc, in_range
+from minik8s.store.state.mvcc import FROM_KEY, KeyVersion, Mvcc, in_range
 
 _CACHED_EVENTS_BYTES = 4 << 20
 _CACHE_ENTRY_BYTES = 1024  # for the entry itself, and the version that it keeps in memory
+_SCANNED_CHANGES_MAX = 32  # of one revision; more are searched in the order of their keys
+_SORTED_REVISIONS_MAX = 16
 
 
 @dataclass(slots=True, eq=False)
@@ -63,6 +67,8 @@ class WatchHub:
         self._waiting: set[RevisionListener] = set()
         # Most watchers are at the newest revision, so each event is encoded once for all of them.
         self._encoded = _new_event_cache()
+        # For large revisions, the positions of their changes in the order of the keys.
+        self._key_orders: BoundedCache[int, array[int]] = BoundedCache(_SORTED_REVISIONS_MAX)
         self.watcher_count = 0
 
     def add_watcher(self, watcher: Watcher, stream: RevisionListener) -> None:
@@ -119,9 +125,27 @@ class WatchHub:
                 if watcher.next_revision <= current:
                     self._mark_unsynced(watcher, stream)
         self._encoded = _new_event_cache()
+        self._key_orders.clear()
         waiting, self._waiting = self._waiting, set()
         for stream in waiting:
             stream.revision_committed(current)
+
+    def matching_changes(self, watcher: Watcher, revision: int) -> list[KeyVersion]:
+        """Return the changes of an available revision that the watcher asks for, in their order."""
+        changes = self.mvcc.changes_at(revision)
+        if len(changes) <= _SCANNED_CHANGES_MAX:
+            return [record for record in changes if watcher.matches(record)]
+
+        def key_at(position: int) -> bytes:
+            return changes[position].key
+
+        order = self._key_orders.get(revision)
+        if order is None:
+            order = self._key_orders.put(revision, array("I", sorted(range(len(changes)), key=key_at)))
+        end = watcher.end or watcher.key + b"\0"
+        first = bisect_left(order, watcher.key, key=key_at)
+        last = len(order) if end == FROM_KEY else bisect_left(order, end, key=key_at)
+        return [changes[position] for position in sorted(order[first:last]) if watcher.matches(changes[position])]
 
     def encoded_event(self, record: KeyVersion, *, prev_kv: bool) -> bytes:
         """Encode the Event of a change as field 11 of WatchResponse (events)."""

@@ -10,7 +10,7 @@ Only requests fill the queue of replies. `is_full` tells the reader of requests 
 
 from asyncio import Event, sleep
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 
 from minik8s.store import protobuf_encoding
 from minik8s.store.errors import COMPACTED, EtcdError
@@ -24,6 +24,7 @@ _REVISIONS_PER_TURN = 10_000  # looked through before others get their turn; mil
 _RESPONSE_BYTES = 1 << 20
 _TAKE_BYTES = 4 << 20
 _ALL_WATCHERS = -1
+_HistoryRead = tuple[list[bytes], int, int]  # the events for one response, their size, and the revision after them
 
 
 class WatchStream:
@@ -161,8 +162,9 @@ class WatchStream:
         self._replies.clear()
         self._drained.set()
         size_bytes = 0
+        reads: dict[Hashable, _HistoryRead] = {}  # Watchers that ask for the same share one read.
         for watcher in list(self._behind):
-            sent = self._sync_watcher(watcher)
+            sent = self._sync_watcher(watcher, reads)
             responses += sent
             size_bytes += sum(map(len, sent))
             if size_bytes > _TAKE_BYTES:
@@ -185,7 +187,7 @@ class WatchStream:
     def revision_committed(self, revision: int) -> None:
         self._ready.set()
 
-    def _sync_watcher(self, watcher: Watcher) -> list[bytes]:
+    def _sync_watcher(self, watcher: Watcher, reads: dict[Hashable, _HistoryRead]) -> list[bytes]:
         """Read the history for one watcher. It is no longer behind when it has reached the current revision."""
         mvcc = self._hub.mvcc
         if watcher.next_revision < mvcc.compact_revision:
@@ -194,25 +196,8 @@ class WatchStream:
                 5, mvcc.compact_revision
             )
             return [self._encode_response(protobuf_encoding.integer_field(2, watcher.id) + fields)]
-        events: list[bytes] = []
-        revisions, size_bytes = 0, 0
-        revision = watcher.next_revision
-        stop = min(mvcc.revision, revision + _REVISIONS_PER_TURN - 1)
-        while revision <= stop and revisions < _REVISIONS_PER_RESPONSE and size_bytes < _RESPONSE_BYTES:
-            encoded = [
-                self._hub.encoded_event(record, prev_kv=watcher.prev_kv)
-                for record in mvcc.changes_at(revision)
-                if watcher.matches(record)
-            ]
-            if encoded:
-                encoded_bytes = sum(map(len, encoded))
-                # A client that can receive each revision alone must not fail because they come together.
-                if events and size_bytes + encoded_bytes > _RESPONSE_BYTES:
-                    break
-                events += encoded
-                revisions += 1
-                size_bytes += encoded_bytes
-            revision += 1
+        query = (watcher.next_revision, watcher.key, watcher.end, watcher.puts, watcher.deletes, watcher.prev_kv)
+        events, size_bytes, revision = reads.get(query) or reads.setdefault(query, self._read_history(watcher))
         watcher.next_revision = revision
         del self._behind[watcher]
         if revision <= mvcc.revision:
@@ -223,6 +208,28 @@ class WatchStream:
             return []
         watcher.is_idle = False
         return self._event_responses(watcher, events, size_bytes)
+
+    def _read_history(self, watcher: Watcher) -> _HistoryRead:
+        mvcc = self._hub.mvcc
+        events: list[bytes] = []
+        revisions, size_bytes = 0, 0
+        revision = watcher.next_revision
+        stop = min(mvcc.revision, revision + _REVISIONS_PER_TURN - 1)
+        while revision <= stop and revisions < _REVISIONS_PER_RESPONSE and size_bytes < _RESPONSE_BYTES:
+            encoded = [
+                self._hub.encoded_event(record, prev_kv=watcher.prev_kv)
+                for record in self._hub.matching_changes(watcher, revision)
+            ]
+            if encoded:
+                encoded_bytes = sum(map(len, encoded))
+                # A client that can receive each revision alone must not fail because they come together.
+                if events and size_bytes + encoded_bytes > _RESPONSE_BYTES:
+                    break
+                events += encoded
+                revisions += 1
+                size_bytes += encoded_bytes
+            revision += 1
+        return events, size_bytes, revision
 
     def _event_responses(self, watcher: Watcher, events: list[bytes], size_bytes: int) -> list[bytes]:
         watch_id = protobuf_encoding.integer_field(2, watcher.id)
