@@ -85,7 +85,9 @@ class ServerPair:
         while (reply := await self.call(verb, path, body, **options)).code in (UNAVAILABLE, UNKNOWN):
             is_in_doubt |= reply.code == UNKNOWN
             await asyncio.sleep(0.1)
-        assert reply.code < 300 or (is_in_doubt and reply.code in (404, 409)), f"{verb} {path}: {reply.document}"
+        assert reply.code < 300 or (is_in_doubt and reply.code in (404, 409)), (
+            f"{verb} {path}: {reply.document['message']}"
+        )
         return reply
 
     async def catch_up(self) -> None:
