@@ -7,10 +7,13 @@ import pytest
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import APPLY_PATCH, JSON_PATCH, STRATEGIC_MERGE_PATCH
+from minik8s.control.apiserver.storage.store import StoreError
 from minik8s.control.apiserver.writes import write_queue
 from tests.control.apiserver.faultystores import LOST_AFTER, CountingStore, CuttableStore, FaultyStore
 from tests.control.apiserver.harness import local_api, local_core, local_store, scenario
 from tests.control.apiserver.writes.client import DEPLOYMENT, Client, refused
+from tests.sim.control.servers import named, server_pair
+from tests.sim.store.virtual_loop import run
 
 
 @scenario
@@ -250,3 +253,24 @@ async def test_patch_in_slow_admission_does_not_block_other_writes_and_is_retrie
         has_answered.set()
         assert (await slow)["data"] == {"x": "2", "slow": "1"}
         assert seen == [{"x": "1"}, {"x": "2"}]
+
+
+def test_an_earlier_deletion_is_not_taken_for_one_whose_request_was_lost():
+    async def main():
+        async with server_pair(1) as pair:
+            maps, link = "configmaps/default", pair.cores[0].registry.store
+            await pair.insist("create", maps, named("a"), server=1)
+            await pair.catch_up()
+            link.stalled_until_s = 1000
+            await pair.insist("delete", f"{maps}/a", server=1)
+            await pair.insist("create", maps, named("a"), server=1)
+
+            async def lose_once(request):
+                del link.txn
+                raise StoreError("UNAVAILABLE", "connection reset")
+
+            link.txn = lose_once
+            assert (await pair.call("delete", f"{maps}/a", server=0)).code == 200
+            assert (await pair.call("get", f"{maps}/a", server=1)).code == 404
+
+    run(main())

@@ -74,9 +74,7 @@ class GuaranteedUpdate:
 
         Raises ObjectChangedSinceRead.
         """
-        newest = await self.registry_for_resource(call.resource).get(_object_key(call))
-        if newest is None or newest.revision != stored.revision:
-            raise ObjectChangedSinceRead(newest)
+        await self._require_newest(call, stored)
         call.request.annotations[UNCHANGED] = "true"
         return Response(stored.body, stored.revision)
 
@@ -85,6 +83,8 @@ class GuaranteedUpdate:
 
         Raises ObjectChangedSinceRead.
         """
+        # A deletion leaves no write ID. If its response is lost, one from before this request must not pass for it.
+        await self._require_newest(call, stored)
         resource = call.resource
         claims = resource.claims(stored.document())
         names = [claim.name for claim in claims]
@@ -93,6 +93,11 @@ class GuaranteedUpdate:
         )
         add_revision_annotation(call.request.annotations, revision)
         return revision
+
+    async def _require_newest(self, call: WriteCall, stored: StoredObject) -> None:
+        newest = await self.registry_for_resource(call.resource).get(_object_key(call))
+        if newest is None or newest.revision != stored.revision:
+            raise ObjectChangedSinceRead(newest)
 
 
 class DocumentCopyPerAttempt(Generic[T]):
