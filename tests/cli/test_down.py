@@ -16,6 +16,8 @@ def home(tmp_path: Path) -> Path:
     """A folder with the stopped cluster `a`, whose kubeconfig is `config`."""
     resolve_settings(tmp_path / "a", wanted(kubeconfig=str(tmp_path / "config")))
     (tmp_path / "a/pki").mkdir(exist_ok=True)
+    (tmp_path / "a/pki/etcd-ca.crt").touch()
+    (tmp_path / "a/store-0").mkdir(exist_ok=True)
     return tmp_path
 
 
@@ -41,7 +43,7 @@ def test_damaged_record_is_deleted_but_not_that_of_a_later_release(home: Path, r
 
 
 def test_folder_of_another_program_is_not_taken_for_a_damaged_cluster(home: Path) -> None:
-    (home / "b").mkdir()
+    (home / "b/pki").mkdir(parents=True)
     (home / "b/cluster.json").touch()
     assert delete(home, "b").exit_code == 1
     assert (home / "b/cluster.json").exists()

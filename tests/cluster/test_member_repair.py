@@ -84,6 +84,7 @@ async def test_member_started_by_hand_is_repaired_only_by_a_majority_and_also_af
 
 def test_directory_of_something_else_is_refused(tmp_path):
     (tmp_path / "letter.txt").touch()
+    (tmp_path / "snap").mkdir()  # as in a home on Ubuntu
     with pytest.raises(ClusterError, match="not the data directory of a store member"):
         MemberRepair("s0", tmp_path, [], None, last_resort="")
 

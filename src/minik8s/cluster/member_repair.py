@@ -46,8 +46,11 @@ class MemberRepair:
         self._data_dir = data_dir.resolve()
         self._record = self._data_dir.parent / f"{self._data_dir.name}.repair"
         contents = {path.name for path in self._data_dir.glob("*")}
-        if contents and contents.isdisjoint({"wal", "snap", _FIRST_STATE}):
-            raise ClusterError(f"{data_dir} is not the data directory of a store member")
+        if foreign := contents - {"wal", "snap", _FIRST_STATE, "lost+found"}:
+            raise ClusterError(
+                f"{data_dir} is not the data directory of a store member: it contains {min(foreign)}. If it is, move "
+                "your own files out of it"
+            )
         if os.path.ismount(self._data_dir):
             raise ClusterError(
                 f"{data_dir} is a mount point, so it cannot be renamed. Stop {name}, move its data into a "

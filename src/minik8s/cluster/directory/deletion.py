@@ -115,11 +115,11 @@ def has_only_leftovers(directory: Path) -> bool:
 
 
 def has_damaged_record(directory: Path) -> bool:
-    """Whether a directory has the certificates of a cluster, and a record that is not JSON."""
+    """Whether a directory has the store of a cluster with its CA, and a record that is not JSON."""
     try:
         msgspec.json.decode((directory / RECORD).read_bytes())
     except msgspec.DecodeError:
-        return (directory / "pki").is_dir()
+        return (directory / "pki" / "etcd-ca.crt").exists() and any(directory.glob("store-*"))
     except OSError:
         pass
     return False
