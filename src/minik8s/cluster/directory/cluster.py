@@ -261,13 +261,16 @@ class Cluster(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def service_cidr(self) -> str:
         """The IPv4 range of Services. The DNS Service and the API's certificate follow one that the user has set."""
+        if self.has_networks:
+            default = f"10.{self.network + 1}.0.0/17"
+        else:
+            default = f"127.{self.network + self.pod_networks}.0.0/16"
         with contextlib.suppress(ValueError):  # The API server reports an invalid range.
             for network in parse_ranges(self.extra_config.get("apiserver.service-cluster-ip-range", "")):
                 if network.version == 4 and network.num_addresses > _DNS_ADDRESS_INDEX:
-                    return str(network)
-        if self.has_networks:
-            return f"10.{self.network + 1}.0.0/17"
-        return f"127.{self.network + self.pod_networks}.0.0/16"
+                    # The DNS Service of an existing cluster has its default address.
+                    return default if ip_network(default)[_DNS_ADDRESS_INDEX] in network else str(network)
+        return default
 
     @property
     def pod_cidrs(self) -> str:
