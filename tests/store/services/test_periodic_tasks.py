@@ -5,7 +5,8 @@ import asyncio
 import msgspec
 import pytest
 
-from minik8s.store.state import snapshot
+from minik8s.store.state import commands, snapshot
+from minik8s.wire.etcd import rpc_pb2
 from tests.factories import scenario
 from tests.store.leases import World
 from tests.waiting import until
@@ -130,3 +131,16 @@ async def test_state_keeps_format_1_until_the_upgrade_of_the_last_member_cannot_
             for _ in range(seconds // 10):
                 await world.pass_s(10)
             assert msgspec.msgpack.decode(next(world.machine.snapshot()))[0] == written
+
+
+@scenario
+async def test_lease_keeps_its_keys_until_the_alarm_corrupt_is_disarmed():
+    async with World() as world:
+        await world.grant(7, 10)
+        await world.put(b"a", 7)
+        for action, keys in (("ACTIVATE", [b"a"]), ("DEACTIVATE", [])):
+            alarm = rpc_pb2.AlarmRequest(action=action, alarm=rpc_pb2.CORRUPT)
+            await world.service.propose(commands.ALARM + alarm.SerializeToString())
+            await world.pass_s(20)
+            await world.pass_s(20)
+            assert world.keys() == keys

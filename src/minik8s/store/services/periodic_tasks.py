@@ -140,6 +140,8 @@ class PeriodicTasks:
         term = consensus.term
         if not consensus.is_leader or not len(leases):
             return
+        if self._service.machine.alarms.list_alarms(rpc_pb2.CORRUPT):
+            return  # As in etcd, a corrupt store deletes nothing.
         if leases.term < term:
             await self._service.propose(commands.restart_lease_timers_command(term))
         run_out = self._service.expiry.expired_leases(self._config.revocations_per_beat)
