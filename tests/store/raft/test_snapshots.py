@@ -55,12 +55,13 @@ def test_wal_is_truncated_after_a_snapshot_and_restart_restores_all_entries(tmp_
             await until(lambda: files(one["one"], "wal")[0].stem != f"{1:016x}")
             before = cluster.ledgers["one"].commands
             await cluster.stop("one")
+            (one["one"].data_dir / "snap" / f"{1:016x}.snap").touch()  # as after a crash before its deletion
             node = await cluster.start("one")
             await node.read_index()
             assert cluster.ledgers["one"].commands == before
             await write(node, 300, 50)
             assert len(cluster.ledgers["one"].commands) == 350
-            assert len(files(one["one"], "snap")) == 1
+            await until(lambda: len(files(one["one"], "snap")) == 1)
 
     run(scenario())
 

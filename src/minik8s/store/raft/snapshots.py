@@ -176,10 +176,11 @@ class SnapshotDirectory:
             return False
         path.rename(self._snapshot_path(header.index))
         sync_directory(self._directory)
-        old, self.current = self.current, header
-        if old and old.index != header.index:
-            self._snapshot_path(old.index).unlink(missing_ok=True)
-            sync_directory(self._directory)
+        self.current = header
+        for old in sorted(self._directory.glob("*.snap")):  # A crash at this point leaves more than one.
+            if old < self._snapshot_path(header.index):
+                old.unlink(missing_ok=True)
+                sync_directory(self._directory)
         return True
 
     def _snapshot_path(self, index: int) -> Path:
