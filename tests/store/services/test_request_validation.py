@@ -50,3 +50,11 @@ def test_txn_validation_checks_both_success_and_failure_operations(operations, e
     with pytest.raises(EtcdError) as caught:
         request_validation.check_txn(request, operations_max=4)
     assert caught.value.kind == error
+
+
+def test_deletions_are_not_compared_with_each_put(monkeypatch):
+    comparisons = []
+    monkeypatch.setattr(request_validation, "in_range", lambda *arguments: comparisons.append(arguments))
+    deletions, puts = [delete(f"a{number}") for number in range(60)], [put(f"b{number}") for number in range(60)]
+    request_validation.check_txn(rpc.TxnRequest(success=[nested(deletions), *puts]), 128)
+    assert len(comparisons) <= len(deletions)

@@ -1,5 +1,6 @@
 """Validates the requests of etcd's KV service before they are proposed, in the same order as etcd. Pure."""
 
+from bisect import bisect_left
 from collections.abc import Iterable
 
 from minik8s.store.errors import (
@@ -102,15 +103,17 @@ def _put_keys_and_deleted_ranges(operations: Iterable[rpc_pb2.RequestOp]) -> tup
             raise EtcdError(DUPLICATE_KEY)
         puts |= then_puts | else_puts
         deletes += then_deletes + else_deletes
-    for operation in operations:
-        if not operation.HasField("request_put"):
-            continue
-        key = operation.request_put.key
-        if key in puts or _is_any_key_deleted(deletes, {key}):
-            raise EtcdError(DUPLICATE_KEY)
-        puts.add(key)
-    return puts, deletes
+    keys = [operation.request_put.key for operation in operations if operation.HasField("request_put")]
+    own_puts = set(keys)
+    if len(own_puts) < len(keys) or own_puts & puts or _is_any_key_deleted(deletes, own_puts):
+        raise EtcdError(DUPLICATE_KEY)
+    return puts | own_puts, deletes
 
 
 def _is_any_key_deleted(deletes: list[Selector], keys: set[bytes]) -> bool:
-    return any(in_range(key, *selector) for selector in deletes for key in keys)
+    sorted_keys = sorted(keys)
+    for key, end in deletes:
+        first = bisect_left(sorted_keys, key)
+        if first < len(sorted_keys) and in_range(sorted_keys[first], key, end):
+            return True
+    return False
