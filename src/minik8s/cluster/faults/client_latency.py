@@ -30,12 +30,14 @@ class WriteLatencyProbe:
         self._api, self._name, self._is_over, self._patience_s = api, name, is_over, patience_s
         self._clock = MachineClock()
         self._longest_s: float | None = None
+        self._has_written = False
+        self.last_error = ""
         self._thread = threading.Thread(target=self._run, daemon=True, name="minik8s-api-client")
 
     def start(self) -> None:
-        """Connect, and start to write. Call it before the fault. Nothing is measured if the first write fails."""
-        if self._renew_lease(_TIMEOUT_OUTSIDE_S):
-            self._thread.start()
+        """Connect, and start to write. Call it before the fault. A first write that fails is repeated."""
+        self._renew_lease(_TIMEOUT_OUTSIDE_S)
+        self._thread.start()
 
     def longest_wait_s(self) -> float | None:
         """Wait for the end. Returns the seconds of the longest write, or None if one was never acknowledged."""
@@ -56,8 +58,10 @@ class WriteLatencyProbe:
         while not is_last:
             is_last, started_s = self._is_over(), self._clock.monotonic_s()
             while not self._renew_lease(_TIMEOUT_S):
-                if self._clock.monotonic_s() - started_s > self._patience_s:
+                # If no write has ever succeeded, another fault keeps the API down. Do not wait for its end.
+                if self._clock.monotonic_s() - started_s > self._patience_s or (is_last and not self._has_written):
                     return None
+                is_last = self._is_over()
                 sleep(_RETRY_S)
             longest_s = max(longest_s, self._clock.monotonic_s() - started_s)
             sleep(_PAUSE_S)
@@ -72,6 +76,8 @@ class WriteLatencyProbe:
         }
         try:
             self._api.apply(f"{_LEASES}/{self._name}", lease, manager="minik8s", timeout_s=timeout_s)
-        except _FAILURES:
+        except _FAILURES as error:
+            self.last_error = str(error) or type(error).__name__
             return False
+        self._has_written = True
         return True

@@ -66,7 +66,7 @@ class Outage:
     def __str__(self) -> str:
         text = f"{self._what}; writes went on after {self.writes_after_s:.2f} s"
         if (wait_s := self._longest_client_wait_s()) is None:
-            return f"{text}; an API client got no write through"
+            return f"{text}; {self._client_failure()}"
         return f"{text}; API clients waited at most {wait_s:.2f} s"
 
     @property
@@ -74,7 +74,7 @@ class Outage:
         """The longest time that a client of the API waited for a write, with its retries, from just before the fault
         until writes succeeded again. Waits for it. Raises FaultError if a client got no write through."""
         if (wait_s := self._longest_client_wait_s()) is None:
-            raise FaultError(f"{self._what}; an API client got no write through")
+            raise FaultError(f"{self._what}; {self._client_failure()}")
         return wait_s
 
     @property
@@ -110,6 +110,10 @@ class Outage:
     def _longest_client_wait_s(self) -> float | None:
         waits_s = [client.longest_wait_s() for client in self._clients]
         return None if None in waits_s else max(filter(None, waits_s), default=None)
+
+    def _client_failure(self) -> str:
+        errors = [client.last_error for client in self._clients if client.longest_wait_s() is None]
+        return "an API client got no write through" + "".join(f": {error}" for error in errors[:1])
 
     def _run_measurement(self) -> None:
         try:
