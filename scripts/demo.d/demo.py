@@ -202,7 +202,8 @@ def summary(demo: GuidedRun, times_s: list[tuple[str, float]]) -> None:
     print("\nSummary")
     for number, (title, took_s) in enumerate(times_s, 1):
         print(f"  {number:2}. {took_s:6.1f} s  {title}")
-    total_s = time.time() - float(os.environ.get("DEMO_STARTED_S", time.time()))
+    started_s = os.environ.get("DEMO_STARTED_S")  # by scripts/demo
+    total_s = time.time() - float(started_s) if started_s else sum(took_s for _, took_s in times_s)
     print(f"      {total_s:6.1f} s  in all, set-up included\n")
     width = max((len(proof.claim) for proof in demo.proofs), default=0)
     for proof in demo.proofs:
