@@ -14,11 +14,11 @@ pytestmark = pytest.mark.slow
 
 def is_known_difference(case, exchange, expected):
     _, request, status, response = exchange
-    if case.name.startswith(("format int32", "format float")):  # Kubernetes 1.36 checks these ranges; 1.34 does not.
-        return status == 422 and "Checked value must be of type" in response["message"]
-    if case.name.startswith(("transition rule", "optionalOldSelf")):  # Upstream's rules fail for the integer 4.0.
-        return status < 300 and expected == "422" and "4.0" in json.dumps(request)
-    return False
+    has_range = "format int32" in case.name or "format float" in case.name
+    if has_range and status == 422 and "Checked value must be of type" in response["message"]:
+        return True  # Kubernetes 1.36 checks these ranges; 1.34 does not.
+    has_rule = "transition rule" in case.name or "optionalOldSelf" in case.name
+    return has_rule and status < 300 and expected == "422" and "4.0" in json.dumps(request)  # Upstream's rules fail.
 
 
 @pytest.mark.parametrize("place", PLACES)

@@ -8,6 +8,7 @@ import json
 import sys
 import tempfile
 import zlib
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
@@ -82,12 +83,12 @@ def _thing(group: str, content: dict[str, Any], metadata: dict[str, str]) -> dic
     return {"apiVersion": f"{group}/v1", "kind": "Thing"} | content | {"metadata": merged}
 
 
-async def ask_kube_apiserver(programs: Path) -> dict[str, list[Exchange]]:
-    """Returns the exchanges of all cases, by name."""
-    exchanges, cases = {}, (case for place in PLACES for case in cases_at(place))
+async def ask_kube_apiserver(programs: Path, cases: Iterable[SchemaCase]) -> dict[str, list[Exchange]]:
+    """Returns the exchanges of the cases, by name."""
+    exchanges, remaining = {}, iter(cases)
 
     async def work(session: aiohttp.ClientSession) -> None:
-        for case in cases:
+        for case in remaining:
             exchanges[case.name] = await try_case(session, case)
 
     with tempfile.TemporaryDirectory() as home, reference.apiserver(programs, Path(home), is_synced=False) as (url, _):
@@ -104,4 +105,4 @@ def record(exchanges: dict[str, list[Exchange]]) -> None:
 
 
 if __name__ == "__main__":
-    record(asyncio.run(ask_kube_apiserver(Path(sys.argv[1]))))
+    record(asyncio.run(ask_kube_apiserver(Path(sys.argv[1]), (case for place in PLACES for case in cases_at(place)))))
