@@ -3,7 +3,9 @@
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 
+from minik8s.cli.doctor import command
 from minik8s.cli.engine_smoke_test import run_engine_smoke_test
 
 pytestmark = pytest.mark.slow
@@ -24,3 +26,9 @@ def test_engine_check_reports_an_import_error_of_a_broken_python_installation(
     (tmp_path / "msgspec.py").write_text("raise ImportError('msgspec is damaged')")
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
     assert run_engine_smoke_test("fake") == "minik8s up: ImportError: msgspec is damaged"
+
+
+def test_proxy_without_an_exception_for_the_cluster_gets_a_warning(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("minik8s.cluster.doctor.find_missing_requirements", lambda machine: {})
+    environment = {"HTTPS_PROXY": "http://127.0.0.1:1", "NO_PROXY": None, "no_proxy": None}
+    assert "warning: HTTPS_PROXY is set" in CliRunner().invoke(command, env=environment).output

@@ -48,3 +48,12 @@ def test_a_directory_that_cannot_be_created_gets_a_message(tmp_path: Path) -> No
     result = CliRunner().invoke(command, [str(tmp_path / "file/below")])
     assert result.exit_code == 1
     assert "cannot write" in result.output
+
+
+@pytest.mark.parametrize("written", ["", "configmap/write-001\n"])
+def test_check_that_nothing_is_lost_needs_a_write(written: str, tmp_path: Path) -> None:
+    (tmp_path / "acknowledged.txt").write_text(written)
+    lines = (tutorials.FOLDER / "kill-a-leader.md").read_text().splitlines()
+    (check,) = {line for line in lines if 'echo "nothing is lost"' in line}
+    output, _ = tutorials.run(f"kubectl() {{ cat acknowledged.txt; }}; {check}", tmp_path, tmp_path)
+    assert ("nothing is lost" in output) == bool(written)

@@ -288,6 +288,16 @@ def test_server_that_keeps_a_request_waiting_gets_no_new_ones_and_is_pinged_at_o
     asyncio.run(main())
 
 
+@pytest.mark.parametrize("count", [1, 2])
+def test_idle_connections_are_pinged_every_second_if_a_watch_could_move(count):
+    async def main():
+        transport = GrpcTransport(["127.0.0.1:1"] * count)
+        assert {0 < channel._limits.eager_keepalive_s <= 1 for channel in transport._channels} == {count > 1}
+        await transport.close()
+
+    asyncio.run(main())
+
+
 async def _drain(stream):
     try:
         async for _ in stream:
