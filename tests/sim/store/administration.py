@@ -18,13 +18,13 @@ _NAMES = [f"m{number}" for number in range(6)]
 
 async def add_member(actor: Client, machine: Machine) -> None:
     members = actor.world.rules.configurations[-1].members
-    if len(members) < 5 and _are_all_sound(actor.world):
+    if len(members) < 5 and are_all_sound(actor.world):
         names = [name for name in _NAMES if name not in members or actor.rng.random() < 0.1]
         await _add(actor, actor.rng.choice(names), is_learner=actor.rng.random() < 0.5)
 
 
 async def remove_member(actor: Client, machine: Machine) -> None:
-    if _are_all_sound(actor.world):
+    if are_all_sound(actor.world):
         await _change(actor, "MemberRemove", machine.name, ID=_id_of(machine.name))
 
 
@@ -48,7 +48,7 @@ async def change_while_away(actor: Client, machine: Machine) -> None:
     world.scheduler.tell(f"{machine.name} is killed, and is down during a change")
     machine.kill()
     machine.down_until_s = world.loop.time() + 6
-    for name in [name for name in _NAMES if name not in world.machines and _are_all_sound(world)][:1]:
+    for name in [name for name in _NAMES if name not in world.machines and are_all_sound(world)][:1]:
         await _add(actor, name, is_learner=True)
         await move_leader(actor, world.machines[name])
     machine.down_until_s = 0
@@ -57,7 +57,11 @@ async def change_while_away(actor: Client, machine: Machine) -> None:
 async def move_leader(actor: Client, machine: Machine) -> None:
     actor.world.scheduler.tell(f"an administrator makes {machine.name} the leader")
     at = actor.world.leader() if actor.rng.random() < 0.9 else None
-    await actor.call("MoveLeader", at=at, targetID=_id_of(machine.name))
+    term = max(leaders := actor.world.rules.leaders, default=0)
+    call = await actor.call("MoveLeader", at=at, targetID=_id_of(machine.name))
+    names = [process.name for led, process in leaders.items() if led >= term]
+    if call.response and machine.name not in (call.process.name, *names):
+        actor.world.scheduler.fail("an acknowledged write is committed", f"{call} succeeds, but {names} have led")
 
 
 async def mistype(actor: Client, machine: Machine) -> None:
@@ -101,7 +105,7 @@ async def flip_bit(actor: Client, machine: Machine) -> None:
 async def spoil_snapshot(actor: Client) -> None:
     """Damage the leader's snapshot when a follower needs it. The store must be idle, or it soon takes another one."""
     world, leader = actor.world, actor.world.leader()
-    if not leader or len(world.rules.configurations[-1].voters) < 3 or not _are_all_sound(world):
+    if not leader or len(world.rules.configurations[-1].voters) < 3 or not are_all_sound(world):
         return
     follower = actor.rng.choice([machine for machine in world.members() if machine is not leader.machine])
     follower.kill()
@@ -165,7 +169,7 @@ async def _add(actor: Client, name: str, *, is_learner: bool) -> None:
     await _change(actor, "MemberAdd", name, peerURLs=[peer_url(f"{name}@{name}")], isLearner=is_learner)
     for _ in range(actor.rng.choice((0, 8, 8, 8, 8)) if is_learner else 0):
         await actor.pause()
-        if not _are_all_sound(world) or (await _change(actor, "MemberPromote", name, ID=_id_of(name))).response:
+        if not are_all_sound(world) or (await _change(actor, "MemberPromote", name, ID=_id_of(name))).response:
             return
 
 
@@ -188,7 +192,7 @@ def _id_of(name: str) -> int:
     return member_id([peer_url(name)], TOKEN)
 
 
-def _are_all_sound(world: World) -> bool:
+def are_all_sound(world: World) -> bool:
     return not world.history.differing and not any(machine.is_damaged for machine in world.members())
 
 
@@ -200,8 +204,8 @@ def _may_damage(machine: Machine) -> bool:
     """Whether the store promises to survive that: a sound majority is left, and all know that this member has data."""
     world = machine.world
     configuration, *pending = world.rules.possible_configurations()
-    is_changing = pending or any(call.method.startswith("Member") for call in world.open_calls())
-    if is_changing or len(configuration.voters) < 3 or machine not in world.members() or not _are_all_sound(world):
+    is_changing = pending or world.open_changes()
+    if is_changing or len(configuration.voters) < 3 or machine not in world.members() or not are_all_sound(world):
         return False
     known_from = max(configuration.index, world.history.published_at_index.get(machine.name, 1 << 60))
     is_known = all(

@@ -53,7 +53,7 @@ class Call:
         self.path = METHODS[method].path
         self.metadata = (("token", caller.token),) * bool(caller.token) + (("hasleader", "true"),) * caller.needs_leader
         self.peer_certificate = _certificate(caller.user) if caller.user and not caller.token else b""
-        self.position = history.position
+        self.position, self.start = history.position, self._world.rules.start_read()
         self.local_position = history.position_of_index[process.applied_index]
         self.known_position = max(self.local_position, history.position_of_index[process.machine.known_index])
         self.response: Any = None

@@ -7,7 +7,6 @@ from minik8s.store import errors
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.sim.store.auth_model import READ, ROOT, WRITE
 from tests.sim.store.calls import Call, Caller, Client, wait_for_end
-from tests.sim.store.judge import login_of
 from tests.sim.store.machines import MemberProcess
 from tests.sim.store.messages import key_value_of, text
 from tests.sim.store.requests import INVALID, PASSWORDS, ROLES, USERS, Fields, Requests
@@ -133,6 +132,8 @@ async def _hold(client: Client) -> None:
     call = await client.call(method, name=_QUEUE, lease=lease, patience_s=0.2, **value)
     if not call.done.is_set() and rng.random() < 0.8:
         world.on_moment("has a waiter for a lock", call.process.machine)
+        if lease and rng.random() < 0.2:
+            await _end_waiting_session(client, call, lease)
         await call.done.wait()
     call.lose_connection()
     if call.response:
@@ -146,6 +147,22 @@ async def _hold(client: Client) -> None:
             client.call("Unlock", key=key, patience_s=1) if method == "Lock" else _lead(client, call.response.leader)
         )
     await _close_session(client, lease)
+
+
+async def _end_waiting_session(client: Client, call: Call, lease: int) -> None:
+    """A waiter whose session ends must hear of it at once, and not only when its turn has come."""
+    history, process = client.world.history, call.process
+    own = history.at_index(process.applied_index).kv.get(text(b"%s/%x" % (_QUEUE, lease)))
+
+    def check() -> None:
+        holder = history.at_index(process.applied_index).first_in_queue(_QUEUE)
+        if holder and holder.create_revision < own.create_revision and not call.done.is_set():
+            client.world.scheduler.fail("every waiter gets its answer", f"{call} outlasts its session")
+
+    if own and (await client.call("LeaseRevoke", at=process, ID=lease)).response:
+        client.world.scheduler.reach("a waiter whose session ends")
+        if history.at_index(process.applied_index).kv.get(own.key) is None:
+            process.call_later(0.01, process.call_later, 0.01, check)  # The second timer follows a pause.
 
 
 async def _lead(client: Client, leader: Any) -> None:
@@ -195,17 +212,23 @@ async def act_as_user(client: Client) -> None:
             await _log_in(client, user, rng.choice((PASSWORDS[0], *PASSWORDS)))
     if client.caller.token and rng.random() < 0.1:
         world.loop.spawn(_let_token_expire(Client(world, rng.getrandbits(32)), client.caller.user))
-    if rng.random() < 0.1:
+    if rng.random() < 0.2:
         world.loop.spawn(watch(client))
     await read(client)
     await rng.choice((write, write, use_leases, inspect, inspect, manage_users))(client)
 
 
 async def _log_in(client: Client, user: str, password: str) -> Call:
-    call = await _one_of(client, ("Authenticate", {"name": user, "password": password}))
+    at = await client.connect()
+    if client.rng.random() < 0.2:
+        root = Client(client.world, client.rng.getrandbits(32))
+        await root.start("UserChangePassword", at, name=user, password=client.rng.choice(PASSWORDS))
+        await asyncio.sleep(client.rng.random() * 2 * client.world.settings.sync_s)
+    call = await _one_of(client, ("Authenticate", {"at": at, "name": user, "password": password}))
     if call.response:
-        logins = frozenset(login_of(state, user) for state in client.world.history.states_since(call.position))
-        client.caller = Caller(user, call.response.token, logins - {None})
+        users = [state.auth.users.get(user) for state in client.world.history.states_since(call.position)]
+        logins = frozenset(known.login for known in users if known and known.password == password)
+        client.caller = Caller(user, call.response.token, logins)
     return call
 
 

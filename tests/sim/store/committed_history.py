@@ -4,10 +4,12 @@ The log is the order of the writes, so no search for one is needed, however many
 ends with a field that the store does not know and keeps: the number of its call.
 """
 
+import math
 import struct
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from minik8s.store import errors
+from minik8s.store.services.autocompaction import Retention
 from minik8s.store.verify.replay import ReconstructedHistory
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.sim.store import store_model
@@ -41,11 +43,13 @@ class _LeaseTimer(NamedTuple):
 class CommittedHistory:
     """The outcome of each committed command. A position is the number of commands before a state."""
 
-    def __init__(self, scheduler: Scheduler) -> None:
-        self._scheduler = scheduler
+    def __init__(self, scheduler: Scheduler, retention: Retention | None) -> None:
+        self._scheduler, self._retention = scheduler, retention
         self.outcomes = [Outcome(State())]  # by position
         self.position_of_index = [0, 0]
         self.position_of_revision = [0, 0]
+        self.lease_guards_of_index: list[tuple[int, dict[int, int]]] = [(0, {}), (0, {})]
+        """What an expiry must name: the term of the timers, and the number of renewals of each lease."""
         self.revisions = ReconstructedHistory()
         self.published_at_index: dict[str, int] = {}
         """The entry from which on the cluster knows that a member has data."""
@@ -81,6 +85,8 @@ class CommittedHistory:
                 self.revisions.append(outcome.events, outcome.state.kv.keys, self._scheduler.now_s)
                 self.position_of_revision.append(self.position)
         self.position_of_index.append(self.position)
+        renewals = {lease: self.lease_timers[lease].renewals for lease in self.state.ttls_s}
+        self.lease_guards_of_index.append((self._lease_term, renewals))
 
     def _execute(self, command: bytes) -> Outcome:
         user, command = _split_name(command[1:]) if command[:1] == b"u" else ("", command)
@@ -94,6 +100,8 @@ class CommittedHistory:
         outcome = store_model.execute(self.state, actor, method, request, self.revisions.select_range)
         if call:
             self._record_execution(call, user, payload, outcome)
+        elif method == "Compact":
+            self._check_retention(request.revision)
         elif method == "Alarm" and request.alarm == rpc.CORRUPT and not self.differing:
             self._scheduler.fail("no false alarm", "a member raises CORRUPT")
         if method in ("LeaseGrant", "LeaseKeepAlive") and not outcome.errors and request.ID in outcome.state.ttls_s:
@@ -117,6 +125,13 @@ class CommittedHistory:
         elif call.error:
             self._scheduler.reach("a write that is committed after its client gave up")
         call.outcome = outcome
+
+    def _check_retention(self, revision: int) -> None:
+        self._scheduler.reach("an automatic compaction")
+        mode, amount = (self._retention.mode, self._retention.amount) if self._retention else ("revision", math.inf)
+        age_s = self._scheduler.now_s - self.revisions.write_started_s(revision)
+        if (self.state.kv.revision - revision if mode == "revision" else age_s) < amount:
+            self._scheduler.fail("history is retained", f"revision {revision} is compacted despite {self._retention}")
 
     def _execute_own_command(self, kind: bytes, payload: bytes) -> Outcome:
         if kind == b"x":

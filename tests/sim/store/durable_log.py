@@ -25,6 +25,7 @@ class DurableLog:
         self._installed_index = 0
         self._segment_of_entry: dict[int, File] = {}
         self._segment_of_term: File | None = None
+        self._snapshot: File | None = None
 
     @property
     def position(self) -> tuple[int, int]:
@@ -55,6 +56,14 @@ class DurableLog:
         if self.term and self._segment_of_term not in segments:
             return "its term and vote"
         return None
+
+    def read_new_snapshot(self) -> list[bytes]:
+        """Return the header and the chunks of a snapshot that has become durable; nothing if there is none."""
+        for snapshot in self._files("snap", ".snap")[-1:]:
+            if snapshot is not self._snapshot:
+                self._snapshot = snapshot
+                return [bytes(payload) for _, _, payload in _frames(snapshot.durable, 0) if payload]
+        return []
 
     def _apply(self, record: list[Any], segment: File) -> None:
         kind, number = record[:2]

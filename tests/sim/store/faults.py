@@ -150,7 +150,9 @@ async def leave_behind(actor: Client, machine: Machine) -> None:
         world.loop.spawn(WatchSession(actor).run(machine.process))
     async with asyncio.TaskGroup() as group:
         partition = group.create_task(_partition(actor, [machine.name], at_least_s=1))
-        for number in range(20):
+        for _ in range(actor.rng.choice((0, 15)) if machine.process and machine.process.raft.is_leader else 0):
+            await actor.start("Put", machine.process, key=b"d")  # Only its own log gets these.
+        for number in range(actor.rng.choice((12, 20, 20))):
             await asyncio.sleep(0.05)
             if (leader := world.leader()) and leader is not machine.process and not partition.done():
                 if number % 8 == 7 and actor.rng.random() < 0.5:

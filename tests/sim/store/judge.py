@@ -3,6 +3,7 @@
 from typing import TYPE_CHECKING, Any
 
 from minik8s.store import errors
+from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.store.verify import history as h
 from tests.sim.store import member_state, store_model
 from tests.sim.store.committed_history import CHECKED_BEFORE_THE_LOG, CommittedHistory
@@ -35,13 +36,22 @@ class Judge:
                 "state machine safety", f"{process.name} applies {index} after {process.applied_index}"
             )
             return
-        machine, state = process.member.service.machine, self._history.at_index(index)
-        comparisons = [("the revision", machine.space.mvcc.revision, state.kv.revision)]
-        if index % 16 == 0 or index > process.applied_index + 4:  # such as after a snapshot or a restart
-            comparisons += member_state.comparisons(machine, state)
+        is_whole = index % 16 == 0 or index > process.applied_index + 4  # such as after a snapshot or a restart
+        self._compare(process.name, process.member.service.machine, index, is_whole=is_whole)
+
+    def check_snapshot(self, name: str, index: int, chunks: list[bytes]) -> None:
+        """Load a snapshot as soon as it is durable, as most are replaced before a member needs them."""
+        machine = StoreStateMachine()
+        machine.restore(chunks)
+        self._compare(f"the snapshot of {name}", machine, index, is_whole=True)
+
+    def _compare(self, name: str, machine: StoreStateMachine, index: int, *, is_whole: bool) -> None:
+        comparisons = [("the revision", machine.space.mvcc.revision, self._history.at_index(index).kv.revision)]
+        if is_whole and comparisons[0][1] == comparisons[0][2]:
+            comparisons += member_state.comparisons(machine, self._history, index)
         for what, actual, expected in comparisons:
             if actual != expected:
-                details = f"after entry {index}, {process.name} has {what} {actual}, and the model {expected}"
+                details = f"after entry {index}, {name} has {what} {actual}, and the model {expected}"
                 self._scheduler.fail("state machine safety", details)
 
     def check_call(self, call: "Call") -> None:
@@ -60,6 +70,8 @@ class Judge:
             self._check_write(call)
         elif kind == "current read":
             self._check_read(call, call.position)
+            if not call.error:
+                self._check_current_read(call)
         elif not call.process.machine.has_forgotten:
             self._check_read(call, call.local_position)
             self._check_permission(call, call.known_position)
@@ -100,6 +112,25 @@ class Judge:
             known = self._hashes.setdefault((response.hash_revision, response.compact_revision), response.hash)
             if known != response.hash:
                 self._fail("members have equal hashes", call, known)
+
+    def _check_current_read(self, call: "Call") -> None:
+        """Check what the states of the model do not tell."""
+        rules, response = call.process.world.rules, call.response
+        if not rules.has_read_index(call.process, call.start):
+            self._fail("no stale read", call, "no response before a read index")
+        if call.method == "MemberList":
+            listed = {url: not member.isLearner for member in response.members for url in member.peerURLs}
+            expected = [
+                {f"http://{name}:2380": name in possible.voters for name in possible.members}
+                for possible in rules.configurations_since(call.start.commit_index)
+            ]
+            # A leader lists a change before any disk or socket has it.
+            if listed not in expected and not call.process.world.open_changes():
+                self._fail("a response shows a state during its call", call, expected)
+        if call.method == "LeaseTimeToLive" and response.TTL >= 0 and call.position == self._history.position:
+            age_s = self._scheduler.now_s - self._history.lease_timers[response.ID].started_s
+            if response.grantedTTL - age_s > response.TTL + 1:
+                self._fail("a lease lasts its TTL", call, f"more than {response.TTL} s after {age_s:.2f} s")
 
     def _check_permission(self, call: "Call", position: int) -> None:
         request = operation_of(call.request) if call.method in KEY_METHODS else call.request

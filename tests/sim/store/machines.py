@@ -35,6 +35,7 @@ _MOMENTS = {
     raft_rules.SNAPSHOT_REPLY: "has a part of a snapshot",
     raft_rules.CHANGE: "forwards a change",
 }
+_COMMAND_MOMENTS = {b"x": "lets a lease expire", b"l": "restarts the timers of leases", b"c": "compacts"}
 
 
 def peer_url(name: str) -> str:
@@ -99,6 +100,12 @@ class Machine:
     def _on_sync(self, synced: File | Directory) -> None:
         if not self.has_forgotten and self.world.checks_rules:
             self.world.rules.on_sync(self, synced)
+            is_checked = isinstance(synced, Directory) and not self.is_damaged and self.world.checks_rules
+            if is_checked and (snapshot := self.log.read_new_snapshot()):
+                header = decode(snapshot[0])
+                self.world.rules.on_snapshot(self.name, *header[:3])
+                if self.world.checks_rules:
+                    self.world.judge.check_snapshot(self.name, header[0], snapshot[1:])
 
 
 class MemberProcess(NetworkedLoop):
@@ -156,6 +163,9 @@ class MemberProcess(NetworkedLoop):
             world.rules.on_message(self, receiver, message)
             if message[0] in _MOMENTS:
                 world.on_moment(_MOMENTS[message[0]], self.machine)
+            for _, entry in message[6] if message[0] == raft_rules.APPEND else ():
+                for command in raft_rules.commands_of(entry):
+                    world.on_moment(_COMMAND_MOMENTS.get(command[:1], ""), self.machine)
             if message[0] == raft_rules.SNAPSHOT_CHUNK:
                 world.on_moment("receives a snapshot", receiver.machine)
 

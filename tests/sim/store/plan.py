@@ -11,7 +11,7 @@ from tests.sim.store.themes import THEMES, Theme
 MOMENTS = (
     *("asks for votes", "votes", "becomes leader", "becomes leader", "hands over", "changes the voters"),
     *("appends an entry", "acknowledges entries", "commits", "forwards a write", "asks for a read index"),
-    *("sends a snapshot", "receives a snapshot", "enables authentication"),
+    *("sends a snapshot", "receives a snapshot", "enables authentication", "compacts"),
 )
 # Each world takes one of the values for each limit. None keeps the store's own.
 _MACHINES = {
@@ -41,6 +41,8 @@ _RAFT = {
     "max_batch_bytes": (1, 300, 2500, 2500, None),
     "max_pending_commands": (4, None, None, None),
     "batches_in_flight": (1, 4, None, None),
+    "read_retry_s": (0.08, None),
+    "install_retry_s": (0.1, None),
     "linger_above": (2, None),
     "segment_bytes": (400, 3000, 3000, None),
     "snapshot_retry_s": (1,),

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from tests.sim.store.machines import Machine, MemberProcess
 
 APPEND, APPEND_REPLY, REQUEST_VOTE, VOTE, PROPOSAL, READ_REQUEST, READ_REPLY = 2, 3, 4, 5, 9, 13, 14
-TIMEOUT_NOW, SNAPSHOT_CHUNK, SNAPSHOT_REPLY, CHANGE = 15, 16, 17, 18
+CONFIRMATION, TIMEOUT_NOW, SNAPSHOT_CHUNK, SNAPSHOT_REPLY, CHANGE = 12, 15, 16, 17, 18
 _BATCH, _CONFIGURATION = b"\0", b"\2"
 _DURABILITY = "nothing is sent that a crash could take back"
 
@@ -30,6 +30,13 @@ class Configuration(NamedTuple):
     term: int
     members: tuple[str, ...]
     voters: frozenset[str]
+
+
+class ReadStart(NamedTuple):
+    """When a read began, and what was committed then."""
+
+    at_s: float
+    commit_index: int
 
 
 class RaftRules:
@@ -48,11 +55,16 @@ class RaftRules:
         self._candidates: dict[tuple[int, str], tuple[int, int]] = {}  # the position of the log
         self._commits: dict[int, int] = {}  # the highest index that the leader of each term has committed
         self._askers: dict[tuple[str, MemberProcess, int], MemberProcess] = {}  # of unanswered requests for an index
-        self._reads: dict[tuple[MemberProcess, int], int] = {}  # the commit index when each was first sent
+        self._reads: dict[tuple[MemberProcess, int], ReadStart] = {}  # when each request was first sent
+        self._answered_s: dict[MemberProcess, float] = {}  # the start of its newest request that has a reply
+        self._confirmed_s: dict[MemberProcess, dict[str, float]] = defaultdict(dict)  # by leader and follower
 
     @property
     def commit_index(self) -> int:
         return len(self.committed_terms) - 1
+
+    def start_read(self) -> ReadStart:
+        return ReadStart(self._scheduler.now_s, self.commit_index)
 
     def is_committed(self, index: int, term: int | None) -> bool:
         return index <= self.commit_index and self.committed_terms[index] == term
@@ -61,6 +73,11 @@ class RaftRules:
         """The last committed configuration, and those that may still be committed."""
         later = [change for change in self.proposed.values() if change.index > self.commit_index]
         return [self.configurations[-1], *(change for change in later if change.term >= self.committed_terms[-1])]
+
+    def configurations_since(self, index: int) -> list[Configuration]:
+        """The configuration at a committed entry, and all later ones, whether they are committed or not."""
+        first = next(old for old in reversed(self.configurations) if old.index <= index)
+        return [first, *(change for change in self.proposed.values() if change.index > first.index)]
 
     # Disks.
 
@@ -84,12 +101,21 @@ class RaftRules:
                 self._scheduler.reach("a snapshot that replaces a log")
                 self._scheduler.tell(f"{name} installs the snapshot at entry {number}")
                 if not self.is_committed(number, rest[0]):
-                    self._fail("state machine safety", f"the snapshot of {name} ends with no committed entry")
+                    self._fail("state machine safety", f"{name} replaces its log by no committed entry")
                 if log.terms.get(number) == rest[0]:
                     self._check_dropped(machine, number + 1)
                 self._check_nothing_lost(machine)
         if isinstance(synced, Directory):
             self._check_nothing_lost(machine)
+
+    def on_snapshot(self, name: str, index: int, term: int, configuration: list[Any] | None) -> None:
+        if not self.is_committed(index, term):
+            self._fail("state machine safety", f"the snapshot of {name} ends with no committed entry")
+            return
+        expected = self.configurations_since(index)[0]
+        actual = _configuration_of(expected.index, expected.term, configuration[0]) if configuration else None
+        if actual != (expected if expected.index else None):
+            self._fail("rules for configurations", f"the snapshot of {name} at {index} has {actual}, not {expected}")
 
     def _check_nothing_lost(self, machine: "Machine") -> None:
         if not machine.is_damaged and (loss := machine.log.loss()):
@@ -120,9 +146,7 @@ class RaftRules:
         if self._entries.setdefault((index, term), entry) != entry:
             self._fail("log matching", f"{name} has another entry {index} of term {term}, or another one before it")
         if command[:1] == _CONFIGURATION and (index, term) not in self.proposed:
-            members = decode(command[1:])[0]
-            voters = frozenset(member for member, (_, _, is_learner) in members.items() if not is_learner)
-            self._on_configuration(Configuration(index, term, tuple(sorted(members)), voters))
+            self._on_configuration(_configuration_of(index, term, decode(command[1:])[0]))
 
     def _on_configuration(self, new: Configuration) -> None:
         what = f"entry {new.index} of term {new.term} has the members {new.members} and the voters {sorted(new.voters)}"
@@ -158,14 +182,31 @@ class RaftRules:
             candidate = receiver.name if kind == VOTE else name
             if self._ballots.get((message[1], log)) != candidate:
                 self._fail(_DURABILITY, f"the vote of {name} for {candidate} in term {message[1]} is not on disk")
+        elif kind == CONFIRMATION:
+            self._confirmed_s[receiver][name] = self._scheduler.now_s
         elif kind == READ_REQUEST:
-            self._reads.setdefault((sender, message[1]), self.commit_index)
+            self._reads.setdefault((sender, message[1]), self.start_read())
             if self._askers.setdefault((name, receiver, message[1]), sender) is not sender:
                 self._fail("a reply fits one request", f"two processes of {name} await read index {message[1]}")
         elif kind == READ_REPLY:
             self._askers.pop((receiver.name, sender, message[1]), None)
-            if message[2] < (committed := self._reads.get((receiver, message[1]), 0)):
-                self._fail("no stale read", f"{name} gives the read index {message[2]} after {committed} was committed")
+            if read := self._reads.get((receiver, message[1])):
+                self._answered_s[receiver] = max(read.at_s, self._answered_s.get(receiver, 0))
+                what = f"{name} gives the read index {message[2]}"
+                if message[2] < read.commit_index:
+                    self._fail("no stale read", f"{what} after {read.commit_index} was committed")
+                if not self._is_confirmed(sender, read):
+                    self._fail("no stale read", f"{what} before a majority has confirmed that it leads")
+
+    def has_read_index(self, process: "MemberProcess", read: ReadStart) -> bool:
+        """Whether a member has had a read index confirmed that it asked for after the read began (thesis §6.4).
+        Without that, the read is current only by luck."""
+        return self._answered_s.get(process, -1) >= read.at_s or self._is_confirmed(process, read)
+
+    def _is_confirmed(self, leader: "MemberProcess", since: ReadStart) -> bool:
+        voter_sets = [leader.voters(), *(each.voters for each in self.configurations_since(since.commit_index))]
+        names = [name for name, at_s in self._confirmed_s[leader].items() if at_s >= since.at_s]
+        return any(is_majority([leader.name, *names], voters) for voters in voter_sets)
 
     def _matches_leader(self, log: durable_log.DurableLog, index: int, term: int) -> bool:
         if index not in log.terms:
@@ -222,8 +263,7 @@ class RaftRules:
             return
         for entry in reversed(tail):
             self.committed_terms.append(entry[1])
-            command = self._entries[entry][1]
-            self._on_commit(decode(command[1:])[3] if command[:1] == _BATCH else [])
+            self._on_commit(commands_of(self._entries[entry][1]))
             if entry in self.proposed:
                 self._scheduler.reach("a change of members")
                 self.configurations.append(self.proposed[entry])
@@ -251,6 +291,15 @@ class RaftRules:
             if entry in self.proposed:
                 return self.proposed[entry].voters
         return next(old.voters for old in reversed(self.configurations) if old.index <= index - len(tail))
+
+
+def commands_of(entry: bytes) -> list[bytes]:
+    return decode(entry[1:])[3] if entry[:1] == _BATCH else []
+
+
+def _configuration_of(index: int, term: int, members: dict[str, Any]) -> Configuration:
+    voters = frozenset(member for member, (_, _, is_learner) in members.items() if not is_learner)
+    return Configuration(index, term, tuple(sorted(members)), voters)
 
 
 def is_majority(names: Collection[str], voters: frozenset[str]) -> bool:

@@ -2,6 +2,8 @@
 
 import asyncio
 import functools
+import math
+from collections.abc import Collection
 
 from minik8s.store.backups import restore_member_data
 from tests.sim.store import administration, clients
@@ -15,6 +17,7 @@ from tests.sim.store.world import World
 
 _TROUBLES = FAULTS | administration.ADMINISTRATION
 _ALL_KEYS = {"key": b"\0", "range_end": b"\0"}
+_LAST_PHASE_S = 2
 
 
 def plan_of(seed: int, *, members: int | None = None, duration_s: float | None = None) -> Plan:
@@ -33,9 +36,10 @@ async def _tell(plan: Plan, world: World) -> None:
     keepers = [spawn(_keep_members_running(Client(world, plan.seed))), spawn(_look_after(Client(world, plan.seed)))]
     workers = [spawn(_work(world, actor)) for actor in plan.actors if actor.kind in clients.CLIENTS]
     troubles = [spawn(_strike(world, actor)) for actor in plan.actors if actor.kind in _TROUBLES]
-    await asyncio.sleep(plan.duration_s)
+    await asyncio.sleep(max(0, plan.duration_s - _LAST_PHASE_S))
+    lost = await _draw_minority(root) if root.rng.random() < 0.5 else await asyncio.sleep(_LAST_PHASE_S, [])
     _end_faults(world, troubles)
-    ending = spawn(_come_to_rest(plan, root, workers))
+    ending = spawn(_come_to_rest(plan, root, workers, lost))
     while not ending.done():
         if _has_lost_majority(world):
             world.scheduler.reach("a majority that is lost for good")
@@ -126,12 +130,45 @@ def _end_faults(world: World, troubles: list[asyncio.Task[None]]) -> None:
         machine.trap, machine.down_until_s, machine.stalled_until_s = None, 0, 0
 
 
-async def _come_to_rest(plan: Plan, root: Client, workers: list[asyncio.Task[None]]) -> None:
+async def _draw_minority(root: Client) -> list[Machine]:
+    """Members that the others can do without. If an election comes soon, one of them is in the middle of it."""
+    world = root.world
+    moment = world.next_moment(root.rng.choice(("asks for votes", "votes", "becomes leader", "becomes leader")))
+    await asyncio.wait([moment], timeout=_LAST_PHASE_S)
+    configuration, *pending = world.rules.possible_configurations()
+    if pending or not administration.are_all_sound(world) or world.open_changes():
+        return []
+    voters = [world.machines[name] for name in sorted(configuration.voters)]
+    root.rng.shuffle(voters)
+    voters.sort(key=lambda machine: not (moment.done() and machine is moment.result()))
+    return voters[: (len(voters) - 1) // 2]
+
+
+async def _work_without(root: Client, lost: list[Machine]) -> None:
+    """A majority must be enough. If all members return, a fault of one is hidden by the others."""
+    world = root.world
+    for machine in lost:
+        world.scheduler.tell(f"{machine.name} is down, and the others must work without it")
+        machine.kill(cuts_power=root.rng.random() < 0.5)
+        machine.down_until_s = math.inf
+    if root.rng.random() < 0.5:
+        world.scheduler.tell("they are killed, too, and start again")
+        for process in world.processes():
+            process.machine.kill()
+    world.scheduler.reach("a majority that is left alone")
+    await world.expect("a majority works", lambda: _laggards(world, without=lost), within_s=25)
+    for machine in lost:
+        machine.down_until_s = 0
+
+
+async def _come_to_rest(plan: Plan, root: Client, workers: list[asyncio.Task[None]], lost: list[Machine]) -> None:
     world = root.world
 
     def waiters() -> list[str]:
         return [*map(str, world.open_calls()), *("a client" for worker in workers if not worker.done())]
 
+    if lost:
+        await _work_without(root, lost)
     await world.expect("every member catches up", lambda: _laggards(world), within_s=25)
     await world.expect("every waiter gets its answer", waiters, within_s=40)
     if root.rng.random() < 0.3 or len(world.members()) == 1:  # Waiting costs heartbeats.
@@ -142,11 +179,12 @@ async def _come_to_rest(plan: Plan, root: Client, workers: list[asyncio.Task[Non
         await world.expect("every member catches up", lambda: _laggards(world), within_s=10)
     workers.append(world.loop.spawn(_ask_all_members(root)))
     await world.expect("every member answers", waiters)
+    await world.expect("an ended call leaves nothing behind", lambda: _leftovers(world))
 
 
-def _laggards(world: World) -> list[str]:
+def _laggards(world: World, without: Collection[Machine] = ()) -> list[str]:
     complaints = []
-    for machine in world.members():
+    for machine in [machine for machine in world.members() if machine not in without]:
         if not (process := machine.process):
             complaints.append(f"{machine.name} is down: {machine.last_exit}")
         elif (why := process.why_not_ready()) or process.applied_index < world.rules.commit_index:
@@ -154,6 +192,13 @@ def _laggards(world: World) -> list[str]:
                 f"{machine.name} is at entry {process.applied_index} of {world.rules.commit_index}: {why}"
             )
     return complaints
+
+
+def _leftovers(world: World) -> list[str]:
+    """What counts against a limit would one day make a member refuse its clients."""
+    services = {process.name: process.member.service for process in world.processes()}
+    counts = {name: (each.pending, each.hub.watcher_count, len(each.streams)) for name, each in services.items()}
+    return [f"{name} counts {each} proposals, watchers and streams" for name, each in counts.items() if any(each)]
 
 
 def _differing_members(world: World) -> list[str]:

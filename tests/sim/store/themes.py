@@ -63,6 +63,11 @@ THEMES = {
         ),
         _BEHIND,
     ),
+    "deposed leaders that need snapshots": Theme(
+        ("write", "watch"),
+        (*["leave_behind@commits"] * 4, "depose_leaders", "cut_power@receives a snapshot"),
+        {**_BEHIND, "snapshot_entries": (8,), "max_batch_bytes": (1,), "batches_in_flight": (16,), "pause_s": (0.5,)},
+    ),
     "members": Theme(
         ("write",),
         (
@@ -85,7 +90,10 @@ THEMES = {
     ),
     "leases": Theme(
         ("use_leases", "renew_late", "renew_late"),
-        ("isolate_all", "pause@commits", "move_leader", "kill", "isolate", "stall_disk"),
+        (
+            *("isolate_all", "pause@commits", "move_leader", "kill", "isolate", "stall_disk"),
+            *_at(("lets a lease expire", "lets a lease expire", "restarts the timers of leases"), ("isolate",)),
+        ),
         {"members": (1, 2, 3, 3), "snapshot_entries": (20,), "duration_s": (8,)},
     ),
     "locks": Theme(
@@ -98,7 +106,11 @@ THEMES = {
     ),
     "outdated permissions": Theme(
         ("act_as_user",),
-        (*["leave_behind"] * 3, "replace_member", *_at(("enables authentication",), ("kill", "crash_all"))),
+        (
+            *["leave_behind", "delay_links"] * 3,
+            "replace_member",
+            *_at(("enables authentication",), ("kill", "crash_all")),
+        ),
         {**_BEHIND, "pause_s": (0.1,), "duration_s": (5,)},
     ),
 }

@@ -8,10 +8,11 @@ from minik8s.store.verify import history as h
 from minik8s.store.verify.watch_guarantees import WatchChecker
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.sim.store import store_model
+from tests.sim.store.auth_model import ROOT
 from tests.sim.store.calls import TRY_AGAIN, Call, Client
 from tests.sim.store.machines import MemberProcess
 from tests.sim.store.messages import event_of, text
-from tests.sim.store.requests import Requests
+from tests.sim.store.requests import KEYS, Requests
 
 _RULE = "a watch has no gap or repeat"
 
@@ -39,6 +40,8 @@ class WatchSession:
                 self._awaits_progress = True
                 call.send(rpc.WatchRequest(progress_request={}))
             elif len(self._watchers) + len(self._requested) < 3:
+                if self._requests.chance(0.3):
+                    await self._suspend_roles()
                 call.send(rpc.WatchRequest(create_request=self._new_watcher()))
             elif self._requests.chance(0.4):
                 self._cancelled.add(watch_id := client.rng.choice((*self._watchers, 99)))
@@ -47,6 +50,24 @@ class WatchSession:
             revision = world.history.state.kv.revision
             await world.expect("every waiter gets its answer", lambda: self._what_is_due(revision))
         call.lose_connection()
+
+    async def _suspend_roles(self) -> None:
+        """Take the user's roles away for a while, and write. A member that is behind must still refuse a watcher."""
+        world, user = self._world, self._call.caller.user
+        root, auth = Client(world, self._client.rng.getrandbits(32)), world.history.state.auth
+        roles = sorted(auth.roles_of(user)) if auth.is_enabled and user != ROOT else []
+        for role in roles:
+            await root.call("UserRevokeRole", at=world.leader(), patience_s=0.2, name=user, role=role)
+
+        async def write_and_restore() -> None:
+            for key in KEYS:
+                await root.call("Put", at=world.leader(), patience_s=0.1, key=key)
+            await root.pause(4)
+            for role in roles:
+                await root.start("UserGrantRole", user=user, role=role)
+
+        if roles:
+            world.loop.spawn(write_and_restore())
 
     def _what_is_due(self, revision: int) -> str | None:
         if self._call.done.is_set() or self._call.process.machine not in self._world.members():

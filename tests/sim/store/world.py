@@ -22,7 +22,7 @@ class World:
         self.scheduler = Scheduler()
         self.loop = ProcessLoop(self.scheduler)
         self.network = Network(settings)
-        self.history = CommittedHistory(self.scheduler)
+        self.history = CommittedHistory(self.scheduler, settings.flags.get("retention"))
         self.judge = Judge(self.scheduler, self.history, settings)
         names = [f"m{number}" for number in range(settings.members)]
         self.rules = RaftRules(self.scheduler, names, self.history.append_entry)
@@ -68,6 +68,9 @@ class World:
 
     def open_calls(self) -> list[Any]:
         return [call for process in self.processes() for call in process.calls]
+
+    def open_changes(self) -> list[Any]:
+        return [call for call in self.open_calls() if call.method.startswith("Member")]
 
     def leader(self) -> MemberProcess | None:
         leaders = [process for process in self.processes() if process.raft.is_leader]
