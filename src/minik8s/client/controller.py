@@ -152,10 +152,7 @@ class Controller:
         try:
             await self._wait_for_own_writes(key)
         except (StatusError, TimeoutError) as error:
-            delay_s = self.queue.retry(key)
-            log.info(
-                "cache is not up to date", controller=self.name, key=key, error=str(error), retry_s=round(delay_s, 2)
-            )
+            self._retry_later(key, "cache is not up to date", error)
             return
         writes = Writes(self._client)
         try:
@@ -174,6 +171,9 @@ class Controller:
                 retry_s=round(delay_s, 2),
             )
             return
+        except TimeoutError as error:  # as from `Informer.reach`, if a watch lags
+            self._retry_later(key, "reconcile timed out", error)
+            return
         except Exception:
             self.faults += 1
             self.queue.retry(key)
@@ -185,6 +185,10 @@ class Controller:
         self.queue.forget(key)
         if again_s is not None:
             self.queue.add_after(key, again_s)
+
+    def _retry_later(self, key: str, why: str, error: Exception) -> None:
+        delay_s = self.queue.retry(key)
+        log.info(why, controller=self.name, key=key, error=str(error), retry_s=round(delay_s, 2))
 
     async def _wait_for_own_writes(self, key: str) -> None:
         writes = self._pending.get(key)
