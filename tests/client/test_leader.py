@@ -11,8 +11,10 @@ from minik8s.api.coordination_v1 import LEASES, Lease, LeaseSpec
 from minik8s.client.client import Client
 from minik8s.client.leader import LeaderElection, LeaderElectionTiming, LeaseObservation, may_take
 from minik8s.kit.time.clock import LoopClock
+from tests.clocks import HandClock
 from tests.control.apiserver.harness import ADMIN, local_api, running
 from tests.sim.control.faulty import CALM, Faults, FaultyTransport
+from tests.sim.control.steered import SteeredTransport, in_virtual_time, settle
 from tests.sim.store.virtual_loop import run
 from tests.waiting import until
 
@@ -151,3 +153,104 @@ def test_a_slow_response_does_not_extend_the_time_as_leader(answered):
                 assert clock.monotonic_s() < written_s[answered - 1] + timing.lease_duration_s
 
     run(main())
+
+
+@pytest.mark.parametrize("write", [1, 2], ids=["acquisition", "renewal"])
+@in_virtual_time
+async def test_a_response_that_is_handled_after_a_freeze_gives_no_time_as_leader(write):
+    async with local_api(clock=LoopClock()) as api:
+        clock, writes, late_work = HandClock(), [], []
+
+        async def call(request):
+            if len(writes) == write:
+                await asyncio.Event().wait()
+            response = await api.as_user(ADMIN).call(request)
+            writes.append(request)
+            if len(writes) == write:
+                clock.at_s += TIMING.lease_duration_s  # The process is frozen, so no timer fires.
+            return response
+
+        async def lead():
+            while True:
+                late_work.append(len(writes) == write)
+                await asyncio.sleep(0.07)
+
+        client = Client(SimpleNamespace(call=call), field_manager="t")
+        election = LeaderElection(client, "x", identity="a", clock=clock, rng=random.Random(1), timing=TIMING)
+        async with running(election.run(lead)):
+            await settle(20)
+        assert len(writes) == write and not any(late_work)
+
+
+@in_virtual_time
+async def test_a_leader_stops_at_its_renew_deadline_if_its_requests_hang():
+    async with local_api(clock=LoopClock()) as api:
+        leading = set()
+        candidate = Candidate(api, "a", random.Random(1), leading)
+        await leader(leading)
+        candidate.transport.cut()
+        await settle(TIMING.renew_deadline_s + 0.1)
+        assert not leading
+        await candidate.stop()
+
+
+@in_virtual_time
+async def test_a_leader_releases_its_lease_only_after_its_work_has_ended():
+    async with local_api(clock=LoopClock()) as api:
+        client, holders = Client(api.as_user(ADMIN), field_manager="t"), []
+
+        async def note_holder():
+            holders.append((await client.get(LEASES, "x", namespace="kube-system")).spec.holderIdentity)
+
+        async def lead():
+            try:
+                await asyncio.Event().wait()
+            finally:
+                await asyncio.sleep(0.5)
+                await note_holder()
+
+        election = LeaderElection(client, "x", identity="a", clock=LoopClock(), rng=random.Random(1), timing=TIMING)
+        async with running(election.run(lead)):
+            await settle()
+        await note_holder()
+        assert holders[0] == "a" and not holders[1]
+
+
+@in_virtual_time
+async def test_neither_a_deposed_leader_nor_its_late_writes_touch_the_lease_of_its_successor():
+    async with local_api(clock=LoopClock()) as api:
+        admin, transport = Client(api.as_user(ADMIN), field_manager="t"), SteeredTransport(api.as_user(ADMIN))
+        client, place = Client(transport, field_manager="a"), {"namespace": "kube-system"}
+        election = LeaderElection(client, "x", identity="a", clock=LoopClock(), rng=random.Random(1), timing=TIMING)
+        async with running(election.run(asyncio.Event().wait)):
+            await settle()
+        async with running(election.run(asyncio.Event().wait)):
+            await settle()
+            assert election.is_leader
+            taken = await admin.patch(
+                LEASES, "x", {"spec": {"holderIdentity": "b", "leaseDurationSeconds": 60}}, **place
+            )
+            await settle(50)  # The duration in the Lease counts, and not the candidate's own.
+            assert not election.is_leader
+        await transport.repeat_writes("leases")
+        assert await admin.get(LEASES, "x", **place) == taken
+
+
+@in_virtual_time
+async def test_a_candidate_measures_the_age_of_a_lease_from_the_response_that_shows_it():
+    async with local_api(clock=LoopClock()) as api:
+        admin, transport = Client(api.as_user(ADMIN), field_manager="t"), SteeredTransport(api.as_user(ADMIN))
+        spec = {"holderIdentity": "b", "leaseDurationSeconds": 20, "renewTime": "2001-01-01T00:00:00.000000Z"}
+
+        async def create_late(request):
+            transport.before = None
+            await asyncio.sleep(4)
+            await admin.create(LEASES, {"metadata": {"name": "x"}, "spec": spec}, namespace="kube-system")
+
+        transport.before = create_late
+        client, timing = Client(transport, field_manager="a"), LeaderElectionTiming(30, 20, 0.5)
+        election = LeaderElection(client, "x", identity="a", clock=LoopClock(), rng=random.Random(1), timing=timing)
+        async with running(election.run(asyncio.Event().wait)):
+            await settle(23.9)
+            assert not election.is_leader
+            await until(lambda: election.is_leader)

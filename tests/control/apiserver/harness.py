@@ -26,7 +26,7 @@ from minik8s.store.in_process_store import LocalStore
 from minik8s.wire.etcd import rpc_pb2
 from tests.waiting import until
 
-__all__ = ["ADMIN", "local_api", "local_core", "local_store", "running", "scenario"]
+__all__ = ["ADMIN", "leave_policy", "local_api", "local_core", "local_store", "running", "scenario"]
 
 
 @contextlib.asynccontextmanager
@@ -59,7 +59,7 @@ async def local_core(
         if store is None:
             store = await stack.enter_async_context(local_store(clock=clock, seed=seed))
             if "RBAC" in config.authorization_modes:
-                await _leave_policy(store)
+                await leave_policy(store)
         core = ApiServerCore(config, store, clock=clock, rng=random.Random(seed))
         await stack.enter_async_context(running(core.run()))
         async with asyncio.timeout(120):
@@ -78,7 +78,7 @@ async def local_store(*, clock: Clock | None = None, seed: int = 1) -> AsyncIter
 _POLICY: list[rpc_pb2.TxnRequest] = []
 
 
-async def _leave_policy(store: Store) -> None:
+async def leave_policy(store: Store) -> None:
     """Have the first policy in the store as an earlier apiserver leaves it: to make it takes longer than most tests."""
     if not _POLICY:
         async with local_store(seed=0) as first, local_core(store=first, seed=0):

@@ -9,6 +9,7 @@ import pytest
 
 from minik8s.control.apiserver.core import ApiServerCore, CoreConfig
 from minik8s.control.apiserver.reads.watch_cache import WatchCacheConfig
+from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.resources.secret import SECRETS
 from minik8s.control.apiserver.server import ApiServer
 from minik8s.kit.time.clock import LoopClock, SystemClock
@@ -16,18 +17,34 @@ from tests.control.apiserver.extensions.samples import define
 from tests.control.apiserver.harness import ADMIN, local_core, local_store, running, scenario
 from tests.control.apiserver.writes.client import refused
 from tests.sim.control.servers import named, request
+from tests.sim.control.steered import in_virtual_time
 from tests.sim.store.virtual_loop import run
 
 
-def test_requests_that_need_the_cache_are_unavailable_until_it_is_filled():
-    async def main():
-        async with local_store(clock=LoopClock()) as store:
-            handler = ApiServerCore(CoreConfig(), store, clock=LoopClock(), rng=random.Random(1)).api.as_user(ADMIN)
-            assert (await refused(handler.call(request("create", "namespaces", named("a"))))).code == 503
-            assert (await refused(handler.call(request("list", "gadgets.example.com")))).code == 503
-            assert (await refused(handler.admit_connect(request("create", "pods/default/a/exec"), {}))).code == 503
-
-    run(main())
+@in_virtual_time
+async def test_requests_that_need_the_cache_are_unavailable_until_it_is_filled():
+    async with local_store(clock=LoopClock()) as store:
+        api = ApiServerCore(CoreConfig(), store, clock=LoopClock(), rng=random.Random(1)).api
+        handler = api.as_user(ADMIN)
+        for verb, path, query in (
+            ("create", "namespaces", {}),
+            ("create", "namespaces", {"dryRun": "All"}),
+            *((verb, "pods/default/a", {}) for verb in ("update", "patch", "delete")),
+            *((verb, "pods/default/a/status", {}) for verb in ("update", "patch")),
+            *(("create", f"pods/default/a/{subresource}", {}) for subresource in ("binding", "eviction")),
+            ("create", "serviceaccounts/default/a/token", {}),
+            ("deletecollection", "pods/default", {}),
+            ("list", "gadgets.example.com", {}),
+            ("list", "pods", {}),
+            ("list", "pods", {"resourceVersion": "0"}),
+            ("get", "pods/default/a", {"resourceVersion": "0"}),
+        ):
+            assert (await refused(handler.call(request(verb, path, named("a"), **query)))).code == 503, (verb, path)
+        for path in ("pods", "gadgets.example.com"):
+            assert (await refused(handler.watch(request("watch", path, resourceVersion="0")))).code == 503
+        assert (await refused(handler.admit_connect(request("create", "pods/default/a/exec"), {}))).code == 503
+        for user in (User("ann", ("system:authenticated",)), User("system:node:n1", ("system:nodes",))):
+            assert (await refused(api.as_user(user).call(request("get", "secrets/default/a")))).code == 503
 
 
 @pytest.mark.slow

@@ -107,7 +107,7 @@ async def test_lost_create_is_retried_and_the_first_attempt_cannot_succeed_later
         assert not (await store.txn(faulty.lost[0])).succeeded
 
 
-@pytest.mark.parametrize("others", [0, 126, 300])
+@pytest.mark.parametrize("others", [0, 126, 127, 128, 300])
 @scenario
 async def test_create_with_a_lost_response_succeeds_even_if_the_object_is_already_deleted(others):
     async with local_store() as store:

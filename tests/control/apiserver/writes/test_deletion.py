@@ -51,8 +51,21 @@ def pod(*, node="n1", grace=30, phase="Running", **metadata):
         (pod(node=""), None, None),
         (pod(phase="Succeeded"), None, None),
         (pod(phase="Failed"), 20, None),
+        (pod(phase="Pending"), None, 30),
+        (pod(phase="Unknown"), None, 30),
     ],
-    ids=["its own", "its own, short", "asked for", "negative", "none asked for", "unscheduled", "finished", "failed"],
+    ids=[
+        "its own",
+        "its own, short",
+        "asked for",
+        "negative",
+        "none asked for",
+        "unscheduled",
+        "finished",
+        "failed",
+        "starting",
+        "lost",
+    ],
 )
 def test_pod_gets_a_grace_period_only_if_it_may_be_running(given, asked, grace):
     verdict = deletion.decide_deletion(PODS, given, DeleteOptions(gracePeriodSeconds=asked), NOW_S)
