@@ -1,5 +1,6 @@
 """`minik8s image`, as docs/images.md types it."""
 
+import errno
 import re
 import shlex
 import shutil
@@ -58,3 +59,13 @@ def test_failure_is_printed_in_one_line(tmp_path, monkeypatch, line, reason):
     assert done.exit_code == 1
     assert done.output.startswith("Error: ")
     assert reason in done.output
+
+
+def test_full_disk_is_named_with_a_remedy(tmp_path, monkeypatch):
+    async def load(*_):
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    monkeypatch.setattr("minik8s.node.runtime.images.store.ImageStore.load", load)
+    (tmp_path / "web.tar").touch()
+    done = CliRunner().invoke(main, ["image", "load", str(tmp_path / "web.tar"), "--root", str(tmp_path)])
+    assert "No space left on device: free some space on the disk of the cluster's --data-dir" in done.output

@@ -5,6 +5,7 @@ to load an image. Several processes may use an image store at the same time (nod
 """
 
 import asyncio
+import errno
 import os
 import shlex
 import subprocess
@@ -279,4 +280,7 @@ def _run_and_report_errors(work: Coroutine[Any, Any, Any]) -> Any:
     try:
         return asyncio.run(work)
     except (CriCallError, OSError, ValueError) as error:
+        if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
+            remedy = "free some space on the disk of the cluster's --data-dir, or of the archive that is written"
+            raise click.ClickException(f"{error.strerror}: {remedy}") from error
         raise click.ClickException(str(error)) from error

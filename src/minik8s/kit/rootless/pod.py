@@ -5,6 +5,7 @@ its parent maps, and creates the pod's network namespace. There, all connections
 PORT. Its socket broker gives the runtime sockets in this network.
 """
 
+import shutil
 import subprocess
 import sys
 from contextlib import suppress
@@ -36,6 +37,9 @@ icmp type echo-request reject
 def main(home: Path, address: str, port: str) -> None:
     """Sets up the network and serves sockets until it is killed. Raises OSError."""
     id_mappings.add_sbin_to_path()
+    for program, package in (("ip", "iproute2"), ("nft", "nftables")):
+        if not shutil.which(program):
+            sys.exit(f"there is no {program}: sudo apt-get install {package}")
     kernel.unshare(kernel.CLONE_NEWNET | kernel.CLONE_NEWIPC)
     for name, value in (
         ("ip_unprivileged_port_start", "0"),
