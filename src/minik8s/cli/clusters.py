@@ -9,6 +9,7 @@ from minik8s.cli.options.cluster_selection import current_context
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cli.options.table import format_table
 from minik8s.cluster.directory import node_record
+from minik8s.cluster.directory.access_errors import unreadable_cluster_errors
 from minik8s.cluster.directory.cluster import (
     JOINED_RECORD,
     ClusterError,
@@ -86,9 +87,12 @@ def command(data_dir: Path | None, as_json: bool) -> None:
     with exit_with_message_on_error(ClusterError):
         data_dir = (data_dir or default_data_directory()).absolute()
         clusters = list_clusters(data_dir)
+    hidden = unreadable_cluster_errors(data_dir)
+    for error in hidden:
+        click.echo(f"warning: {error}", err=True)
     if as_json:
         click.echo(msgspec.json.format(msgspec.json.encode(clusters)).decode())
-    else:
-        click.echo(
-            render_cluster_table(clusters) if clusters else f"no clusters in {data_dir}: create one with minik8s up"
-        )
+    elif clusters:
+        click.echo(render_cluster_table(clusters))
+    elif not hidden:
+        click.echo(f"no clusters in {data_dir}: create one with minik8s up")

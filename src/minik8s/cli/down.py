@@ -7,6 +7,7 @@ import click
 from minik8s.cli.options.cluster_selection import DEFAULT, cluster_flags, select_cluster_directory
 from minik8s.cli.options.option_types import exit_with_message_on_error
 from minik8s.cluster.directory import deletion, node_record
+from minik8s.cluster.directory.access_errors import why_unreadable
 from minik8s.cluster.directory.cluster import ClusterError, default_data_directory, load_cluster
 from minik8s.cluster.machines import node_components
 from minik8s.cluster.processes.component_locks import lock_data_directory
@@ -34,6 +35,8 @@ def command(name: str | None, data_dir: Path | None, delete: bool) -> None:
     progress = StartupProgress()
     with exit_with_message_on_error(ClusterError, KubeconfigError):
         remains = (data_dir or default_data_directory()).absolute() / (name or DEFAULT)
+        if delete and (error := why_unreadable(remains)):
+            raise ClusterError(error)
         if delete and (deletion.has_only_leftovers(remains) or deletion.has_damaged_record(remains)):
             stop_cluster(remains)
             _delete_cluster_data(remains)

@@ -71,7 +71,14 @@ Example:
     required=True,
     metavar="NAME=ADDRESS,…",
     help="Nodes to simulate: names with IP addresses of this machine, such as n1=127.0.1.1, separated by commas. Each "
-    "node listens at port 10250 of its address. A node that also has an IPv6 address is in the list a second time.",
+    "node listens at --port of its address. A node that also has an IPv6 address is in the list a second time.",
+)
+@click.option(
+    "--port",
+    type=click.IntRange(1, 65535),
+    default=10250,
+    show_default=True,
+    help="Port at which each node serves logs, commands and metrics to the API servers.",
 )
 @click.option(
     "--root-dir",
@@ -239,6 +246,7 @@ Example:
 @as_component_command
 def command(
     instances: str,
+    port: int,
     root_dir: Path,
     server: str,
     certificates_dir: Path,
@@ -305,7 +313,7 @@ def command(
     default = StaticNodeInfo(
         name="",
         ip="",
-        port=10250,
+        port=port,
         capacity=capacity,
         labels=labels,
         os_image="none",

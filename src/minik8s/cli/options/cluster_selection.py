@@ -10,6 +10,7 @@ from typing import Any
 import click
 import yaml
 
+from minik8s.cluster.directory.access_errors import unreadable_cluster_errors, why_unreadable
 from minik8s.cluster.directory.cluster import (
     CONTEXT_PREFIX,
     JOINED_RECORD,
@@ -73,6 +74,9 @@ def select_cluster_directory(name: str | None, data_directory: Path | None) -> P
         existing, current_context(), {cluster for cluster in existing if is_running(data_directory / cluster)}
     )
     if chosen not in existing:
+        hidden = [why_unreadable(data_directory / name)] if name else unreadable_cluster_errors(data_directory)
+        if any(hidden) and (name or not existing):
+            raise ClusterError(hidden[0])
         listed = ", ".join(sorted(existing)) or "none"
         error = f"cluster {chosen or DEFAULT} does not exist in {data_directory} (existing clusters: {listed})"
         raise ClusterError(error if name or len(existing) < 2 else f"{error}: select one with --name")

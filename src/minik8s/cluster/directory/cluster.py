@@ -14,6 +14,7 @@ from typing import TypeVar
 
 import msgspec
 
+from minik8s.cluster.directory.access_errors import why_unreadable
 from minik8s.kit.crypto.tls import write_private_file
 from minik8s.kit.net.ip_ranges import parse_ranges
 from minik8s.kit.process import format_versions
@@ -22,6 +23,8 @@ RECORD = "cluster.json"
 JOINED_RECORD = "node.json"  # the record of a machine that is a node of another machine's cluster (node_record.py)
 FORMAT = 4  # the newest of both records; increased if an earlier release would misinterpret a new record
 _DNS_ADDRESS_INDEX = 10
+KUBELET_PORT = 10250
+KUBELETS = "kubelets"  # the name of their port in the record, if another program has KUBELET_PORT at all addresses
 CONTEXT_PREFIX = "minik8s-"
 STORES_MAX, APISERVERS_MAX, ELECTED_MAX, NODES_MAX = 7, 9, 9, 250
 SIMULATED_NODES_MAX = 10_000  # with the engine `fake`
@@ -509,7 +512,7 @@ def read_versioned_record(file: Path, kind: type[T]) -> T | None:
     except (FileNotFoundError, NotADirectoryError):
         return None
     except (OSError, msgspec.DecodeError) as error:
-        raise ClusterError(f"{file}: {error}") from error
+        raise ClusterError(why_unreadable(file) or f"{file}: {error}") from error
 
 
 def save_cluster(cluster: Cluster, directory: Path) -> None:

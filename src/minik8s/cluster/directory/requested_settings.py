@@ -12,6 +12,7 @@ import msgspec
 
 from minik8s.api import releases
 from minik8s.cluster.directory import deletion, node_record
+from minik8s.cluster.directory.access_errors import why_unwritable
 from minik8s.cluster.directory.addresses import (
     NoFreeAddressError,
     find_free_network_number,
@@ -26,6 +27,8 @@ from minik8s.cluster.directory.addresses import (
 from minik8s.cluster.directory.cluster import (
     ADVERTISED_NODES_MAX,
     IPV6_NODES_MAX,
+    KUBELET_PORT,
+    KUBELETS,
     NODES_PER_PROCESS,
     Cluster,
     ClusterError,
@@ -126,6 +129,8 @@ def resolve_settings(
     check_ip_families(previous or _new_cluster_record(settings, size, 0), size["nodes"])
     if settings.control_plane_endpoint:
         check_endpoint(previous or _new_cluster_record(settings, size, 0), settings.control_plane_endpoint)
+    if unwritable := why_unwritable(directory):
+        raise ClusterError(unwritable)
     data_directory.mkdir(parents=True, exist_ok=True, mode=0o700)
     directory.mkdir(exist_ok=True, mode=0o700)
     with lock_data_directory(data_directory):
@@ -213,6 +218,8 @@ def _assign_addresses(
                     if usual
                     else find_free_port(in_use, cluster.network)
                 )
+        if previous is None and _needs_other_kubelet_port(cluster):
+            ports[KUBELETS] = find_free_port(taken | set(ports.values()), cluster.network)
     except NoFreeAddressError as error:
         raise ClusterError(str(error)) from error
     kubeconfig = settings.kubeconfig or (previous.kubeconfig if previous else "")
@@ -232,6 +239,16 @@ def _assign_addresses(
         pod_lifecycle=settings.pod_lifecycle or cluster.pod_lifecycle,
         kubernetes_version=cluster.kubernetes_version if kubernetes_version is None else kubernetes_version,
     )
+
+
+def _needs_other_kubelet_port(cluster: Cluster) -> bool:
+    """Whether a program, such as the kubelet of another Kubernetes, has the usual port at the nodes' addresses.
+
+    Injected faults and the Nodes of a copy depend on the usual port.
+    """
+    if cluster.has_networks or cluster.links or cluster.is_copy or not cluster.node_names:
+        return False
+    return not is_port_free(KUBELET_PORT, cluster.node_ip(cluster.node_names[0]))
 
 
 def _settings_needing_restart(cluster: Cluster) -> tuple[object, ...]:

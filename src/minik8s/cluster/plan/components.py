@@ -12,7 +12,7 @@ import msgspec
 
 from minik8s.cluster.directory.addresses import network_lock_names
 from minik8s.cluster.directory.certificates import FRONT_PROXY, ClusterCertificates
-from minik8s.cluster.directory.cluster import ADVERTISED_NODES_MAX, NODES_PER_PROCESS, Cluster
+from minik8s.cluster.directory.cluster import ADVERTISED_NODES_MAX, KUBELETS, NODES_PER_PROCESS, Cluster
 from minik8s.cluster.directory.kubelet_directories import kubelet_directory
 from minik8s.cluster.plan import copies, network_components, nodes, servers
 from minik8s.cluster.plan.network import egress_link_addresses, plan_network_namespaces
@@ -217,12 +217,16 @@ class _TaskBuilder:
                     "local-volumes-dir": directory / "volumes",
                     "eviction-hard": "",  # All nodes share this machine, which also has other uses.
                 }
+                | self._kubelet_port_flag()
                 | ({"storage-network": self._host_network} if cluster.has_networks else {}),
             },
             suffix=f"-{name}",
             network=name if cluster.has_networks else "",
             cgroup=cgroup_root(directory, name) if cluster.engine == "oci" else "",
         )
+
+    def _kubelet_port_flag(self) -> Flags:
+        return {"port": self._cluster.ports[KUBELETS]} if KUBELETS in self._cluster.ports else {}
 
     def _kubelet_directory(self, node: str) -> Path:
         return kubelet_directory(self._directory, f"kubelet-{node}", self._cluster.extra_config)
@@ -249,6 +253,7 @@ class _TaskBuilder:
             "cloud-provider": "external" if self._cluster.has_cloud else "",
             "health-port": self._site.listener_port(f"{name}/health"),
         }
+        flags |= self._kubelet_port_flag()
         if self._cluster.is_realistic:
             flags |= {"simulation": self._cluster.simulation, "node-cidr": self._cluster.node_cidrs}
         if self._cluster.has_many_nodes:

@@ -60,7 +60,13 @@ def audit_log_path(directory: Path, apiserver: str) -> Path:
 @contextlib.contextmanager
 def lock_data_directory(directory: Path) -> Iterator[None]:
     """Lock a data directory while addresses are chosen or data is deleted there."""
-    fd = os.open(directory / ".lock", os.O_RDWR | os.O_CREAT, 0o600)
+    try:
+        fd = os.open(directory / ".lock", os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600)
+    except FileExistsError:
+        fd = os.open(directory / ".lock", os.O_RDWR | os.O_CREAT, 0o600)
+    else:
+        with contextlib.suppress(OSError):  # After sudo, the directory's owner still needs the lock.
+            os.fchown(fd, directory.stat().st_uid, -1)
     try:
         fcntl.flock(fd, fcntl.LOCK_EX)
         yield
