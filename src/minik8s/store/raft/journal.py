@@ -173,8 +173,6 @@ class Journal(PySyncObjJournal):
         self.unwritten_bytes = 0
         """About how much memory the entries take that are not on disk yet."""
         self._taken_bytes = 0
-        self.size_bytes = sum(len(command) for command, _, _ in self._entries)
-        """The size of the commands in the log."""
         self._configurations = [(0, bootstrap or ClusterConfiguration({}))]
         if state.snapshot and state.snapshot.configuration:
             self._configurations.append((state.snapshot.index, state.snapshot.configuration))
@@ -260,7 +258,6 @@ class Journal(PySyncObjJournal):
         assert index <= self._commit_index
         place = index - self.first_index
         if place > 0:
-            self.size_bytes -= sum(len(command) for command, _, _ in self._entries[:place])
             del self._entries[:place]
 
     def install_snapshot(self, header: SnapshotHeader) -> None:
@@ -269,7 +266,6 @@ class Journal(PySyncObjJournal):
         assert not self.contains_entry(header.index, header.term)
         self._entries = [(b"", header.index, header.term)]
         self.origin = header.origin
-        self.size_bytes = 0
         self._commit_index = header.index
         self.durable_index = self._taken_index = header.index - 1
         del self._configurations[1:]
@@ -348,7 +344,6 @@ class Journal(PySyncObjJournal):
         assert idx == self.last_index + 1, f"entry {idx} after {self.last_index}"
         assert not self._entries or term >= self._entries[-1][2], "terms never decrease along the log"
         self._entries.append((command, idx, term))
-        self.size_bytes += len(command)
         self.unwritten_bytes += len(command) + _ENTRY_OVERHEAD_BYTES
         self._track_configuration_entry(command, idx)
         self._queue_record(EntryAppended(idx, term, command))
@@ -359,7 +354,6 @@ class Journal(PySyncObjJournal):
                 f"entry {index} conflicts with a leader's, but {self._commit_index} is committed"
             )
         place = index - self.first_index
-        self.size_bytes -= sum(len(command) for command, _, _ in self._entries[place:])
         del self._entries[place:]
         while self._configurations[-1][0] >= index:
             del self._configurations[-1]
