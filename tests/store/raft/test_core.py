@@ -2,6 +2,7 @@
 
 import pytest
 
+from minik8s.store.raft.cluster_configuration import encode_entry
 from minik8s.store.raft.journal import CommittedEntryOverwritten
 from minik8s.store.raft.messages import AppendEntries, AppendEntriesReply, StaleTerm, encode
 from tests.store.raft.cores import HandCluster
@@ -164,3 +165,30 @@ def test_message_is_never_larger_than_a_batch_unless_it_has_one_entry(sizes):
     messages = cluster.waiting("L", "F")
     assert sum(len(message.entries) for message in messages) == len(sizes)
     assert all(len(message.entries) == 1 or len(encode(message)) < 100_100 for message in messages)
+
+
+def test_removed_member_is_sent_a_few_more_heartbeats_however_often_the_leader_ticks():
+    """They tell it that its removal is committed."""
+    cluster = HandCluster()
+    cluster.elect("L", "F")
+    cluster.settle("L", "F", "G")
+    leader = cluster.cores["L"]
+    remaining = leader.journal.configuration.without_member("G")
+    leader.propose_configuration(remaining, encode_entry(remaining))
+    for _ in range(10):
+        cluster.tick("L")
+        for follower in "FG":
+            cluster.deliver("L", follower)
+            cluster.deliver(follower, "L")
+    assert "G" in leader.peer_addresses()
+    cluster.settle("L", "F", "G")
+    assert "G" not in leader.peer_addresses()
+
+
+@pytest.mark.parametrize("committed", [2, 5])
+def test_new_member_has_joined_when_it_has_what_was_committed_at_its_first_contact(committed):
+    core = HandCluster(joins=True).cores["F"]
+    for previous in range(1, committed):
+        assert core.is_joining()
+        core.step("L", AppendEntries(1, 0, committed, previous, core.journal.term_at(previous), [(1, b"\0x")]))
+    assert not core.is_joining()

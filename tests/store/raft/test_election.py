@@ -132,3 +132,29 @@ def test_leader_is_deaf_only_if_it_asks_without_a_gap_whether_it_is_heard(gaps_s
         cluster.clock.at_s += gap_s
         follower.step("L", ConfirmLeadership(follower.term(), -number))
     assert ("PreVote" in kinds(cluster.waiting("F", "G"))) == is_deaf
+
+
+def test_late_replies_to_rounds_of_pre_vote_that_were_given_up_start_no_election():
+    cluster = HandCluster()
+    core = cluster.cores["F"]
+    for _ in range(2):
+        cluster.clock.at_s += 5
+        cluster.tick("F")
+    late = [PreVoteReply(request.term, request.round) for request in cluster.waiting("F", "L")]
+    assert len(late) == 2
+    core.step("G", PreVote(0, 1, 99, 0))  # F gives way to a member with a longer log.
+    for _ in range(2):
+        for reply in late:
+            core.step("L", reply)
+        assert core.term() == 0
+        cluster.clock.at_s += 5
+        cluster.tick("F")
+
+
+def test_follower_does_not_wait_for_its_timeout_when_the_connection_to_the_leader_ends():
+    cluster = HandCluster()
+    cluster.elect("L", "F")
+    follower = cluster.cores["F"]
+    timeout_at_s = follower.next_wake_s()
+    follower.on_disconnected("L")
+    assert follower.next_wake_s() < timeout_at_s

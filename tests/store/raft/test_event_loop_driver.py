@@ -20,8 +20,9 @@ def test_callbacks_of_one_event_loop_iteration_are_batched_into_one_raft_step():
         assert taken == [3]
         turns.schedule_within(5)
         turns.schedule_within(9)  # The earlier one looks again by itself.
-        await asyncio.sleep(10)
-        assert taken == [3, 3]
+        for _ in range(2):
+            await asyncio.sleep(6)
+            assert taken == [3, 3]
 
     run(main())
 

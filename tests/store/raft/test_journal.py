@@ -33,3 +33,10 @@ def test_snapshot_that_contradicts_the_log_is_refused(index, term):
     entries = [(b"", 5, 1), (b"\1", 6, 1)]  # after a leader's snapshot at 5
     with pytest.raises(ValueError, match="the snapshot ends with"):
         Journal(RecoveredLogState(entries, commit_index=6, snapshot=SnapshotHeader(index, term, None)))
+
+
+def test_nothing_is_read_from_before_the_first_entry_of_the_log():
+    entries = [(b"\1", index, 1) for index in (5, 6, 7)]
+    journal = Journal(RecoveredLogState(list(entries), commit_index=7, snapshot=SnapshotHeader(5, 1, None)))
+    assert journal.read_entries(5, 10) == entries
+    assert journal.read_entries(4, 10) == []

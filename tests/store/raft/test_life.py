@@ -7,7 +7,7 @@ import pytest
 from minik8s.store.raft.catch_up import CatchUpTracker
 from minik8s.store.raft.errors import MemberUnavailable
 from minik8s.store.raft.journal import replay_records
-from minik8s.store.raft.life import CallKind, LifeFacts, LifeState, MemberLife
+from minik8s.store.raft.life import CATCH_UP, CallKind, LifeFacts, LifeState, MemberLife
 from minik8s.store.raft.messages import PreVote, RequestVote
 from tests.clocks import HandClock
 from tests.factories import scenario
@@ -50,6 +50,18 @@ def test_member_that_applies_nothing_of_what_is_committed_is_not_ready(tmp_path)
         assert not life.why_not_ready()
         clock.at_s += 10
         tracker.on_leader_commit(9, applied_index)
+    assert life.why_not_ready() == "this member is catching up"
+
+
+@scenario
+async def test_member_that_has_caught_up_forgets_why_it_could_not(tmp_path):
+    life = MemberLife("a", facts=LifeFacts(has_state=True))
+    life.set_problem(CATCH_UP, "received an unreadable snapshot")
+    tracker = CatchUpTracker(configs(tmp_path, "a", **QUICK)["a"], life, HandClock())
+    tracking = asyncio.ensure_future(tracker.run(lambda: asyncio.sleep(0), has_leader=lambda: True))
+    await until(lambda: life.state is LifeState.SERVING)
+    tracking.cancel()
+    tracker.fall_behind()
     assert life.why_not_ready() == "this member is catching up"
 
 

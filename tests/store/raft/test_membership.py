@@ -1,4 +1,4 @@
-"""Members come, are promoted and go, the leader too, on real sockets and files."""
+"""Members come, are promoted and go, the leader too, mostly on real sockets and files."""
 
 import asyncio
 
@@ -16,6 +16,10 @@ from minik8s.store.raft.errors import (
     QuorumAtRisk,
     TransferFailed,
 )
+from minik8s.store.raft.membership import RaftMembership
+from minik8s.store.raft.messages import MembershipChange, MembershipChangeReply
+from tests.sim.store import virtual_loop
+from tests.store.raft.cores import HandCluster
 from tests.store.raft.members import Members, configs
 from tests.waiting import until
 
@@ -230,7 +234,7 @@ def test_member_removal_that_would_lose_quorum_is_rejected(tmp_path):
             away, here = [name for name in "abc" if name != leader.name]
             await cluster.stop(away)
             await until(lambda: away not in leader._core.connected_peers())
-            with pytest.raises(QuorumAtRisk):
+            with pytest.raises(QuorumAtRisk, match=f"without {here!r} no majority"):
                 await leader.remove_member(here)
             await leader.remove_member(away)
             assert set(leader.configuration) == {leader.name, here}
@@ -284,3 +288,64 @@ def test_leader_transfers_leadership_before_graceful_shutdown(tmp_path, caplog):
             assert "transferred leadership" in caplog.messages
 
     run(scenario())
+
+
+def led_by_hand(names="LFG"):
+    """A cluster whose messages the test delivers, the membership of its leader L, and the requests that this sends."""
+    cluster, sent = HandCluster(names, propose_timeout_s=1000.0), []
+    if len(names) > 1:
+        cluster.elect("L", "F")
+    cluster.settle(*names)
+    core = cluster.cores["L"]
+    assert core.is_leader()
+    membership = RaftMembership(
+        core.config,
+        cluster.clock,
+        send=lambda peer, message: sent.append((peer, message)),
+        wake=lambda: None,
+        core=lambda: core,
+        read_index=lambda: asyncio.sleep(0),
+    )
+    return cluster, membership, sent
+
+
+def test_change_whose_entry_another_leader_has_replaced_is_requested_again():
+    async def scenario():
+        cluster, membership, sent = led_by_hand()
+        adding = asyncio.ensure_future(membership.change_members("add learner", "N", ("N", 1)))
+        await until(lambda: "N" in cluster.journals["L"].configuration.members)
+        cluster.elect("F", "G")
+        cluster.settle("F", "G", "L")
+        await until(lambda: sent or adding.done())
+        assert [(peer, change.kind, change.name) for peer, change in sent] == [("F", "add learner", "N")]
+        adding.cancel()
+
+    virtual_loop.run(scenario())
+
+
+def test_leadership_is_transferred_to_one_member_at_a_time():
+    async def scenario():
+        _, membership, _ = led_by_hand()
+        first = asyncio.ensure_future(membership.transfer_leadership("F"))
+        await until(lambda: membership.is_handing_over)
+        with pytest.raises(TransferFailed, match="another transfer is under way"):
+            await asyncio.wait_for(membership.transfer_leadership("G"), 10)
+        first.cancel()
+
+    virtual_loop.run(scenario())
+
+
+def test_follower_that_is_asked_for_a_change_leaves_it_to_the_leader():
+    cluster, membership, sent = led_by_hand()
+    cluster.elect("F", "G")
+    cluster.settle("F", "G", "L")
+    membership.on_message("G", MembershipChange(7, "add learner", "N", "N", 1))
+    assert sent == [("G", MembershipChangeReply(7, 0, 0, "HandsOver"))]
+    assert "N" not in cluster.journals["L"].configuration.members
+
+
+def test_sole_voter_accepts_a_second_one_that_has_not_started_yet():
+    cluster, membership, sent = led_by_hand("L")
+    membership.on_message("L", MembershipChange(7, "add voter", "N", "N", 1))
+    assert [reply.refusal for _, reply in sent] == [""]
+    assert cluster.journals["L"].configuration.voters == {"L", "N"}

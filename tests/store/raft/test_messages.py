@@ -18,3 +18,13 @@ def test_arbitrary_bytes_decode_as_a_raft_message_or_raise_a_decode_error(data):
         for prefix in (b"", b"\0", b"\2"):
             with contextlib.suppress(msgspec.DecodeError):
                 decode(prefix + data)
+
+
+def test_messages_keep_the_tags_by_which_members_of_other_releases_know_them():
+    released = """
+        PeerHandshake AppendEntries AppendEntriesReply RequestVote VoteGranted StaleTerm PreVote PreVoteReply
+        ProposeBatch ProposalRefused ConfirmLeadership LeadershipConfirmed ReadRequest ReadReply TimeoutNow
+        SnapshotChunk SnapshotChunkAck MembershipChange MembershipChangeReply
+    """
+    for tag, name in enumerate(released.split(), start=1):
+        assert getattr(messages, name).__struct_config__.tag == tag, name

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.store.raft.config import RaftConfig
-from minik8s.store.raft.errors import NoLeader, NotStarted, ProposalTimeout
+from minik8s.store.raft.errors import NoLeader, NotStarted, ProposalTimeout, TooManyProposals
 from minik8s.store.raft.messages import CommandBatch, ProposalRefused, ProposeBatch, decode_batch
 from minik8s.store.raft.proposer import Proposer
 from tests.clocks import HandClock
@@ -202,5 +202,16 @@ def test_command_of_a_cancelled_caller_is_not_proposed():
         desk.proposer.queue_command(b"y")
         desk.pump()
         assert decode_batch(desk.sent[0][1].command).commands == [b"y"]
+
+    asyncio.run(scenario())
+
+
+def test_waiting_commands_may_fill_their_limit_of_bytes_and_no_more():
+    async def scenario():
+        desk = Desk(max_pending_bytes=10)
+        for command in (b"four", b"and 6."):
+            desk.proposer.queue_command(command)
+        with pytest.raises(TooManyProposals):
+            desk.proposer.queue_command(b"x")
 
     asyncio.run(scenario())

@@ -4,6 +4,7 @@ import asyncio
 import os
 import random
 import types
+from pathlib import Path
 
 import msgspec
 import pytest
@@ -17,6 +18,7 @@ from minik8s.store.raft.cluster_configuration import ClusterConfiguration, Membe
 from minik8s.store.raft.disk import FileRaftStorage
 from minik8s.store.raft.errors import LogCorrupt, LogWriteFailed
 from minik8s.store.raft.journal import Journal, RecoveredLogState
+from minik8s.store.raft.messages import SnapshotChunk
 from minik8s.store.raft.node import RaftNode
 from minik8s.store.raft.snapshots import (
     SnapshotDirectory,
@@ -26,7 +28,7 @@ from minik8s.store.raft.snapshots import (
     read_payloads,
 )
 from tests.store.raft.bytes import PATH, SNAPSHOT, damaged
-from tests.store.raft.members import Ledger, Members, configs
+from tests.store.raft.members import QUICK, Ledger, Members, configs
 from tests.waiting import until
 
 SMALL = {"snapshot_entries": 40, "keep_entries": 5, "segment_bytes": 2000, "install_chunk_bytes": 500}
@@ -39,6 +41,11 @@ def run(scenario):
 
 def files(config, kind):
     return sorted((config.data_dir / kind).glob("*.wal" if kind == "wal" else "*.snap"))
+
+
+def open_files(directory):
+    paths = map(os.path.realpath, Path("/proc/self/fd").iterdir())
+    return [path for path in paths if path.startswith(f"{directory}/")]
 
 
 async def write(node, first, count):
@@ -303,3 +310,30 @@ def test_start_makes_the_name_of_the_snapshot_durable(tmp_path, monkeypatch):
     monkeypatch.setattr(os, "fsync", lambda descriptor: synced.append(os.fstat(descriptor).st_ino))
     SnapshotDirectory(tmp_path).open()
     assert tmp_path.stat().st_ino in synced
+
+
+def test_draft_that_is_given_up_leaves_no_open_file(tmp_path):
+    """It would keep its room on the disk."""
+    draft = SnapshotDirectory(tmp_path).new_draft("own")
+    draft.write(b"half")
+    assert open_files(tmp_path)
+    draft.close()
+    assert not open_files(tmp_path)
+
+
+def test_follower_that_is_sent_a_snapshot_is_not_current(tmp_path):
+    async def scenario():
+        async with Members(configs(tmp_path, "ab", **QUICK)) as cluster:
+            await until(lambda: all(node.is_current() for node in cluster.nodes.values()))
+            leader = await cluster.leader()
+            [follower] = (node for node in cluster.nodes.values() if node is not leader)
+            follower.on_message(leader.name, SnapshotChunk(leader.term, 100, leader.term, 0, b"start"))
+            assert not follower.is_current()
+
+    run(scenario())
+
+
+@pytest.mark.parametrize("header", [SnapshotHeader(0, 3, None), SnapshotHeader(7, 3, None, 0)], ids=["index", "format"])
+def test_header_with_a_number_that_no_release_writes_is_refused(header):
+    with pytest.raises(LogCorrupt, match="the snapshot's header says"):
+        read_header(PATH, msgspec.msgpack.encode(header))

@@ -364,6 +364,37 @@ def test_arbitrary_bytes_from_a_peer_are_decoded_or_close_the_connection(frames,
     asyncio.run(scenario())
 
 
+def greeted_link():
+    """The network of the member a, what it tells, and a connection on which b has said Hello."""
+    network = SocketNetwork(RaftConfig("a", PATH, {"a": ("h", 1), "b": ("h", 2)}, ("h", 1)), random.Random(1))
+    inbox = network._receiver = Inbox()
+    link = PeerLink(network, None)
+    link.connection_made(Wire())
+    link.data_received(frame(GREETING))
+    return network, inbox, link
+
+
+def test_messages_that_arrive_byte_by_byte_are_delivered_whole():
+    async def scenario():
+        _, inbox, link = greeted_link()
+        sent = [ConfirmLeadership(1, 2), ConfirmLeadership(3, 4)]
+        for byte in b"".join(frame(encode(message)) for message in sent):
+            link.data_received(bytes([byte]))
+        assert inbox.messages == [("b", message) for message in sent]
+
+    run(scenario())
+
+
+def test_peer_whose_connection_has_ended_is_not_writable():
+    async def scenario():
+        network, _, link = greeted_link()
+        assert network.is_writable("b")
+        link.connection_lost(None)
+        assert not network.is_writable("b")
+
+    run(scenario())
+
+
 @needs_networks
 def test_dead_link_is_closed_and_reconnected(tmp_path):
     place = Place()

@@ -203,6 +203,18 @@ def test_zeroed_sectors_at_the_end_are_discarded_as_a_torn_write(tmp_path):
     assert commands(read(tmp_path)) == [b"one"]
 
 
+@pytest.mark.parametrize("earlier", [0, 40])
+def test_zeroed_sector_before_a_good_frame_is_corruption_and_no_torn_write(tmp_path, earlier):
+    write(tmp_path, [*[[b"one"]] * earlier, [b"x" * 2000], [b"two"]])
+    forget_the_stop(tmp_path)
+    path = files(tmp_path)[0]
+    data = path.read_bytes()
+    sector = (len(data) - 1000) // 512 * 512
+    path.write_bytes(data[:sector] + bytes(512) + data[sector + 512 :])
+    with pytest.raises(LogCorrupt, match="a good one follows"):
+        read(tmp_path)
+
+
 def test_cleanly_closed_wal_with_a_truncated_end_is_rejected_and_not_modified(tmp_path):
     write(tmp_path, [[b"one"], [b"two"]])
     path = files(tmp_path)[0]

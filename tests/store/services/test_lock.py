@@ -103,6 +103,20 @@ async def test_waiter_gets_the_lock_although_its_release_was_compacted():
 
 
 @scenario
+async def test_waiter_gets_no_lock_if_its_session_has_ended_before_its_member_knew():
+    store = service()
+
+    async def catch_up() -> None:
+        if store.mvcc.get(b"l/1"):
+            store.machine.apply(commands.LEASE_REVOKE + rpc.LeaseRevokeRequest(ID=1).SerializeToString())
+
+    store.consensus.read_index = catch_up
+    async with leased(store, 1):
+        with pytest.raises(EtcdError, match="session is expired"):
+            await LockService(store).lock(lock_pb2.LockRequest(name=b"l", lease=1))
+
+
+@scenario
 async def test_observer_of_an_election_continues_after_a_compaction():
     store = service()
     election = ElectionService(store)

@@ -5,7 +5,7 @@ import random
 import pytest
 
 from minik8s.store.state import commands
-from minik8s.store.state.digest import digest_steps
+from minik8s.store.state.digest import METHOD, digest_steps
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
 
@@ -56,6 +56,7 @@ def test_digest_covers_values_history_leases_and_roles():
 
 
 def test_digest_of_method_1_never_changes():
+    assert METHOD == 1
     assert sum(digest_steps(machine_after(put(b"a", b"1"), put(b"b"), delete(b"b"), compact(3)))) == 8997513947
 
 

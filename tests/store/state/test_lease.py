@@ -80,3 +80,12 @@ async def test_lease_that_is_replaced_while_many_others_expire_lives_on():
         world.consensus.propose = replace_last_lease
         await world.pass_s(3)
         assert [lease.id for lease in world.machine.space.leases] == [40]
+
+
+@scenario
+async def test_only_the_first_of_two_simultaneous_grants_of_an_id_succeeds():
+    world = World()
+    first, second = await asyncio.gather(world.grant(7, 10), world.grant(7, 60), return_exceptions=True)
+    assert isinstance(second, EtcdError)
+    assert second.kind == LEASE_EXISTS
+    assert await world.remaining_s(7) == first.TTL == 10

@@ -99,3 +99,9 @@ async def test_member_writes_during_a_long_read_which_does_not_see_it(read):
         assert not reading.done()
         assert await reading == expected
         assert not service.mvcc._pins
+
+
+@pytest.mark.parametrize(("limit", "is_long"), [(0, True), (3, False), (4, True)])
+def test_small_page_of_a_large_range_is_read_at_once(limit, is_long):
+    request = rpc.RangeRequest(key=b"0", range_end=FROM_KEY, limit=limit)
+    assert long_reads.is_long(history(1)[0], request) == is_long
