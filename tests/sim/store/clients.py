@@ -209,7 +209,8 @@ async def act_as_user(client: Client) -> None:
     if client.caller.user == ROOT or rng.random() < 0.2:
         client.caller = Caller(user := rng.choice((*USERS, *USERS, "")))
         if rng.random() < 0.6:
-            await _log_in(client, user, rng.choice((PASSWORDS[0], *PASSWORDS)))
+            known = world.history.state.auth.users.get(user)
+            await _log_in(client, user, rng.choice((*[known.password or ""] * 3, *PASSWORDS)) if known else "")
     if client.caller.token and rng.random() < 0.1:
         world.loop.spawn(_let_token_expire(Client(world, rng.getrandbits(32)), client.caller.user))
     if rng.random() < 0.2:
@@ -220,10 +221,9 @@ async def act_as_user(client: Client) -> None:
 
 async def _log_in(client: Client, user: str, password: str) -> Call:
     at = await client.connect()
-    if client.rng.random() < 0.2:
-        root = Client(client.world, client.rng.getrandbits(32))
-        await root.start("UserChangePassword", at, name=user, password=client.rng.choice(PASSWORDS))
-        await asyncio.sleep(client.rng.random() * 2 * client.world.settings.sync_s)
+    if client.rng.random() < 0.4:  # The password changes while the member verifies it.
+        other = PASSWORDS[password == PASSWORDS[0]]
+        await Client(client.world).start("UserChangePassword", at, name=user, password=other)
     call = await _one_of(client, ("Authenticate", {"at": at, "name": user, "password": password}))
     if call.response:
         users = [state.auth.users.get(user) for state in client.world.history.states_since(call.position)]

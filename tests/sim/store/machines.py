@@ -160,6 +160,8 @@ class MemberProcess(NetworkedLoop):
         while data and world.checks_rules:
             end = 4 + int.from_bytes(data[:4], "little")
             message, data = decode(data[4:end]), data[end:]
+            if message[0] == raft_rules.APPEND and end - 4 > receiver.raft.config.max_frame_bytes:
+                self.scheduler.fail("limits fit together", f"{self.name} sends a frame that {receiver.name} refuses")
             world.rules.on_message(self, receiver, message)
             if message[0] in _MOMENTS:
                 world.on_moment(_MOMENTS[message[0]], self.machine)

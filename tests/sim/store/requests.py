@@ -114,6 +114,8 @@ class Requests:
     def _branch(self, writable: tuple[bytes, ...], depth: int) -> list[Fields]:
         """Each operation gets its own keys to write, as no key may change twice."""
         rng, operations = self._rng, []
+        if writable and not depth and self.chance(0.15):  # One revision with many changes, in any order.
+            return [{"request_put": {"key": key}} for key in rng.sample(writable, rng.randint(1, len(writable)))]
         owners = [rng.randrange(3) for _ in writable]
         for number in range(rng.randint(0 if depth else 1, 3)):
             own = tuple(key for key, owner in zip(writable, owners, strict=True) if owner == number)

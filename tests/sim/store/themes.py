@@ -46,6 +46,11 @@ THEMES = {
         ),
         {**_LONG_LOG, "members": (2, 3, 3), "large_values": (0, 0.6), "max_batch_bytes": (300, 2500, 2500)},
     ),
+    "large writes": Theme(
+        ("write", "watch"),
+        ("leave_behind", "leave_behind", "kill"),
+        {**_LONG_LOG, "members": (3,), "large_values": (0.6, 1), "max_batch_bytes": (2500,), "duration_s": (3,)},
+    ),
     "files": Theme(
         ("write", "compact"),
         (
@@ -72,6 +77,7 @@ THEMES = {
         ("write",),
         (
             *("add_member", "remove_member", "replace_member", "change_twice", "change_while_away") * 2,
+            *["change_while_away"] * 2,
             *("remove_member@commits", "replace_member@commits", "stall_disk@hands over", "stall_disk@votes"),
             *_at(("forwards a change",), ("reset_connections", "cut_links", "depose_leaders")),
             *_at(("changes the voters",), ("isolate", "cut_power", "cut_links", "change_twice")),

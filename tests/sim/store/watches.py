@@ -40,7 +40,7 @@ class WatchSession:
                 self._awaits_progress = True
                 call.send(rpc.WatchRequest(progress_request={}))
             elif len(self._watchers) + len(self._requested) < 3:
-                if self._requests.chance(0.3):
+                if self._requests.chance(0.5):
                     await self._suspend_roles()
                 call.send(rpc.WatchRequest(create_request=self._new_watcher()))
             elif self._requests.chance(0.4):
@@ -56,18 +56,25 @@ class WatchSession:
         world, user = self._world, self._call.caller.user
         root, auth = Client(world, self._client.rng.getrandbits(32)), world.history.state.auth
         roles = sorted(auth.roles_of(user)) if auth.is_enabled and user != ROOT else []
+        if not roles or not (leader := world.leader()) or world.is_calm:
+            return
+        link = (leader.name, self._call.process.name)
+        world.network.delays_s[link] = 0.3
+        if self._requests.chance(0.5):  # The member's read for this watcher is then older than the next one.
+            self._call.send(rpc.WatchRequest(create_request=self._new_watcher()))
+            await asyncio.sleep(8 * world.settings.latency_s)
         for role in roles:
-            await root.call("UserRevokeRole", at=world.leader(), patience_s=0.2, name=user, role=role)
+            await root.call("UserRevokeRole", at=leader, patience_s=0.2, name=user, role=role)
 
         async def write_and_restore() -> None:
+            world.network.delays_s.pop(link, None)
             for key in KEYS:
                 await root.call("Put", at=world.leader(), patience_s=0.1, key=key)
             await root.pause(4)
             for role in roles:
                 await root.start("UserGrantRole", user=user, role=role)
 
-        if roles:
-            world.loop.spawn(write_and_restore())
+        world.loop.spawn(write_and_restore())
 
     def _what_is_due(self, revision: int) -> str | None:
         if self._call.done.is_set() or self._call.process.machine not in self._world.members():
