@@ -152,8 +152,9 @@ async def take_backup(actor: Client) -> io.BytesIO | None:
 
 
 async def repair(actor: Client, machine: Machine) -> None:
-    """Do what `minik8s store member repair` does."""
-    await _change(actor, "MemberRemove", machine.name, ID=_id_of(machine.name))
+    """Do what `minik8s store member repair` does. It asks the other members."""
+    others = [process for process in actor.world.processes() if process.machine is not machine] or [None]
+    await _change(actor, "MemberRemove", machine.name, at=actor.rng.choice(others), ID=_id_of(machine.name))
     if machine.was_removed:
         actor.world.scheduler.reach("a repair")
         await _add(actor, machine.name, is_learner=True)

@@ -71,7 +71,9 @@ async def renew_late(client: Client) -> None:
     if not (lease := (await _one_of(client, ("LeaseGrant", {"TTL": 2}))).response):
         return
     await client.start("Put", **{**Requests(client).put(), "ignore_lease": False, "lease": lease.ID})
-    await asyncio.sleep(client.rng.uniform(1.8, 2.6))
+    await asyncio.sleep(1.8)
+    expiry = client.world.next_moment("lets a lease expire")
+    await asyncio.wait([expiry], timeout=client.rng.uniform(0, 1.6))
     at = await client.connect()
     await client.start("LeaseTimeToLive", at, ID=lease.ID)
     if client.rng.random() < 0.7:
