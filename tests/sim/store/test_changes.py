@@ -8,7 +8,7 @@ from minik8s.store import errors
 from minik8s.store.raft.errors import ProposalTimeout
 from minik8s.store.raft.messages import MembershipChangeReply, TimeoutNow
 from tests.sim.store.calls import Client
-from tests.sim.store.scenes import lose_all, play, run_in, writes
+from tests.sim.store.scenes import links, lose_all, play, run_in, writes
 
 
 @pytest.mark.parametrize("hanging", range(4))
@@ -84,3 +84,23 @@ def test_two_voters_elect_a_leader_after_a_power_failure_during_a_removal():
         await world.expect("a majority elects a leader", lambda: not world.leader())
 
     play(scene, members=2)
+
+
+@pytest.mark.parametrize("seed", range(1, 5))
+def test_expiry_of_a_deposed_leader_does_not_end_a_later_lease_with_its_id(seed):
+    async def scene(world, leader, followers):
+        client, cut = Client(world), [*links([leader], followers), *links(followers, [leader])]
+        await client.call("LeaseGrant", at=leader, ID=7, TTL=2)
+        await world.next_moment("lets a lease expire")
+        world.network.cuts.update(cut)
+        for socket in leader.sockets:
+            socket.vanish()
+            socket.peer.vanish()
+        successor = (await world.next_moment("becomes leader")).process
+        assert (await client.call("LeaseRevoke", at=successor, ID=7)).response
+        assert (await client.call("LeaseGrant", at=successor, ID=7, TTL=100)).response
+        world.network.cuts.subtract(cut)
+        await asyncio.sleep(5)
+        assert world.history.state.ttls_s == {7: 100}
+
+    play(scene, seed)

@@ -64,6 +64,27 @@ async def test_grant_is_not_logged_between_the_revocation_and_a_late_expiry_of_i
 
 
 @scenario
+async def test_expiry_that_waits_for_the_log_does_not_end_a_later_lease_with_its_id():
+    async with World() as world:
+        await world.grant(7, 2)
+        await world.pass_s(0)
+        propose, has_room = world.consensus.propose, asyncio.Event()
+
+        async def propose_late(command: bytes):
+            world.consensus.propose = propose
+            await has_room.wait()
+            return await propose(command)
+
+        world.consensus.propose = propose_late
+        await world.pass_s(3)
+        await world.service.lease_revoke(rpc.LeaseRevokeRequest(ID=7))
+        await world.grant(7, 50)
+        has_room.set()
+        await world.pass_s(0)
+        assert await world.remaining_s(7) == 50
+
+
+@scenario
 async def test_lease_that_is_replaced_while_many_others_expire_lives_on():
     async with World() as world:
         for lease_id in range(1, 41):

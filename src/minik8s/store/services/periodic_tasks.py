@@ -14,6 +14,7 @@ from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.store.errors import NO_LEADER, EtcdError
 from minik8s.store.services.autocompaction import AutoCompaction, Retention
+from minik8s.store.services.pending_expiries import PendingExpiries
 from minik8s.store.services.service import KvWatchLeaseService
 from minik8s.store.state import commands
 from minik8s.store.state.lease import CHECKPOINT_INTERVAL_S
@@ -52,6 +53,9 @@ class PeriodicTasks:
         self._checkpoint_due_s = 0.0
         self._rollback_possible_until_s = -math.inf
         self._compaction: AutoCompaction | None = None
+        self._expiries = PendingExpiries()
+        service.machine.observers.append(self._expiries)
+        service.consensus.on_leadership(self._expiries.leadership_changed)
 
     async def run(self) -> None:
         self._led_at_s = self._clock.monotonic_s()
@@ -145,18 +149,17 @@ class PeriodicTasks:
         if leases.term < term:
             await self._service.propose(commands.restart_lease_timers_command(term))
         run_out = self._service.expiry.expired_leases(self._config.revocations_per_beat)
-        if not run_out:
-            return
-        lease_ids = iter(run_out)
+        in_flight = self._config.revocations_in_flight
+        for first in range(0, len(run_out), in_flight):
+            async with TaskGroup() as group:
+                for lease_id in run_out[first : first + in_flight]:
+                    self._expiries.add(lease_id, group.create_task(self._expire_lease(lease_id, term)))
 
-        async def revoke() -> None:
-            for lease_id in lease_ids:
-                # Meanwhile, a client may have replaced the lease by another one with its id.
-                lease = self._service.machine.space.leases.find(lease_id)
-                if lease and self._service.expiry.remaining_s(lease_id) <= 0:
-                    end = commands.LeaseExpiration(term, lease_id, lease.renewals)
-                    await self._service.propose(commands.expire_lease_command(end))
-
-        async with TaskGroup() as group:
-            for _ in range(min(len(run_out), self._config.revocations_in_flight)):
-                group.create_task(revoke())
+    async def _expire_lease(self, lease_id: int, term: int) -> None:
+        service = self._service
+        # Meanwhile, the leader may have changed, or a client may have replaced the lease by another one with its id.
+        lease = service.machine.space.leases.find(lease_id)
+        is_leader = service.consensus.is_leader and service.consensus.term == term
+        if is_leader and lease and service.expiry.remaining_s(lease_id) <= 0:
+            end = commands.LeaseExpiration(term, lease_id, lease.renewals)
+            await service.propose(commands.expire_lease_command(end))

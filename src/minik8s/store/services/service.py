@@ -228,7 +228,7 @@ class KvWatchLeaseService:
         if request.TTL > _LEASE_TTL_MAX_S:
             raise EtcdError(LEASE_TTL_TOO_LARGE)
         # Logged directly behind a revocation, the new lease could be ended by an expiry that means the old one.
-        if self.machine.space.leases.find(request.ID):
+        if request.ID:
             await self.read_index()
             if self.machine.space.leases.find(request.ID):
                 raise EtcdError(LEASE_EXISTS)
