@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import copy
 import itertools
 import json
 
@@ -32,17 +33,31 @@ AT_ONCE = {"gracePeriodSeconds": 0}
 
 
 class SlowStore(CuttableStore):
-    """A store that can delay the loading of a cache, and run `before_txn` once before the next transaction."""
+    """A store that can delay the loading of a cache, and run `before_txn` once before the next transaction.
+
+    While it is cut, it answers serializable reads at `member_revision`, as a member that lags does.
+    """
 
     def __init__(self, store):
         super().__init__(store)
         self.may_load, self.before_txn = asyncio.Event(), None
         self.may_load.set()
+        self.member_revision = 0
+
+    def mend(self):
+        self.member_revision = 0
+        super().mend()
 
     async def range(self, query):
         if query.range_end == ROOT_END:
             await self.may_load.wait()
-        return await self._store.range(query)
+        if not (query.serializable and self.member_revision):
+            return await self._store.range(query)
+        local = copy.deepcopy(query)
+        local.revision = query.revision or self.member_revision
+        response = await self._store.range(local)
+        response.header.revision = self.member_revision
+        return response
 
     async def txn(self, txn):
         before, self.before_txn = self.before_txn, None
@@ -76,8 +91,9 @@ class Server:
         return [(event.type, json.loads(event.object)["metadata"].get("name")) async for event in stream]
 
     async def lag(self):
-        """From now on, the cache misses all changes."""
+        """From now on, the cache and the server's member of the store miss all changes."""
         await settle(1)
+        self.link.member_revision = self.core.cache.revision
         self.link.cut()
         await settle(1)
 
@@ -187,6 +203,24 @@ async def test_a_watch_from_a_revision_that_the_cache_is_about_to_reach_repeats_
         await settle(1)
         slow.link.mend()
         assert await events == [("ADDED", "unseen")]
+
+
+@pytest.mark.parametrize("lag_s", [1, 120], ids=["short lag", "long lag"])
+@pytest.mark.parametrize("is_requested", [True, False], ids=["requested", "periodic"])
+@in_virtual_time
+async def test_a_bookmark_does_not_overtake_a_change_that_the_cache_has_missed(is_requested, lag_s):
+    async with two_servers() as (fresh, slow):
+        watch = request("watch", MAPS, allowWatchBookmarks="true", timeoutSeconds=300)
+        stream = await slow.core.api.as_user(ADMIN).watch(watch)
+        await slow.lag()
+        missed = await fresh.call("create", MAPS, named("missed"))
+        await fresh.must("create", "secrets/default", named("later"))
+        asyncio.get_running_loop().call_later(lag_s, slow.link.mend)
+        if is_requested:
+            await stream.request_progress()
+        events = [(each.type, int(json.loads(each.object)["metadata"]["resourceVersion"])) async for each in stream]
+        current = [type_ for type_, revision in events if revision >= missed.revision]
+        assert current[:2] == ["ADDED", "BOOKMARK"]
 
 
 @in_virtual_time
@@ -510,6 +544,54 @@ async def test_admission_keeps_its_rules_during_a_reload():
         async with slow.reloading():
             assert (await slow.call("create", PODS, named("p", spec=CONTAINERS))).code == 403
             assert (await slow.call("create", "secrets/default", named("s"))).code == 403
+
+
+def refusing_rules(plural):
+    """Returns admission rules by their plural. The policy with its binding, and each webhook, refuses this kind."""
+    rules = [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": [plural]}]
+    webhook = {
+        "name": "refuse.example.com",
+        "rules": rules,
+        "matchConditions": [{"name": "fails", "expression": "object.missing == 1"}],  # so it is never called
+        "clientConfig": {"service": {"namespace": "default", "name": "unused"}},
+        "sideEffects": "None",
+        "admissionReviewVersions": ["v1"],
+    }
+    policy = {"matchConstraints": {"resourceRules": rules}, "validations": [{"expression": "false"}]}
+    bound = {"policyName": "r", "validationActions": ["Deny"], "matchResources": {"resourceRules": rules}}
+    return {
+        "validatingwebhookconfigurations": named("r", webhooks=[webhook]),
+        "mutatingwebhookconfigurations": named("r", webhooks=[webhook]),
+        "validatingadmissionpolicies": named("r", spec=policy),
+        "validatingadmissionpolicybindings": named("r", spec=bound),
+    }
+
+
+@pytest.mark.parametrize("plural", refusing_rules("*"))
+@pytest.mark.parametrize("way", ["watch", "reload"])
+@in_virtual_time
+async def test_an_admission_rule_that_is_created_again_applies_with_its_new_content(way, plural):
+    async with two_servers() as (fresh, slow):
+
+        async def refused():
+            await settle(1)
+            paths = (MAPS, "secrets/default")
+            return [path for path in paths if (await slow.call("create", path, named("a"), dryRun="All")).code != 201]
+
+        group = "admissionregistration.k8s.io"
+        for other, document in refusing_rules("*").items():
+            if other != plural and "admissionpolic" in other and "admissionpolic" in plural:
+                await fresh.must("create", f"{other}.{group}", document)
+        await fresh.must("create", f"{plural}.{group}", refusing_rules("configmaps")[plural])
+        assert await refused() == [MAPS]
+        if way == "reload":
+            await slow.lag()
+        await fresh.must("delete", f"{plural}.{group}//r")
+        await fresh.must("create", f"{plural}.{group}", refusing_rules("secrets")[plural])
+        if way == "reload":
+            async with slow.reloading():
+                pass
+        assert await refused() == ["secrets/default"]
 
 
 @in_virtual_time

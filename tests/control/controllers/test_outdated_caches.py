@@ -168,6 +168,35 @@ async def test_a_late_deletion_of_a_failed_stateful_pod_spares_its_successor():
         await assert_late_writes_spare_a_namesake(client, transport, "web-0")
 
 
+@pytest.mark.parametrize("owner", OWNERS)
+@in_virtual_time
+async def test_a_late_status_is_refused_or_corrected(owner):
+    controller, kind, _ = OWNERS[owner]
+    async with steered_controllers(controller) as (client, transport):
+
+        async def status():
+            return (await client.get(kind, "web", **HERE)).status
+
+        await client.create(kind, workload(kind))
+        await settle()
+        early = list(transport.writes)
+        spec = {"suspend": True} if kind is JOBS else {"template": {"metadata": {"labels": {"version": "2"}}}}
+        if kind is STATEFULSETS:
+            spec["replicas"] = 0  # completes the rollout
+        await client.patch(kind, "web", {"spec": spec}, **HERE)
+        await settle(30)
+        newer, transport.writes = await status(), early
+        with transport.lagging(kind.plural):
+            await transport.repeat_writes(kind.plural)
+            if kind in (STATEFULSETS, JOBS):  # Their controllers cannot compute their status again.
+                assert await status() == newer
+        await settle(30)
+        if kind is DEPLOYMENTS:  # The times of conditions are those of the correction.
+            assert (await status()).observedGeneration == newer.observedGeneration
+        else:
+            assert await status() == newer
+
+
 @pytest.mark.parametrize("node", ["missing", "out of service"])
 @in_virtual_time
 async def test_late_writes_of_the_pod_collector_spare_a_namesake(node):

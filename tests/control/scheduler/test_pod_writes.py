@@ -146,3 +146,41 @@ async def test_a_new_leader_binds_nothing_until_its_caches_have_all_earlier_writ
                 await settle(60)
             assert "0/1 nodes are available" in await made.refusal_of("waiting")
             assert not (await made.get("waiting")).spec.nodeName
+
+
+@pytest.mark.parametrize("write", ["binding", "preemption"])
+@in_virtual_time
+async def test_a_leader_that_is_elected_again_repeats_the_writes_that_ended_with_its_term(write):
+    async with local_api(clock=LoopClock()) as api:
+        made = Cluster(Client(api.as_user(ADMIN), field_manager="test"))
+        await made.client.create(NODES, make_node("n1"))
+        await made.client.patch(NODES, "n1", {"spec": {"taints": None}})
+        await made.client.create(PRIORITYCLASSES, {"metadata": {"name": "high"}, "value": 1000})
+        if write == "preemption":
+            await made.pod("victim", "3", nodeName="n1")
+        transport = SteeredTransport(api.as_user(ADMIN))
+        client, config = Client(transport, field_manager="leader"), Config(timing=LeaderElectionTiming(5, 3, 0.5))
+        leader = Scheduler(
+            config, client, clock=LoopClock(), rng=random.Random(1), identity="same", compile_selector=compile_selector
+        )
+        is_cut_off = False
+
+        async def cut_off(request):
+            nonlocal is_cut_off
+            is_cut_off |= request.subresource == "binding" or request.name == "victim"
+            if is_cut_off:
+                await asyncio.Event().wait()
+
+        async with running(leader.run()):
+            await settle()
+            transport.before = cut_off
+            await made.pod("waiting", "3", priorityClassName="high")
+            await settle(10)
+            assert is_cut_off
+            transport.before = None
+            await settle(10)
+            if write == "preemption":
+                assert (await made.get("victim")).metadata.deletionTimestamp
+                await made.leave("victim")
+                await settle(10)
+            assert (await made.get("waiting")).spec.nodeName == "n1"
