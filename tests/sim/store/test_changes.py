@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from minik8s.store import errors
-from minik8s.store.raft.errors import ProposalTimeout
+from minik8s.store.raft.errors import MemberNotFound, ProposalTimeout
 from minik8s.store.raft.messages import MembershipChangeReply, TimeoutNow
 from tests.sim.store.calls import Client
 from tests.sim.store.scenes import links, lose_all, play, run_in, writes
@@ -104,3 +104,28 @@ def test_expiry_of_a_deposed_leader_does_not_end_a_later_lease_with_its_id(seed)
         assert world.history.state.ttls_s == {7: 100}
 
     play(scene, seed)
+
+
+def test_repeated_promotion_fails_if_its_member_was_removed_meanwhile():
+    async def scene(world, leader, followers):
+        await run_in(leader, leader.raft.add_member("m3", ("m3", 1), learner=True))
+        lose_all(world, MembershipChangeReply)
+        promotion = asyncio.ensure_future(run_in(followers[0], followers[0].raft.promote_learner("m3")))
+        await run_in(leader, leader.raft.remove_member("m3"))
+        await asyncio.sleep(0.2)
+        world.network.drops = lambda data: False
+        with pytest.raises(MemberNotFound):
+            await promotion
+
+    play(scene)
+
+
+def test_leader_logs_no_command_of_a_removed_member():
+    async def scene(world, leader, followers):
+        removed = followers[0]
+        world.network.cuts.update(links([leader], [removed]))
+        await run_in(leader, leader.raft.remove_member(removed.name))
+        await Client(world).call("Put", at=removed, patience_s=0.3, key=b"late")
+        assert world.history.state.kv.get("late") is None
+
+    play(scene)

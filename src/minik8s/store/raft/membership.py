@@ -39,6 +39,7 @@ _REFUSALS: dict[str, type[MembershipRefused]] = {
     for kind in vars(errors).values()
     if isinstance(kind, type) and issubclass(kind, MembershipRefused)
 }
+_REFUSAL_IF_DONE = {"remove": MemberNotFound, "promote": MemberNotLearner}
 _HANDS_OVER = "HandsOver"
 # As in etcd: a learner can be promoted when it has this share of the log.
 _READY_SHARE = 0.9
@@ -90,7 +91,7 @@ class RaftMembership:
                     raise unknown
             if reply.refusal:
                 refusal = _REFUSALS.get(reply.refusal, MembershipRefused)
-                if is_repeated and refusal in (MemberExists, MemberNotFound, MemberNotLearner):
+                if is_repeated and refusal is _REFUSAL_IF_DONE.get(kind, MemberExists):
                     # An earlier attempt succeeded, but its response was lost.
                     if (kind, name) != ("remove", self.config.name):
                         await self._catch_up()

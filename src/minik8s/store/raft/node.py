@@ -401,6 +401,8 @@ class RaftNode:
                 self._core.step(peer, message)
 
     def _on_propose(self, peer: str, message: ProposeBatch) -> None:
+        if self.is_leader and peer not in self._journal.configuration.members:
+            return  # What a removed member reports about itself would count for the next member of its name.
         self._proposer.on_propose(peer, message, term=self.term, is_leader=self.is_leader)
         self._replicate_now(peer, self.last_index)
 
