@@ -17,15 +17,23 @@ LONG = (
     "tests/cluster/faults/test_faults.py",
     "tests/cluster/faults/test_split_processes.py",
     "tests/conformance/clients/test_kopf.py",
-    "tests/sim/control/test_control_simulation.py",
+    "tests/cluster/faults/test_connection_faults.py",
+    "tests/sim/control/",
     "tests/mutants/test_quick.py",
     "tests/sim/store/test_store_simulation.py",
     # Every command of kubectl and etcdctl, every kind of workload, and forks of clusters.
     "tests/conformance/kubectl/test_commands.py",
     "tests/conformance/etcd/test_etcdctl.py",
     "tests/conformance/schemas/",
+    "tests/conformance/recorded/",
+    "tests/conformance/clients/test_python_kinds.py",
     "tests/e2e/test_workloads.py",
     "tests/testing/test_snapshots.py",
+    # Random and extreme input.
+    "tests/security/test_fuzz.py",
+    "tests/node/ingress/test_fuzzing.py",
+    "tests/control/apiserver/cel/test_limits.py",
+    "tests/conformance/kubectl/test_limits.py",
     # Several machines, and clusters that run images.
     "tests/cluster/test_control_plane_membership.py",
     "tests/e2e/test_machines.py",
@@ -36,6 +44,7 @@ LONG = (
     "tests/conformance/containerd/",
     "tests/node/runtime/engines/oci/test_runc.py",
     # Whole sweeps and rehearsals, and all situations of `minik8s why`.
+    "tests/node/simulation/test_realistic_cluster.py",
     "tests/sweep/",
     "tests/harness/",
     "tests/rehearsal/",
@@ -43,7 +52,7 @@ LONG = (
     "tests/install/",
     "tests/why/",
     # Tutorials, browsers, Java and benchmarks.
-    "tests/released/test_examples.py",
+    "tests/released/",
     "tests/e2e/test_tutorials.py",
     "tests/e2e/test_awkward_machine.py",
     "tests/e2e/test_java.py",
