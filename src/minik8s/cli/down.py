@@ -35,9 +35,9 @@ def command(name: str | None, data_dir: Path | None, delete: bool) -> None:
     progress = StartupProgress()
     with exit_with_message_on_error(ClusterError, KubeconfigError):
         remains = (data_dir or default_data_directory()).absolute() / (name or DEFAULT)
-        if delete and (error := why_unreadable(remains)):
-            raise ClusterError(error)
-        if delete and (deletion.has_only_leftovers(remains) or deletion.has_damaged_record(remains)):
+        # `select_cluster_directory` explains an unreadable directory, if that is the cluster which is meant.
+        may_clean_up = delete and not why_unreadable(remains)
+        if may_clean_up and (deletion.has_only_leftovers(remains) or deletion.has_damaged_record(remains)):
             stop_cluster(remains)
             _delete_cluster_data(remains)
             progress.print_line(f"deleted the remaining data of cluster {remains.name} ({progress.elapsed_s:.2f} s)")

@@ -218,7 +218,7 @@ def _assign_addresses(
                     if usual
                     else find_free_port(in_use, cluster.network)
                 )
-        if previous is None and _needs_other_kubelet_port(cluster):
+        if not kept and _needs_other_kubelet_port(cluster):
             ports[KUBELETS] = find_free_port(taken | set(ports.values()), cluster.network)
     except NoFreeAddressError as error:
         raise ClusterError(str(error)) from error
