@@ -39,3 +39,19 @@ async def test_sole_voter_completes_a_read_in_the_turn_that_takes_it():
     read = reads.register_read()
     reads.process_reads()
     assert read.done()
+
+
+@scenario
+async def test_read_waits_until_its_index_is_applied_and_not_only_committed():
+    cluster = HandCluster()
+    cluster.elect("L", "F")
+    reads, state = reads_of(cluster, "F"), read_core_state(cluster.cores["F"])
+    state.commit_index, reads.view = state.applied_index + 100, lambda: state  # A backlog is applied in slices.
+    read = reads.register_read()
+    reads.process_reads()
+    reads.on_message("L", ReadReply(reads.number, state.commit_index))
+    reads.process_reads()
+    assert not read.done()
+    state.applied_index = state.commit_index
+    reads.process_reads()
+    assert read.done()
