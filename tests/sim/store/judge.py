@@ -86,7 +86,9 @@ class Judge:
                 self._fail("a write has the model's result", call, call.outcome.errors or call.outcome.answer)
         elif call.error:
             is_overtaken = call.error == errors.USER_EMPTY.text and self._saw_auth_disabled(call)
-            if not is_overtaken:
+            if call.method == "LeaseGrant" and call.error == errors.LEASE_EXISTS.text:
+                self._check_existing_lease(call)
+            elif not is_overtaken:
                 self._check_read(call, call.local_position)
         # The member makes its own request for a lease, without the number of the call.
         elif call.method != "LeaseGrant" or not any(_agrees(call, done) for done in history.outcomes[call.position :]):
@@ -96,6 +98,12 @@ class Judge:
         if call.method in CHECKED_BEFORE_THE_LOG:
             self._check_permission(call, call.position)
         self._check_token(call, call.local_position)
+
+    def _check_existing_lease(self, call: "Call") -> None:
+        """As for a grant in the log, the permission may be from an earlier state than the lease."""
+        has_existed = any(call.request.ID in state.ttls_s for state in self._history.states_since(call.position))
+        if not (has_existed and self.was_permitted(call.caller.user, call.method, call.request, call.position)):
+            self._fail("a response shows a state during its call", call, "a new lease, or a denial")
 
     def _check_read(self, call: "Call", position: int) -> None:
         history = self._history
