@@ -16,6 +16,7 @@ from minik8s.store.raft.messages import (
     AppendEntries,
     MembershipChange,
     MembershipChangeReply,
+    PeerHandshake,
     ProposeBatch,
     ReadReply,
     ReadRequest,
@@ -23,6 +24,7 @@ from minik8s.store.raft.messages import (
 )
 from minik8s.store.raft.node import RaftNode
 from minik8s.store.raft.snapshots import SnapshotFrameEncoder, SnapshotHeader
+from minik8s.store.raft.transport import SocketNetwork
 from tests.factories import scenario
 from tests.ports import free_port
 from tests.store.raft.members import QUICK, Ledger, Members, configs
@@ -245,6 +247,18 @@ async def test_one_outdated_peer_does_not_end_a_joining_member(tmp_path):
         with pytest.raises(ExceptionGroup) as raised:
             await cluster.tasks["a"]
         assert raised.group_contains(MemberDataLost, match="according to c")
+
+
+@pytest.mark.parametrize("is_learner", [False, True])
+@scenario
+async def test_learner_refuses_a_blank_member_that_it_remembers_but_only_a_voter_ends_it(tmp_path, is_learner):
+    config = configs(tmp_path, "ab", joins=is_learner, **QUICK)["a"]
+    async with follower(config) as (node, _):
+        node._has_run = lambda name: True
+        network = SocketNetwork(config, random.Random(1))
+        network._receiver = node
+        assert network.build_hello("b", 4).knows_you is not is_learner
+        assert not network.neither_lost_data(PeerHandshake(4, "", "b", "a", is_blank=True))
 
 
 @scenario

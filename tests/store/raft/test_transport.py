@@ -47,6 +47,9 @@ class Inbox:
     def origin(self):
         return ""
 
+    def is_voter(self):
+        return True
+
     def was_in_cluster(self, peer):
         return peer in self.ran
 

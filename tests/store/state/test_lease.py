@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from minik8s.store.consensus import SingleMemberConsensus
 from minik8s.store.errors import LEASE_EXISTS, LEASE_NOT_FOUND, LEASE_TTL_TOO_LARGE, EtcdError
 from minik8s.store.state import commands
 from minik8s.store.state.state_machine import StoreStateMachine
@@ -82,6 +83,20 @@ async def test_expiry_that_waits_for_the_log_does_not_end_a_later_lease_with_its
         has_room.set()
         await world.pass_s(0)
         assert await world.remaining_s(7) == 50
+
+
+@scenario
+async def test_expiry_is_withdrawn_when_its_leader_is_deposed(monkeypatch):
+    listeners, outcome = [], asyncio.get_running_loop().create_future()
+    monkeypatch.setattr(SingleMemberConsensus, "on_leadership", lambda self, listener: listeners.append(listener))
+    async with World() as world:
+        await world.grant(7, 2)
+        await world.pass_s(0)
+        world.consensus.propose = lambda command: outcome
+        await world.pass_s(3)
+        for listener in listeners:
+            listener(False, 2)
+        assert outcome.cancelled()  # Otherwise the member would send it to the next leader.
 
 
 @scenario

@@ -27,6 +27,9 @@ class MessageReceiver(Protocol):
     def was_in_cluster(self, peer: str) -> bool:
         """Whether `peer` has been part of the cluster, so that it should have data."""
 
+    def is_voter(self) -> bool:
+        """Whether this member has a vote, according to its log."""
+
     def is_current(self) -> bool:
         """Whether this member keeps up with a leader, so that it knows who the members are."""
 

@@ -359,6 +359,9 @@ class RaftNode:
     def was_in_cluster(self, peer: str) -> bool:
         return self._has_run(peer)
 
+    def is_voter(self) -> bool:
+        return self.name in self._journal.configuration.voters and not self.life.facts.is_joining
+
     def is_current(self) -> bool:
         return self.life.facts.is_current
 

@@ -183,7 +183,9 @@ class SocketNetwork:
             self.config.name,
             receiver,
             is_blank=node.has_empty_raft_state(),
-            knows_you=node.was_in_cluster(receiver),
+            # A learner refuses a blank member, too, but must not make it exit. It may remember an earlier member of
+            # that name, and be unable to catch up until the new one votes.
+            knows_you=node.was_in_cluster(receiver) and node.is_voter(),
         )
 
     def origin(self) -> str | None:
