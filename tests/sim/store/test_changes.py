@@ -129,3 +129,21 @@ def test_leader_logs_no_command_of_a_removed_member():
         assert world.history.state.kv.get("late") is None
 
     play(scene)
+
+
+def test_change_of_a_deposed_leader_that_catches_up_by_a_snapshot_is_not_lost():
+    async def scene(world, leader, followers):
+        cut = [*links([leader], followers), *links(followers, [leader])]
+        world.network.cuts.update(cut)
+        change = asyncio.ensure_future(run_in(leader, leader.raft.add_member("m3", ("m3", 1), learner=True)))
+        for socket in leader.sockets:
+            socket.vanish()
+            socket.peer.vanish()
+        successor = (await world.next_moment("becomes leader")).process
+        for _ in range(30):
+            assert await writes(successor)
+        world.network.cuts.subtract(cut)
+        await change
+        assert "m3" in world.rules.configurations[-1].members
+
+    play(scene, flags={"snapshot_entries": 8}, raft={"keep_entries": 0})

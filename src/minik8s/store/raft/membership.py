@@ -99,6 +99,10 @@ class RaftMembership:
                 raise refusal(reply.why)
             await self._wait_until(partial(self._has_applied, reply.index), deadline_s, unknown)
             journal = self.core().journal
+            if reply.index < journal.first_index:
+                # A snapshot hides whether another leader has replaced the entry.
+                is_repeated = True
+                continue
             if not journal.contains_entry(reply.index, reply.term):
                 # Another leader has replaced the entry.
                 continue
