@@ -11,7 +11,7 @@ from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import custom_resources, is_custom_resource, is_ready
 from minik8s.sweep.observation.server_pods import is_server_pod
 from minik8s.sweep.observation.workloads import WORKLOADS
-from minik8s.why.conditions import conditions_of, is_outdated, overall_readiness, phase_of
+from minik8s.why.conditions import GOOD, conditions_of, is_outdated, overall_readiness, phase_of
 
 _OTHER_THAN_SERVING = re.compile(r"active|succe\w+|completed?|bound", re.IGNORECASE)
 """Phases that count as ready, but say nothing about pods."""
@@ -58,6 +58,15 @@ def readiness_claim(resource: Document, *, has_running_pod: bool) -> str:
     if is_working and not is_true_anyway:
         return evidence
     return next(iter(_ready_counts(status)), "")
+
+
+def claiming_words(resource: Document) -> set[str]:
+    """Return the types of the conditions, or else the phase, by which a resource is ready, in lower case."""
+    status = resource["status"]
+    types = {name.lower() for name in _true_conditions(status) if name in GOOD}
+    if not overall_readiness(resource).is_ready:
+        return types
+    return types & {"ready", "available"} or {"ready" if status.get("ready") is True else phase_of(status).lower()}
 
 
 def untrue_statuses_of_workload(

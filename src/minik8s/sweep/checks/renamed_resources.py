@@ -4,9 +4,10 @@ from collections import Counter
 from collections.abc import Sequence
 
 from minik8s.sweep.checks.harm_classification import passes_on_refusal
-from minik8s.sweep.observation.comparable_objects import Document, ObjectId, object_id
+from minik8s.sweep.observation.comparable_objects import Document, ObjectId
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
+from minik8s.sweep.observation.end_state_problems import stuck_deletion
 from minik8s.sweep.specs.field_values import MARK
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
@@ -14,15 +15,8 @@ from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 def namespace_deletion_blockers(documents: Sequence[Document], undisturbed: UndisturbedRuns) -> list[Difference]:
     """Return what keeps the second namespace from being deleted."""
     own = [each for each in documents if MARK in (each["metadata"].get("namespace"), each["metadata"]["name"])]
-    return [
-        Difference(
-            DifferenceKind.STUCK,
-            0,
-            object_id(each, undisturbed.names),
-            actual=", ".join(each["metadata"].get("finalizers", ())),
-        )
-        for each in [each for each in own if each["metadata"].get("finalizers")] or own
-    ]
+    held = [document for document in own if document["metadata"].get("finalizers")]
+    return [stuck_deletion(document, 0, undisturbed.names) for document in held or own]
 
 
 def long_name_verdict(errors: Sequence[str], reports: Sequence[Difference]) -> list[Difference]:

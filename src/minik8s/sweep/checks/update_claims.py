@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator, Sequence
 
 from minik8s.api.syntax.selectors import label_selector_matches
-from minik8s.sweep.checks.readiness_claims import pods_of, serving_workloads
+from minik8s.sweep.checks.readiness_claims import claiming_words, pods_of, serving_workloads
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
@@ -15,7 +15,7 @@ from minik8s.sweep.specs.schema_changes import (
 from minik8s.sweep.undisturbed_runs import is_long_running_pod
 from minik8s.why.conditions import conditions_of, is_outdated, overall_readiness, phase_of
 
-_ONLY_SERVING = re.compile(r"running|active|available(=True)?|healthy|bound", re.IGNORECASE)
+_ONLY_SERVING = {"running", "active", "available", "healthy", "bound"}
 """Statuses that are also true of the old pods."""
 
 
@@ -32,8 +32,14 @@ def completion_claim(before: Document, resource: Document) -> str:
     is_current = generation != before["metadata"].get("generation") and any(
         each.get("observedGeneration") == generation for each in holders
     )
-    is_claimed = is_working and is_current and not _ONLY_SERVING.fullmatch(evidence)
+    is_claimed = is_working and is_current and claiming_words(resource) - _ONLY_SERVING
     return f"{evidence} for the new spec" if is_claimed and _summary(before) == _summary(resource) else ""
+
+
+def untrue_completion(before: Document, resource: Document, names: NamePatterns, problem: str) -> list[Difference]:
+    """Return a difference if a status says that an update is complete, although it has this problem."""
+    claim = completion_claim(before, resource)
+    return [Difference(DifferenceKind.UNTRUE, 0, object_id(resource, names), "update", claim, problem)] if claim else []
 
 
 def unreported_refusal(before: Document, resource: Document, names: NamePatterns) -> list[Difference]:

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.sweep.checks.harm_classification import new_failure_status_or_warning
+from minik8s.sweep.checks.refused_creations import stale_failures
 from minik8s.sweep.disturbances.api_faults import FaultyRequest
 from minik8s.sweep.disturbances.disturbance import (
     Disturbance,
@@ -16,13 +17,10 @@ from minik8s.sweep.disturbances.disturbance import (
 )
 from minik8s.sweep.disturbances.injection import Nature
 from minik8s.sweep.observation.comparable_objects import values_in_most_runs
-from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, is_harmful
 from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
-QUOTA = "exceeded quota"
-"""The message of the fault `forbidden`."""
 _TIMES = 3
 
 
@@ -50,27 +48,13 @@ class DeniedCreation(FaultyRequest):
         is_harmed = any(map(is_harmful, differences))
         if not end.steps_left:
             return None if is_harmed else [*self._stale] or None
-        if not self._stale and self._stale_failures():
-            self.run.wait_for_recovery(lambda: not self._stale_failures())
-            self._stale = self._stale_failures()
+        if not self._stale and stale_failures(self.run):
+            self.run.wait_for_recovery(lambda: not stale_failures(self.run))
+            self._stale = stale_failures(self.run)
             return ([*self._stale] or None) if is_harmed else None
         return (
             (new_failure_status_or_warning(end, self.run.undisturbed, self.run.events()) or None) if is_harmed else None
         )
-
-    def _stale_failures(self) -> list[Difference]:
-        """Return a difference if a status still reports the refusal, although all objects are as usual by now."""
-        undisturbed, end = self.run.undisturbed, self.run.state_after_step()
-        reports = new_failure_status_or_warning(end, undisturbed, ()) if undisturbed.is_finished else []
-        reports = [each for each in reports if QUOTA in each.actual]
-        for report in reports:
-            harmful = filter(is_harmful, self.run.differences())
-            if all(each.object == report.object and each.path.startswith("status.") for each in harmful):
-                claim = f"`{report.actual}`"
-                return [
-                    Difference(DifferenceKind.UNTRUE, end.phase, report.object, "error", claim, "all objects exist")
-                ]
-        return []
 
 
 class RefusedRead(FaultyRequest):

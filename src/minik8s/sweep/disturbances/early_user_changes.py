@@ -11,9 +11,10 @@ from minik8s.sweep.checks.missed_updates import missed_spec_change_effects
 from minik8s.sweep.disturbances.disturbance import Disturbance, first_step_writes
 from minik8s.sweep.disturbances.injection import DisturbedRun, ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
-from minik8s.sweep.observation.comparable_objects import State, comparable_state, object_id
+from minik8s.sweep.observation.comparable_objects import State, comparable_state
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, is_harmful
+from minik8s.sweep.observation.end_state_problems import stuck_deletion
 from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.specs.schema_changes import (
     apply_change,
@@ -123,15 +124,7 @@ class RecreationDuringReconcile(UserActionDuringWrite):
             ]
         names = self.run.undisturbed.names
         stuck = (each for each in end.documents if each["metadata"].get("uid") in self._deleted)
-        return [
-            Difference(
-                DifferenceKind.STUCK,
-                end.phase,
-                object_id(each, names),
-                actual=", ".join(each["metadata"].get("finalizers", ())),
-            )
-            for each in stuck
-        ]
+        return [stuck_deletion(document, end.phase, names) for document in stuck]
 
     def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         harmful, undisturbed = [*filter(is_harmful, differences)], self.run.undisturbed

@@ -1,24 +1,20 @@
 """The resource is deleted in the foreground, as Argo CD does: it stays until its dependents are gone."""
 
-from collections import Counter
 from collections.abc import Callable, Iterator
 from time import monotonic
 from typing import ClassVar
 
+from minik8s.sweep.checks.revived_objects import blocks_owner_deletion, revived_objects
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
 from minik8s.sweep.observation.comparable_objects import Document
-from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.outcomes import StateAfterStep
-from minik8s.sweep.setup.scenario import has_created_object
 from minik8s.sweep.specs.field_values import MARK
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
 _HELD_S = 5.0
-_CREATIONS_MAX = 2
-"""A program whose cache is late may create an object again before it sees that the owner is being deleted."""
 
 
 class ForegroundDeletion(ExternalChangeInjection):
@@ -51,13 +47,13 @@ class ForegroundDeletion(ExternalChangeInjection):
         if self._holder and now_s > self._held_s + _HELD_S:
             self.run.client.patch(self._holder, {"metadata": {"finalizers": None}})
             self._holder, phase = None, len(self.run.outcome.phases)
-            self.run.outcome.judged[phase] = [*self._revived_objects(phase)]  # A run in a loop is not judged later.
+            self.run.outcome.judged[phase] = [*revived_objects(self.run, phase)]  # A run in a loop is not judged later.
         return bool(self._holder)
 
     def _hold_deletion(self) -> None:
         """Give the resource a dependent that takes time to vanish, as a real pod does."""
         undisturbed = self.run.undisturbed
-        is_needed = any(map(_blocks_owner_deletion, undisturbed.created_objects.values()))
+        is_needed = any(map(blocks_owner_deletion, undisturbed.created_objects.values()))
         if is_needed and (resource := self.run.client.get(undisturbed.primary_objects[0])):
             owner = {key: resource[key] for key in ("apiVersion", "kind")} | {"blockOwnerDeletion": True}
             metadata = {
@@ -70,21 +66,5 @@ class ForegroundDeletion(ExternalChangeInjection):
             self._held_s = monotonic()
 
     def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        return [*(self._revived_objects(end.phase) if self.hit_count else ()), *super().judge_step(end, differences)]
-
-    def _revived_objects(self, phase: int) -> Iterator[Difference]:
-        """Yield the objects that prolong the deletion: it only ends if the garbage collector happens to be faster."""
-        undisturbed = self.run.undisturbed
-        creations = Counter(
-            (each.resource, each.namespace, each.name)
-            for each in self.run.requests
-            if has_created_object(each) and each.at > self.run.outcome.disturbed_at
-        )
-        for each, document in undisturbed.created_objects.items():
-            count = creations[undisturbed.resource_of(each.kind), each[1], each.name]
-            if _blocks_owner_deletion(document) and count > _CREATIONS_MAX:
-                yield Difference(DifferenceKind.REVIVED, phase, each)
-
-
-def _blocks_owner_deletion(document: Document) -> bool:
-    return any(each.get("blockOwnerDeletion") for each in document["metadata"].get("ownerReferences", ()))
+        revived = revived_objects(self.run, end.phase) if self.hit_count else ()
+        return [*revived, *super().judge_step(end, differences)]

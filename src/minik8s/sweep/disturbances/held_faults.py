@@ -1,14 +1,11 @@
 """Faults that do not heal. Meanwhile, the status of each resource must be true, and its deletion must work."""
 
-import json
-import re
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from typing import ClassVar
 
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.cluster.faults.api_faults import ApiFault
-from minik8s.harness.failures import error_lines
 from minik8s.sweep.checks.readiness_claims import (
     dependents,
     pods_of,
@@ -16,30 +13,29 @@ from minik8s.sweep.checks.readiness_claims import (
     untrue_statuses,
     untrue_statuses_of_workload,
 )
+from minik8s.sweep.checks.refused_creations import hidden_refusal, quotes_refusal
 from minik8s.sweep.disturbances.admission_mutations import (
     enforce_policies,
     label_or_annotation_patch_cel,
     mutating_policy,
 )
-from minik8s.sweep.disturbances.denied_requests import QUOTA, DeniedCreation
+from minik8s.sweep.disturbances.denied_requests import DeniedCreation
 from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget
 from minik8s.sweep.disturbances.injection import DisturbedRun, ExternalChangeInjection, Nature
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
 from minik8s.sweep.observation.comparable_objects import Document, ObjectId, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
-from minik8s.sweep.observation.differences import Difference
-from minik8s.sweep.observation.end_state_problems import custom_resources, is_custom_resource, stuck_deletions
+from minik8s.sweep.observation.differences import Difference, is_harmful
+from minik8s.sweep.observation.end_state_problems import custom_resources, stuck_deletions
 from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.observation.server_pods import is_server_pod_cel
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns, is_long_running_pod
-from minik8s.why.conditions import is_outdated, readiness
+from minik8s.why.conditions import readiness
 
 _QUIET_S, _HELD_MAX_S = 3.0, 15.0
 """A status is judged when the programs have not written for the first time, or after the second."""
 _WORKLOADS_MAX = 6
 _NEVER_S = 365 * 24 * 3600
-_NO_SUCCESS = re.compile(r"running|active|bound|((Accepted|ResolvedRefs|Established)=True(, )?)+", re.IGNORECASE)
-"""Statuses that count as ready, but do not say that all objects of a resource exist."""
 
 
 class HeldFault(ExternalChangeInjection):
@@ -86,8 +82,7 @@ class HeldFault(ExternalChangeInjection):
 
     def is_reported(self, end: StateAfterStep) -> bool:
         """Whether a status or an Event shows that a request is refused."""
-        statuses = [each.get("status") for each in end.documents if is_custom_resource(each)]
-        return bool(self.new_failure_status_or_warning(end)) or QUOTA in json.dumps([statuses, self.run.events()])
+        return bool(self.new_failure_status_or_warning(end)) or quotes_refusal(end, self.run.events())
 
     def status_problems(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         """Return what is wrong in the resources while the fault lasts, given the differences from undisturbed runs."""
@@ -218,50 +213,15 @@ class AlwaysDeniedCreation(HeldFault):
         self.mark_disturbed()
 
     def status_problems(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        untrue, missing = super().status_problems(end, differences), self._missing_objects(end)
-        if untrue or not missing or self.is_reported(end):
-            return untrue
-        claims = [each for each in self._claims_despite(missing[0], end) if not _NO_SUCCESS.fullmatch(each.expected)]
-        return claims or ([] if self._is_logged() else [Difference(DifferenceKind.SILENT)])
-
-    def _claims_despite(self, missing: Document, end: StateAfterStep) -> Iterator[Difference]:
-        """Yield the resources whose status says that they work, although one of their objects is missing."""
-        names = self.run.undisturbed.names
-        for resource in self._owners_of(missing, end):
-            is_working, evidence, _ = readiness(resource)
-            if is_working and not is_outdated(resource["status"], resource):
-                target, problem = object_id(resource, names), f"{object_id(missing, names)} is missing"
-                yield Difference(DifferenceKind.UNTRUE, 0, target, "objects", evidence, problem)
+        return super().status_problems(end, differences) or [*filter(is_harmful, self._hidden_refusal(end))]
 
     def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         found = super().judge_step(end, differences)
-        if not (found or end.phase or self.is_reported(end)) and self._missing_objects(end):
-            return [Difference(DifferenceKind.LOGGED)]
-        return found
+        return found if found or end.phase else [one for one in self._hidden_refusal(end) if not is_harmful(one)]
 
-    def _owners_of(self, missing: Document, end: StateAfterStep) -> list[Document]:
-        """Return the resources to which an object belongs in an undisturbed run."""
-        names, usual = self.run.undisturbed.names, self.run.undisturbed.runs[0].phases[0]
-        owners = {object_id(each, names) for each in custom_resources(usual) if missing in dependents(each, usual)}
-        return [each for each in end.documents if object_id(each, names) in owners]
-
-    def _missing_objects(self, end: StateAfterStep) -> list[Document]:
-        """Return the objects of an undisturbed run whose creation is refused."""
-        undisturbed, moment = self.run.undisturbed, self.disturbance.moment
-        existing = {object_id(each, undisturbed.names) for each in end.documents}
-        return [
-            each
-            for each in undisturbed.runs[0].phases[0]
-            if (one := object_id(each, undisturbed.names)) in undisturbed.created_objects.keys() - existing
-            and undisturbed.resource_of(one.kind) == moment.resource
-            and moment.name in ("", one.name)
-        ]
-
-    def _is_logged(self) -> bool:
-        log, usual = self.run.log_lines(), [line for run in self.run.undisturbed.runs for line in run.error_log]
-        return any(word in line.lower() for line in log for word in (QUOTA, "forbidden")) or bool(
-            error_lines(log, usual)
-        )
+    def _hidden_refusal(self, end: StateAfterStep) -> list[Difference]:
+        moment = self.disturbance.moment
+        return [] if self.is_reported(end) else hidden_refusal(self.run, end, moment.resource, moment.name)
 
 
 def _own_objects(documents: list[Document]) -> list[Document]:

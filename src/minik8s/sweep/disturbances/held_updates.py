@@ -14,16 +14,15 @@ from minik8s.cluster.faults.api_faults import ApiFault
 from minik8s.install.apply_objects import REQUEST_S
 from minik8s.sweep.checks.readiness_claims import serving_workloads
 from minik8s.sweep.checks.update_claims import (
-    completion_claim,
     services_without_pods,
     unreported_refusal,
+    untrue_completion,
     workloads_with_old_pods,
 )
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.held_faults import HeldFault
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
 from minik8s.sweep.observation.comparable_objects import Document, object_id
-from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.observation.server_pods import is_server_pod_cel
@@ -84,14 +83,6 @@ class HeldUpdate(HeldFault):
         target = object_id(self.run.undisturbed.primary_objects[0], names)
         return next((each for each in documents if object_id(each, names) == target), {"metadata": {}})
 
-    def untrue_claim(self, end: StateAfterStep, problem: str) -> list[Difference]:
-        """Return a difference if the status says that the update is complete."""
-        resource = self.find_resource(end.documents)
-        if not (claim := completion_claim(self.find_resource(self.before), resource)):
-            return []
-        target = object_id(resource, self.run.undisturbed.names)
-        return [Difference(DifferenceKind.UNTRUE, 0, target, "update", claim, problem)]
-
 
 class HeldRollout(HeldUpdate):
     """A rollout that does not get beyond its first moment, in which all pods are ready and none is updated."""
@@ -121,7 +112,8 @@ class HeldRollout(HeldUpdate):
         found = [*services_without_pods(self.before, end.documents, names)]
         resource = self.find_resource(end.documents)
         for each in workloads_with_old_pods(resource, self.before, end.documents)[:1]:
-            found += self.untrue_claim(end, f"no pod of {object_id(each, names)} has it")
+            problem = f"no pod of {object_id(each, names)} has it"
+            found += untrue_completion(self.find_resource(self.before), resource, names, problem)
         return found
 
 
@@ -145,8 +137,9 @@ class DeniedUpdate(HeldUpdate):
         # The program may have deleted and created the workloads instead.
         if not (self._fault and self._fault.hits and specs[0]) or specs[0] != specs[1] or self.is_reported(end):
             return []
-        unreported = unreported_refusal(self.find_resource(self.before), resource, self.run.undisturbed.names)
-        return self.untrue_claim(end, "its workloads do not have it") or unreported
+        before, names = self.find_resource(self.before), self.run.undisturbed.names
+        untrue = untrue_completion(before, resource, names, "its workloads do not have it")
+        return untrue or unreported_refusal(before, resource, names)
 
 
 def _policy_against_replacements() -> list[Document]:

@@ -5,6 +5,7 @@ from contextlib import suppress
 from typing import ClassVar
 
 from minik8s.harness.failures import is_refused
+from minik8s.harness.stack_traces import is_crash
 from minik8s.install.sample_references import with_reference_renamed, with_references_moved
 from minik8s.sweep.checks.harm_classification import passes_on_refusal
 from minik8s.sweep.checks.renamed_resources import (
@@ -32,7 +33,7 @@ _NAME_MAX = 63
 
 def _is_denial(error: str) -> bool:
     """Whether the cluster has refused a request on purpose, and not because something has failed."""
-    return "panic" not in error and (_TAKEN in error or "denied the request" in error)
+    return not is_crash(error) and (_TAKEN in error or "denied the request" in error)
 
 
 def renamed_copy(document: Document, **metadata: str) -> Document:

@@ -139,8 +139,13 @@ def stuck_deletions(end: StateAfterStep, names: NamePatterns) -> Iterator[Differ
     """Yield the objects that are still being deleted."""
     stuck = [each for each in end.documents if "deletionTimestamp" in each["metadata"]]
     for each in [each for each in stuck if each["kind"] != "Namespace"] or stuck:
-        finalizers = ", ".join(each["metadata"].get("finalizers", ()))
-        yield Difference(DifferenceKind.STUCK, end.phase, object_id(each, names), actual=finalizers)
+        yield stuck_deletion(each, end.phase, names)
+
+
+def stuck_deletion(document: Document, phase: int, names: NamePatterns) -> Difference:
+    """Return the difference for an object whose deletion does not end."""
+    finalizers = ", ".join(document["metadata"].get("finalizers", ()))
+    return Difference(DifferenceKind.STUCK, phase, object_id(document, names), actual=finalizers)
 
 
 def _refused_requests(end: StateAfterStep, names: NamePatterns) -> Iterator[Difference]:

@@ -53,12 +53,12 @@ def write_pages(file: Path, result: SweepResult, command: Sequence[str], hide: C
     for number, found in numbered(shown):
         if found.outcome.timeline:
             timeline = focus_on_fault(_decode_timeline(found.outcome), main_difference(found.differences).object)
-            lines = format_finding(found, number, command).split("\n")
-            place = next((index for index, line in enumerate(lines) if line.startswith("   Differences")), len(lines))
             compared = _side_by_side_requests(found, usual_run, usual_file.name) if usual_run.timeline else []
             log = ["   The last lines that the program printed:", *(f"     {line}" for line in found.outcome.log)]
             path = numbered_page(file, number)
-            write(path, timeline, [*lines[:place], *compared, *lines[place:], *(log if found.outcome.log else [])])
+            write(
+                path, timeline, [format_finding(found, number, command, compared), *(log if found.outcome.log else [])]
+            )
     if written and usual_run.timeline and any(each.disturbance for each in shown):
         write(usual_file, _decode_timeline(usual_run), [])
     return written
@@ -79,10 +79,10 @@ def _side_by_side_requests(found: Finding, usual_run: RunOutcome, page: str) -> 
         for requests in (found.requests, usual)
     )
     rows = [
-        f"     {one:{_COLUMN - 2}} {'=' if one == other else '≠'} {other}"
+        f"  {one:{_COLUMN - 2}} {'=' if one == other else '≠'} {other}"
         for one, other in zip_longest(left, right, fillvalue="")
     ]
-    return [f"   {'This run:':{_COLUMN}}   An undisturbed run ({page}):", *rows]
+    return [f"{'This run:':{_COLUMN}}   An undisturbed run ({page}):", *rows]
 
 
 def _page_title(command: Sequence[str]) -> str:

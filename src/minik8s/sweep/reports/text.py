@@ -56,8 +56,8 @@ def format_report(result: SweepResult, command: Sequence[str] = ()) -> str:
     return "\n\n".join("\n".join(lines) for lines in sections if lines)
 
 
-def format_finding(found: Finding, number: int, command: Sequence[str] = ()) -> str:
-    """Return the report of a finding."""
+def format_finding(found: Finding, number: int, command: Sequence[str] = (), comparison: Sequence[str] = ()) -> str:
+    """Return the report of a finding. The lines of a `comparison` follow its requests."""
     lines = [f"Cause: {each}" for each in found.causes]
     if found.disturbance:
         lines.append(f"Seen in {found.seen} of {found.runs} runs.")
@@ -73,6 +73,7 @@ def format_finding(found: Finding, number: int, command: Sequence[str] = ()) -> 
         "Requests of the program around this moment:" if found.disturbance else "The last requests of the program:"
     )
     lines += list_with_heading(heading, [*map(request_line, found.requests)])
+    lines += comparison
     is_self_explanatory = len(found.differences) == 1 and found.differences[0].has(Trait.STANDS_ALONE)
     if not is_self_explanatory:
         lines += _difference_lines(found)

@@ -1,0 +1,72 @@
+"""Judges what a status, the Events and the log say about a creation that a quota refuses. It only reads the run."""
+
+import json
+from collections.abc import Iterator, Sequence
+
+from minik8s.harness.failures import error_lines
+from minik8s.sweep.checks.harm_classification import new_failure_status_or_warning
+from minik8s.sweep.checks.observed_run import ObservedRun
+from minik8s.sweep.checks.readiness_claims import claiming_words, dependents
+from minik8s.sweep.observation.comparable_objects import Document, object_id
+from minik8s.sweep.observation.difference_kinds import DifferenceKind
+from minik8s.sweep.observation.differences import Difference, is_harmful
+from minik8s.sweep.observation.end_state_problems import custom_resources, is_custom_resource
+from minik8s.sweep.observation.outcomes import StateAfterStep
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
+from minik8s.why.conditions import is_outdated, readiness
+
+QUOTA = "exceeded quota"
+"""The message of the fault `forbidden`."""
+_NO_SUCCESS = {"running", "active", "bound", "accepted", "resolvedrefs", "established"}
+"""Phases and conditions that count as ready, but do not say that all objects of a resource exist."""
+
+
+def quotes_refusal(end: StateAfterStep, events: Sequence[Document]) -> bool:
+    """Whether a status or an Event repeats the response of the quota."""
+    statuses = [resource.get("status") for resource in filter(is_custom_resource, end.documents)]
+    return QUOTA in json.dumps([statuses, events])
+
+
+def hidden_refusal(run: ObservedRun, end: StateAfterStep, resource: str, name: str) -> list[Difference]:
+    """Return what a user sees instead of a refusal that no status or Event reports; nothing if the object exists."""
+    missing = next(_missing_objects(run.undisturbed, end, resource, name), None)
+    if not missing:
+        return []
+    claims = [*_claims_despite(missing, run.undisturbed, end)]
+    return claims or [Difference(DifferenceKind.LOGGED if _is_logged(run) else DifferenceKind.SILENT)]
+
+
+def stale_failures(run: ObservedRun) -> list[Difference]:
+    """Return a difference if a status still reports the refusal, although all objects are as usual by now."""
+    end = run.state_after_step()
+    reports = new_failure_status_or_warning(end, run.undisturbed, ()) if run.undisturbed.is_finished else []
+    for report in (report for report in reports if QUOTA in report.actual):
+        harmful = filter(is_harmful, run.differences())
+        if all(one.object == report.object and one.path.startswith("status.") for one in harmful):
+            claim = f"`{report.actual}`"
+            return [Difference(DifferenceKind.UNTRUE, end.phase, report.object, "error", claim, "all objects exist")]
+    return []
+
+
+def _missing_objects(undisturbed: UndisturbedRuns, end: StateAfterStep, resource: str, name: str) -> Iterator[Document]:
+    missing = undisturbed.created_objects.keys() - {object_id(one, undisturbed.names) for one in end.documents}
+    for document in undisturbed.runs[0].phases[0]:
+        target = object_id(document, undisturbed.names)
+        if target in missing and undisturbed.resource_of(target.kind) == resource and name in ("", target.name):
+            yield document
+
+
+def _claims_despite(missing: Document, undisturbed: UndisturbedRuns, end: StateAfterStep) -> Iterator[Difference]:
+    """Yield the resources whose status says that they work, although one of their objects is missing."""
+    names, usual = undisturbed.names, undisturbed.runs[0].phases[0]
+    owners = {object_id(owner, names) for owner in custom_resources(usual) if missing in dependents(owner, usual)}
+    for owner in (document for document in end.documents if object_id(document, names) in owners):
+        is_working, evidence, _ = readiness(owner)
+        if is_working and not is_outdated(owner["status"], owner) and claiming_words(owner) - _NO_SUCCESS:
+            problem = f"{object_id(missing, names)} is missing"
+            yield Difference(DifferenceKind.UNTRUE, 0, object_id(owner, names), "objects", evidence, problem)
+
+
+def _is_logged(run: ObservedRun) -> bool:
+    log, usual = run.log_lines(), [line for other in run.undisturbed.runs for line in other.error_log]
+    return any(QUOTA in line or "forbidden" in line for line in map(str.lower, log)) or bool(error_lines(log, usual))
