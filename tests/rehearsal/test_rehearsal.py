@@ -152,11 +152,48 @@ def test_all_finds_the_faults_of_values_and_of_the_next_version(
     assert {name: (found["template"], found["events"]) for name, found in findings(done).items()} == {
         "upgrade-self:refused:configmap/shop/web": ("web/templates/all.yaml", ["upgrade-self next-version"]),
         "values:refused:value/stats.enabled": ("web/templates/all.yaml", ["values switches", "values ci"]),
-        "values:refused:value/podLabels": (None, ["values examples"]),
+        "values:refused:value/podLabels": ("web/templates/all.yaml", ["values examples"]),
     }
     remarks = {remark["kind"] for remark in json.loads(done.stdout)["remarks"]}
     assert remarks == {"one-replica", "replaced-values", "old-configuration", "never-in-sync", "ignored-value"}
     assert 'href="page.html"' in (tmp_path / "page-overview.html").read_text()
+
+
+OFFERING = """
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Values.fullnameOverride | default "web" }}
+  labels: {a: b, {{ if eq .Values.mode "twice" }}a: c{{ end }} }
+  annotations: {{ toJson .Values.annotations }}
+spec: {ports: [{port: 80}], ipFamilies: [{{ ternary "IPv6" "IPv4" .Values.ipv6 }}]}
+---
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata: {name: web}
+spec: {defaultBackend: {service: {name: web, port: {number: 80} } } }
+{{ if and .Values.monitor.create (.Capabilities.APIVersions.Has "monitoring.coreos.com/v1") }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: web
+  labels: {{ with .Values.monitor.labels }}{{ toYaml . | nindent 2 }}{{ end }}
+{{ end }}
+"""
+
+
+def test_only_the_certain_faults_of_values_are_findings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    use_helm(monkeypatch)
+    values = {"fullnameOverride": "", "mode": "once", "annotations": {}, "tolerations": [], "ipv6": False}
+    values |= {"monitor": {"create": False, "labels": {}}, "unused": {"tolerations": []}}
+    done = rehearse(tmp_path, write_chart(tmp_path / "chart", OFFERING, values=values), "values", "--json")
+    assert [*findings(done)] == ["values:refused:value/monitor.create,monitor.labels"]
+    assert {remark["object"]: remark["kind"] for remark in json.loads(done.stdout)["remarks"]} == {
+        "Value//fullnameOverride": "optional-value",
+        "Value//mode": "optional-value",
+        "Value//tolerations": "ignored-example",
+    }
 
 
 def test_the_example_chart_has_no_finding_in_any_event(tmp_path: Path) -> None:

@@ -8,6 +8,7 @@ import tempfile
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from functools import lru_cache
 from pathlib import Path
 from typing import IO, NamedTuple
 
@@ -89,10 +90,16 @@ def render_templates(path: Path, release: HelmRelease) -> list[tuple[str, Docume
     for source, text in zip(parts[1::2], parts[2::2], strict=True):
         template = source.decode(errors="replace")
         try:
-            objects += [(template, document) for document in manifests.parse(text, template)]
+            objects += [(template, document) for document in _parse_template(text, template)]
         except CommandError as error:
             raise InstallError(str(error).partition("; if you choose to ignore")[0]) from error
     return objects
+
+
+@lru_cache(maxsize=512)
+def _parse_template(text: bytes, template: str) -> tuple[Document, ...]:
+    """Most objects stay the same when one value changes. They are shared, and must not be changed."""
+    return tuple(manifests.parse(text, template))
 
 
 def is_refusal_by_chart(error: InstallError) -> bool:

@@ -17,7 +17,7 @@ def secret(key: str = "password") -> dict:
 
 
 def service(target: str = "http", **selector: str) -> dict:
-    ports = [{"port": 80, "targetPort": target, "protocol": "TCP"}]
+    ports = [{"name": "main", "port": 80, "targetPort": target, "protocol": "TCP"}]
     return document("v1", "Service", "web", spec={"selector": {"app": "web"} | selector, "ports": ports})
 
 
@@ -28,7 +28,18 @@ def policy(port: int) -> dict:
     )
 
 
+def monitor(port: str, selector: object) -> dict:
+    spec = {"selector": selector, "endpoints": [{"port": port}]}
+    return document("monitoring.coreos.com/v1", "ServiceMonitor", "web", spec=spec)
+
+
 CASES = {
+    "a Secret of cert-manager": ([document("cert-manager.io/v1", "Certificate", "a", spec={"secretName": "web"})], []),
+    "a Service for one pod": ([secret(), service(**{"apps.kubernetes.io/pod-index": "0"})], []),
+    "a sound monitor": ([secret(), service(), monitor("main", {})], []),
+    "a malformed monitor": ([secret(), service(), monitor("main", ["a"])], []),
+    "a monitor for the pod's port": ([secret(), service(), monitor("http", {})], ["UNRESOLVED ServiceMonitor"]),
+    "a monitor without a Service": ([secret(), monitor("main", {})], ["UNRESOLVED ServiceMonitor"]),
     "sound": ([secret(), service(), policy(8080)], []),
     "a wrong key": ([secret("word")], ["BROKEN Deployment"]),
     "a key that a program may add": ([secret("word"), ROLE], ["UNRESOLVED Deployment"]),

@@ -9,15 +9,23 @@ from minik8s.rehearsal.errors import RehearsalError
 from minik8s.rehearsal.events.event import EventKind, InstalledSource, PlannedEvent
 from minik8s.rehearsal.observation.cluster_state import ObjectName
 from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
-from minik8s.rehearsal.runs.release_actions import create_namespaces
 from minik8s.rehearsal.runs.value_trials import ValueFault, ValueTrials
 from minik8s.rehearsal.setup.chart import HelmChart, leaves
-from minik8s.rehearsal.setup.value_variants import Values, default_values, examples, switches, values_of_user
+from minik8s.rehearsal.setup.value_variants import (
+    Values,
+    ValueVariant,
+    default_values,
+    examples,
+    switches,
+    values_of_user,
+)
 from minik8s.rehearsal.setup.versions import SourceVersion
 from minik8s.rehearsal.verdict.problems import Explanation, Observation, Problem, Remark, RemarkKind
 from minik8s.rehearsal.verdict.why_answers import as_sentence
 
-_EXAMPLES_AT_ONCE = 8
+_BATCHES_MAX = 24
+"""If a chart has more examples, some share a rendering, and are only tried alone if that shows something."""
+_OTHER_TYPE = "wrong type for value; expected string"  # The chart wants the field as a template.
 _Search = Callable[[HelmChart, ValueTrials], Iterator[Observation]]
 
 
@@ -36,26 +44,43 @@ def _plan(installed: InstalledSource) -> Iterator[PlannedEvent]:
 
 
 def _perform(version: SourceVersion, chart: HelmChart, search: _Search, cluster: RehearsedCluster) -> None:
-    create_namespaces(cluster, [document for document in version.objects if document["kind"] != "Namespace"])
     cluster.observations += search(chart, ValueTrials(cluster, chart, version.target.served))
 
 
 def _try_switches(chart: HelmChart, trials: ValueTrials) -> Iterator[Observation]:
-    for values, fault in _new_faults(trials, [*switches(default_values(chart), values_of_user(chart))]):
+    variants = switches(chart, default_values(chart), values_of_user(chart))
+    for values, fault in _new_faults(trials, [item.values for item in variants if trials.text(item.enabling)]):
         if fault.kind or all(values.values()):  # Who switches a part off provides it in another way.
-            yield _judge(values, fault, is_certain=not fault.lacks_value)
+            is_offered = all(isinstance(value, bool) for value in values.values())
+            yield _judge(values, fault, is_certain=(is_offered or fault.is_misplaced) and not fault.lacks_value)
 
 
 def _try_examples(chart: HelmChart, trials: ValueTrials) -> Iterator[Observation]:
-    variants, suspects = [*examples(default_values(chart), values_of_user(chart))], []
-    for start in range(0, len(variants), _EXAMPLES_AT_ONCE):
-        batch = variants[start : start + _EXAMPLES_AT_ONCE]
-        faults = trials.faults({path: value for variant in batch for path, value in variant.items()})
-        if faults is None or any(fault.kind and fault not in (trials.faults({}) or ()) for fault in faults):
-            suspects += batch
-    for values, fault in _new_faults(trials, suspects):
-        if fault.kind and not all(value is True for value in values.values()):  # `switches` has the others.
-            yield _judge(values, fault, is_certain=fault.is_misplaced and not fault.lacks_value)
+    defaults = default_values(chart)
+    variants = [item for item in examples(defaults, values_of_user(chart)) if trials.text(item.enabling)]
+    suspects: list[ValueVariant] = []
+    for batch in (variants[start::_BATCHES_MAX] for start in range(_BATCHES_MAX)):
+        suspects += _suspects(trials, batch)
+    for values, fault in _new_faults(trials, [item.values for item in suspects]):
+        is_switch = all(value is True for value in values.values())
+        if not (is_switch or _OTHER_TYPE in fault.cause):
+            has_type = all(defaults[path] is not None for path in values)
+            yield _judge(values, fault, is_certain=has_type and fault.is_misplaced and not fault.lacks_value)
+    # If no example of a section has an effect, the section needs a value that is not known.
+    ignored = [item for item in suspects if (text := trials.text(item.values)) and item.mark not in text]
+    in_use = {item.path[:-1] for item in variants if item.mark and item not in ignored}
+    for item in ignored:
+        if item.path[:-1] in in_use:
+            yield Remark(RemarkKind.IGNORED_EXAMPLE, ObjectName("Value", "", ".".join(item.path)))
+
+
+def _suspects(trials: ValueTrials, batch: Sequence[ValueVariant]) -> Sequence[ValueVariant]:
+    """Return the variants that may cause a fault, or may have no effect."""
+    values = {path: value for item in batch for path, value in item.values.items()}
+    known = {fault.identity for item in batch for fault in trials.faults(item.enabling)}
+    if (text := trials.text(values)) and all(fault.identity in known for fault in trials.faults(values)):
+        return [item for item in batch if item.mark not in text]
+    return batch if len(batch) < 3 else [*_suspects(trials, batch[::2]), *_suspects(trials, batch[1::2])]
 
 
 def _try_ci_files(chart: HelmChart, trials: ValueTrials) -> Iterator[Observation]:
@@ -64,7 +89,8 @@ def _try_ci_files(chart: HelmChart, trials: ValueTrials) -> Iterator[Observation
     except ValueError as error:
         raise RehearsalError(f"a file in {chart.path / 'ci'} is not valid YAML: {error}") from error
     for values, fault in _new_faults(trials, variants):
-        yield _judge(values, fault, is_certain=True)
+        if fault.kind:  # These files often name objects that the chart's own tests create.
+            yield _judge(values, fault, is_certain=True)
 
 
 def _find_unused(chart: HelmChart, trials: ValueTrials) -> Iterator[Observation]:
@@ -78,19 +104,26 @@ def _find_unused(chart: HelmChart, trials: ValueTrials) -> Iterator[Observation]
 
 def _new_faults(trials: ValueTrials, variants: Sequence[Values]) -> Iterator[tuple[Values, ValueFault]]:
     """Yield each fault once, with the values that matter. Those of the installed values are left to `install`."""
-    known = {fault.identity for fault in trials.faults({}) or ()}
+    installed = {fault.identity for fault in trials.faults({})}
+    seen: dict[tuple[str, str], list[Values]] = {}
     for values in variants:
-        for fault in trials.faults(values) or ():
-            if fault.identity not in known:
-                known.add(fault.identity)
-                if needed := trials.shrink(values, fault):
-                    yield needed, fault
+        causes = set()  # One value often has the same effect on several templates.
+        for fault in trials.faults(values):
+            earlier = seen.setdefault(fault.identity, [])
+            if fault.identity in installed or any(needed.items() <= values.items() for needed in earlier):
+                continue
+            earlier.append(needed := trials.shrink(values, fault))
+            if needed and fault.identity[1] not in causes:
+                causes.add(fault.identity[1])
+                yield needed, fault
 
 
 def _judge(values: Values, fault: ValueFault, *, is_certain: bool) -> Observation:
     subject = ObjectName("Value", "", ",".join(".".join(path) for path in sorted(values)))
     if not (is_certain and fault.kind):
-        return Remark(RemarkKind.OPTIONAL_VALUE, subject, f"{fault.effect}: {fault.cause}")
+        is_named = fault.cause.startswith(fault.effect) or '" is invalid: ' in fault.cause
+        detail = fault.cause if is_named else f"{fault.effect}: {fault.cause}"
+        return Remark(RemarkKind.OPTIONAL_VALUE, subject, detail)
     settings = " and ".join(f"{'.'.join(path)}={json.dumps(value)}" for path, value in values.items())
     explanation = Explanation(as_sentence(fault.cause))
     return Problem(fault.kind, subject, f"{fault.effect} with {settings}", explanation, template=fault.template)

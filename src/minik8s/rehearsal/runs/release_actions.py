@@ -38,7 +38,7 @@ def change_version(
     if action != "rollback":  # What was wrong with the previous version is no fault of the source.
         step.objects = [*new.objects, *new.hooks]
     _expire_jobs(cluster)
-    create_namespaces(cluster, [*new.objects, *new.hooks])
+    _create_namespaces(cluster, [*new.objects, *new.hooks])
     if new.chart and (old.chart or old is _NOTHING):
         arguments = [action, new.chart.release.name, *flags]
         if action != "rollback":
@@ -107,7 +107,7 @@ def _expire_jobs(cluster: RehearsedCluster) -> None:
             cluster.writer.delete(job)
 
 
-def create_namespaces(cluster: RehearsedCluster, documents: Sequence[Document]) -> None:
+def _create_namespaces(cluster: RehearsedCluster, documents: Sequence[Document]) -> None:
     """Create the namespaces that objects are in, unless the source has them itself."""
     own = {
         each["metadata"]["name"]

@@ -2,6 +2,7 @@
 
 import json
 import re
+import sys
 import tempfile
 from collections.abc import Iterator
 from dataclasses import replace
@@ -12,23 +13,32 @@ from minik8s.install.errors import InstallError
 from minik8s.install.helm_charts import HelmRelease, is_refusal_by_chart, render_templates
 from minik8s.install.manifest_lookup import CRD, api_group_of
 from minik8s.rehearsal.errors import RehearsalError
-from minik8s.rehearsal.observation.cluster_state import Document, reference_to
+from minik8s.rehearsal.observation.cluster_state import Document, ObjectName, reference_to
 from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
-from minik8s.rehearsal.setup.chart import FieldPath, HelmChart, fields_of
+from minik8s.rehearsal.setup.chart import FieldPath, HelmChart, duplicate_keys_of, fields_of
+from minik8s.rehearsal.setup.field_examples import OUTSIDE
 from minik8s.rehearsal.setup.value_variants import Values, nested
 from minik8s.rehearsal.setup.versions import ServedKinds, is_custom_group, is_test, with_namespace
 from minik8s.rehearsal.verdict.failed_actions import shorten
+from minik8s.rehearsal.verdict.monitors import MONITORING
 from minik8s.rehearsal.verdict.problems import Problem, ProblemKind
+from minik8s.rehearsal.verdict.upgrades import SCALED_REPLICAS, scaled_with_replicas
 from minik8s.rehearsal.verdict.wiring import SourceWiring
 
+_MONITORS = (MONITORING, *(f"{MONITORING}/{kind}" for kind in ("ServiceMonitor", "PodMonitor", "PrometheusRule")))
 _INVALID = (400, 422)
 """Other refusals depend on the objects that exist, and a dry run creates none."""
 _NOT_IN_SCHEMA = "failed to create typed patch object"  # A server-side apply says this with the status 500.
 _LACKS_VALUE = re.compile(
-    r'Required value|Forbidden|Invalid value: (""|0|null)|omits key field|error calling|at <|may not be empty'
+    r'Required value|Forbidden|value: (""|0|null|"[-.]|"[^"]*[-.]")|omits key field|error calling|at <|may not be empty'
+    r'|<nil>|is required|: "null"|^\S+ "" is invalid'
 )
+_OF_OUR_NETWORK = re.compile(
+    r"not configured (on this cluster|for dual-stack)|failed to allocate IP|range of valid ports"
+)
+_TEMPLATE = re.compile(r"[\w./-]+/templates/[\w./-]+")
 _WRONG_FORM = re.compile(r"error converting YAML to JSON|field not declared in schema|unknown field")
-_POSITION = re.compile(r"line \d+|\[\d+\]")
+_VARYING = re.compile(r'\d+|[^\s,]*[-/][^\s,]*|, (but|only) [^(]*|(?<=NetworkPolicy )\S+|^\S+ "[^"]*"')
 
 
 class ValueFault(NamedTuple):
@@ -40,9 +50,9 @@ class ValueFault(NamedTuple):
     template: str = ""
 
     @property
-    def identity(self) -> str:
-        """What stays the same when other values add lines and items."""
-        return _POSITION.sub("", f"{self.effect} {self.cause}")
+    def identity(self) -> tuple[str, str]:
+        """What stays the same when other values add lines and items, or rename objects."""
+        return self.template, _VARYING.sub("", self.cause)
 
     @property
     def lacks_value(self) -> bool:
@@ -61,19 +71,18 @@ class ValueTrials:
     def __init__(self, cluster: RehearsedCluster, chart: HelmChart, served: ServedKinds) -> None:
         self._cluster, self._chart, self._served = cluster, chart, served
         self._responses: dict[str, tuple[int, Document]] = {}
-        self._results: dict[str, list[ValueFault] | None] = {}
+        self._results: dict[str, tuple[list[str], list[ValueFault]]] = {}
+        self._namespaces: set[str] = set()
+        # Many charts only render a monitor if the cluster has its kind.
+        self._release = replace(chart.release, api_versions={*chart.release.api_versions, *_MONITORS})
 
-    def faults(self, values: Values) -> list[ValueFault] | None:
-        """Return what fails if these values are added to the user's; None if the chart itself refuses them."""
-        key = repr(sorted(values.items()))
-        if key not in self._results:
-            try:
-                self._results[key] = [*self._check(self._render(self._chart.release, values))]
-            except InstallError as error:
-                cause = " ".join(str(error).split("Error: ", 1)[-1].split())
-                fault = ValueFault(ProblemKind.REFUSED, "the chart does not render", cause)
-                self._results[key] = None if is_refusal_by_chart(error) else [fault]
-        return self._results[key]
+    def faults(self, values: Values) -> list[ValueFault]:
+        """Return what fails if these values are added to the user's; nothing if the chart itself refuses them."""
+        return self._try(values)[1]
+
+    def text(self, values: Values) -> str:
+        """Return the objects that the chart renders with these values; "" if it does not render."""
+        return "".join(self._try(values)[0])
 
     def shrink(self, values: Values, fault: ValueFault) -> Values:
         """Return only the values without which a fault does not occur."""
@@ -82,7 +91,7 @@ class ValueTrials:
             paths, size = [*values], (size + 1) // 2
             for start in range(0, len(paths), size):
                 rest = {path: value for path, value in values.items() if path not in paths[start : start + size]}
-                if any(other.identity == fault.identity for other in self.faults(rest) or ()):
+                if any(other.identity == fault.identity for other in self.faults(rest)):
                     values = rest
         return values
 
@@ -90,11 +99,28 @@ class ValueTrials:
         """Return what the chart renders with these values in place of the user's; None if it does not render."""
         flags = [flag for flag in self._chart.release.flags if not flag.startswith("--set")]
         try:
-            rendered = self._render(replace(self._chart.release, values=(), set_values=(), flags=flags), values)
+            rendered = self._render(replace(self._release, values=(), set_values=(), flags=flags), values)
         except InstallError:
             return None
         fields = fields_of(document for _, document in rendered)
         return {path: value for path, value in fields.items() if path not in self._chart.random_fields}
+
+    def _try(self, values: Values) -> tuple[list[str], list[ValueFault]]:
+        key = repr(sorted(values.items()))
+        if key not in self._results:
+            try:
+                rendered = self._render(self._release, values)
+            except InstallError as error:
+                cause = " ".join(str(error).split("Error: ", 1)[-1].split())
+                template = next(iter(_TEMPLATE.findall(cause)), "")
+                fault = ValueFault(ProblemKind.REFUSED, "the chart does not render", cause, template)
+                self._results[key] = [], [] if is_refusal_by_chart(error) else [fault]
+            else:
+                texts = [
+                    sys.intern(repr(item.get("metadata") if item["kind"] == CRD else item)) for _, item in rendered
+                ]
+                self._results[key] = texts, [*self._check(rendered)]
+        return self._results[key]
 
     def _render(self, release: HelmRelease, values: Values) -> list[tuple[str, Document]]:
         self._cluster.observer.raise_if_cancelled()
@@ -109,30 +135,55 @@ class ValueTrials:
             version, kind = original["apiVersion"], original["kind"]
             if kind == CRD or is_test(original):
                 continue
-            document = original | {"metadata": {"name": ""} | (original.get("metadata") or {})}
-            if not (resource := self._served.get((version, kind))):
-                if is_custom_group(api_group_of(document)):
-                    accepted.append({"apiVersion": version, "kind": kind, "metadata": {"name": ""}})
-                else:
-                    yield ValueFault(None, f"the chart needs {kind} in {version}", "this cluster does not serve it")
+            resource = self._served.get((version, kind))
+            if not (resource or is_custom_group(api_group_of(original))):
+                yield ValueFault(None, f"the chart needs {kind} in {version}", "this cluster does not serve it")
                 continue
-            document = with_namespace(document, self._chart.release.namespace, resource)
+            document = original | {"metadata": {"name": ""} | (original.get("metadata") or {})}
+            document = with_namespace(document, self._release.namespace, resource or self._served["v1", "ConfigMap"])
             status, response = self._dry_run(document)
             if status < 300:
                 accepted.append(response)
                 templates[reference_to(response)] = template
+                if keys := duplicate_keys_of(original):
+                    yield ValueFault(None, f"{reference_to(document)} has a key twice", keys, template)
+            elif _OF_OUR_NETWORK.search(str(response.get("message"))):
+                is_whole = False
             elif status in _INVALID or _NOT_IN_SCHEMA in str(response.get("message")):
                 is_whole, effect = False, f"the API server refuses {reference_to(document)}"
-                yield ValueFault(ProblemKind.REFUSED, effect, shorten(str(response.get("message"))), template)
+                cause = shorten(str(response.get("message")))
+                yield ValueFault(ProblemKind.REFUSED, effect, cause, template)
             elif status >= 500:
                 raise RehearsalError(f"{reference_to(document)} cannot be checked: {response.get('message')}")
-        for found in SourceWiring(accepted, self._cluster.state).check() if is_whole else ():
+        if is_whole:
+            originals = [document for _, document in rendered]
+            for kind, name in scaled_with_replicas(originals):
+                yield ValueFault(None, f"{kind} {name}", SCALED_REPLICAS)
+            yield from self._check_together(accepted, templates)
+
+    def _check_together(self, objects: list[Document], templates: dict[ObjectName, str]) -> Iterator[ValueFault]:
+        wiring = SourceWiring(objects, self._cluster.state)
+        for found in wiring.check():
+            template = templates[found.subject]
             if isinstance(found, Problem):
-                yield ValueFault(found.kind, found.effect, found.explanation.cause, templates[found.subject])
-            else:
-                yield ValueFault(None, f"{found.subject} is incomplete", found.detail)
+                yield ValueFault(found.kind, found.effect, found.explanation.cause, template)
+            elif OUTSIDE not in found.detail:
+                yield ValueFault(None, str(found.subject), found.detail, template)
+        for name in map(reference_to, wiring.unused_budgets()):
+            yield ValueFault(None, str(name), "it selects no pod", templates[name])
 
     def _dry_run(self, document: Document) -> tuple[int, Document]:
-        if (key := repr(document)) not in self._responses:
-            self._responses[key] = self._cluster.writer.dry_run(document, is_applied=not self._chart.is_for_helm_3)
-        return self._responses[key]
+        """Of an object without a definition, only the metadata is checked."""
+        if (key := repr(document)) in self._responses:
+            return self._responses[key]
+        writer, metadata = self._cluster.writer, document["metadata"]
+        if (namespace := str(metadata.get("namespace", "default"))) not in self._namespaces:
+            self._namespaces.add(namespace)
+            writer.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})
+        sent = document if writer.serves(document) else {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata}
+        status, response = writer.dry_run(sent, is_applied=not self._chart.is_for_helm_3)
+        if sent is not document and status < 300:
+            response = document | {"metadata": response["metadata"]}
+        elif sent is not document:
+            response = {"message": str(response.get("message")).replace("ConfigMap", document["kind"])}
+        return self._responses.setdefault(key, (status, response))

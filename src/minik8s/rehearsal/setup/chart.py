@@ -8,6 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from minik8s.api.encoding.duplicate_keys import find_duplicate_keys
 from minik8s.install.helm_charts import (
     HelmRelease,
     RenderedSource,
@@ -33,6 +34,8 @@ class HelmChart(NamedTuple):
     """The kind and the name of an object → the file that renders it."""
     random_fields: frozenset[FieldPath] = frozenset()
     """The fields that differ from one rendering to the next, as in `fields_of`."""
+    duplicate_keys: Mapping[tuple[str, str], str] = {}
+    """The kind and the name of an object → the keys that one of its maps has twice."""
     waits: bool = False
     """Whether the hooks that follow a change wait for the workloads, as with `helm --wait`."""
 
@@ -49,7 +52,13 @@ def inspect_chart(path: Path, release: HelmRelease, rendered: RenderedSource) ->
     first, second = fields_of(rendered.objects), fields_of(document for _, document in again)
     random = frozenset(field for field, value in first.items() if second.get(field, ...) != value)
     templates = {kind_and_name(document): template for template, document in again}
-    return HelmChart(path, release, is_helm_3(path), templates, random)
+    duplicates = {kind_and_name(document): duplicate_keys_of(document) for _, document in again}
+    return HelmChart(path, release, is_helm_3(path), templates, random, duplicates)
+
+
+def duplicate_keys_of(document: Document) -> str:
+    """Return the keys that a template has rendered twice in one map."""
+    return ", ".join(sorted({name for _, found in find_duplicate_keys(document) for name in found.names}))
 
 
 def with_next_version(chart: HelmChart, directory: Path) -> HelmChart:

@@ -3,52 +3,38 @@
 import json
 import re
 import tempfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from minik8s.install.helm_charts import find_helm, render_templates
 from minik8s.install.render_programs import run_renderer
 from minik8s.kubectl.connection.yaml_text import load_yaml
 from minik8s.rehearsal.observation.cluster_state import Document
 from minik8s.rehearsal.setup.chart import FieldPath, HelmChart, leaves
+from minik8s.rehearsal.setup.field_examples import example_for
 
 Values = dict[FieldPath, Any]
 """Single values by their paths."""
-_PAIRS = {"example.com/first": "one", "example.com/second": "two"}  # Wrong indentation only shows in a second line.
-_LINUX = {"matchExpressions": [{"key": "kubernetes.io/os", "operator": "In", "values": ["linux"]}]}
-_REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
-_NODE_AFFINITY = {_REQUIRED: {"nodeSelectorTerms": [_LINUX]}}
-_POD_AFFINITY = {_REQUIRED: [{"topologyKey": "example.com/rack"}]}
-_SPREAD = {"maxSkew": 1, "topologyKey": "example.com/rack", "whenUnsatisfiable": "ScheduleAnyway"}
-_EXAMPLES: Mapping[str, Any] = {
-    **dict.fromkeys(("annotations", "labels", "nodeSelector"), _PAIRS),
-    **dict.fromkeys(("priorityClassName", "runtimeClassName", "schedulerName", "ingressClassName"), "example"),
-    **dict.fromkeys(("storageClass", "storageClassName", "nameOverride", "fullnameOverride"), "example"),
-    "affinity": {"nodeAffinity": _NODE_AFFINITY},
-    "nodeAffinity": _NODE_AFFINITY,
-    **dict.fromkeys(("podAffinity", "antiAffinity"), _POD_AFFINITY),
-    "tolerations": [{"key": "example.com/pool", "operator": "Exists"}],
-    "topologySpreadConstraints": [_SPREAD | {"labelSelector": {"matchLabels": _PAIRS}}],
-    "resources": {"requests": {"cpu": "100m", "memory": "1Gi"}, "limits": {"memory": "1Gi"}},
-    "securityContext": {"runAsUser": 1000, "runAsGroup": 1000},
-    "hostAliases": [{"ip": "192.0.2.1", "hostnames": ["example.com"]}],
-    "dnsConfig": {"options": [{"name": "ndots", "value": "2"}]},
-    "lifecycle": {"preStop": {"exec": {"command": ["sleep", "1"]}}},
-    "loadBalancerSourceRanges": ["192.0.2.0/25", "192.0.2.128/25"],
-    "externalIPs": ["192.0.2.1", "192.0.2.2"],
-    "imagePullSecrets": [{"name": "first"}, {"name": "second"}],
-    "args": ["--first", "--second"],
-    "env": [{"name": "EXAMPLE", "value": "one"}],
-    "envFrom": [{"configMapRef": {"name": "example", "optional": True}}],
-    "volumes": [{"name": "example", "emptyDir": {}}],
-    "initContainers": [{"name": "example-init", "image": "example.com/example:1"}],
-    "containers": [{"name": "example", "image": "example.com/example:1"}],
-}
-"""The name of a field → a valid value. It also fits the names that end with it, such as `podLabels`."""
 _SECURITY_FIELDS = ("privileged", "allowPrivilegeEscalation", "readOnlyRootFilesystem", "runAsNonRoot", "hostUsers")
-_WORD_START = re.compile(r"^|(?=[A-Z])")
+_COMPARISON = re.compile(r'\b(?:eq|ne) \$?\.Values\.([\w.]+) "([\w-]+)"')
+_EXCLUDES = {"minAvailable": "maxUnavailable", "maxUnavailable": "minAvailable"}
+_NEEDS_LOAD_BALANCER = ("loadBalancerIP", "loadBalancerSourceRanges", "externalTrafficPolicy")
 _ECHO = "{apiVersion: v1, kind: ConfigMap, metadata: {name: a}, data: {values: {{ toJson .Values | toJson }} } }"
+
+
+class ValueVariant(NamedTuple):
+    """Another value, with those that it needs to have an effect."""
+
+    path: FieldPath
+    value: Any
+    enabling: Values
+    mark: str = ""  # see FieldExample
+
+    @property
+    def values(self) -> Values:
+        """All that is added to the user's values."""
+        return self.enabling | {self.path: self.value}
 
 
 def default_values(chart: HelmChart) -> Values:
@@ -69,24 +55,43 @@ def values_of_user(chart: HelmChart) -> Values:
     return dict(leaves(json.loads(document["data"]["values"])))
 
 
-def switches(defaults: Values, chosen: Values) -> Iterator[Values]:
-    """Yield a variant for each Boolean that the user has not `chosen`.
+def switches(chart: HelmChart, defaults: Values, chosen: Values) -> Iterator[ValueVariant]:
+    """Yield a variant for each Boolean, and for each text with which a template compares a value, unless `chosen`.
 
     The fields of a securityContext are passed on as they are, and Kubernetes refuses some of their combinations.
     """
-    for path, value in defaults.items():
-        if isinstance(value, bool) and path not in chosen and path[-1] not in _SECURITY_FIELDS:
-            yield _enabling(path, defaults, chosen) | {path: not value}
+    others: list[tuple[FieldPath, Any]] = [
+        (path, not value) for path, value in defaults.items() if isinstance(value, bool)
+    ]
+    for file in sorted(filter(Path.is_file, chart.path.glob("templates/**/*"))):
+        compared = ((tuple(name.split(".")), text) for name, text in _COMPARISON.findall(file.read_text("latin-1")))
+        others += [(path, text) for path, text in compared if isinstance(defaults.get(path), str)]
+    for path, value in dict.fromkeys(others):
+        if value != defaults[path] and path not in chosen and path[-1] not in _SECURITY_FIELDS:
+            yield ValueVariant(path, value, _enabling(path, defaults, chosen))
 
 
-def examples(defaults: Values, chosen: Values) -> Iterator[Values]:
+def examples(defaults: Values, chosen: Values) -> Iterator[ValueVariant]:
     """Yield a variant for each empty value that has the name and the type of a field of Kubernetes."""
-    for path, value in defaults.items():
-        endings = [path[-1][match.start() :] for match in _WORD_START.finditer(path[-1])]
-        example = next(filter(None, (_EXAMPLES.get(name[:1].lower() + name[1:]) for name in endings)), None)
-        is_chosen = any(other[: len(path)] == path for other in chosen)
-        if example and value in (None, type(example)()) and not is_chosen:
-            yield _enabling(path, defaults, chosen) | {path: example}
+    taken = {path[:depth] for path in chosen for depth in range(len(path) + 1)}
+    empty = {path: value for path, value in defaults.items() if value in (None, "", [], {}) and path not in taken}
+    numbers = {path: number for number, path in enumerate(empty)}
+    for path, value in empty.items():
+        volumes = (*path[:-1], path[-1].replace("olumeMounts", "olumes"))  # A mount needs its volume.
+        example = example_for(path[-1], numbers[volumes]) if volumes in empty else None
+        if not (example and value in (None, type(example.value)())):
+            continue
+        enabling, mark, service_type = _enabling(path, defaults, chosen), example.mark, (*path[:-1], "type")
+        if volumes != path and (volume := example_for(volumes[-1], numbers[volumes])):
+            enabling[volumes], mark = volume.value, example.value[0]["mountPath"]
+        if path[-1] in _NEEDS_LOAD_BALANCER:
+            if service_type not in defaults or service_type in chosen:
+                continue
+            enabling[service_type] = "LoadBalancer"
+        if defaults.get(alternative := (*path[:-1], _EXCLUDES.get(path[-1], ""))):
+            enabling[alternative] = None
+        if path[-1] != "namespace" or (*path[:-1], "namespaceSelector") not in empty:
+            yield ValueVariant(path, example.value, enabling, mark)
 
 
 def nested(values: Values) -> Document:
@@ -102,5 +107,5 @@ def nested(values: Values) -> Document:
 
 def _enabling(path: FieldPath, defaults: Values, chosen: Values) -> Values:
     """Return the switches of the sections around a value that are off."""
-    around = [(*path[:depth], "enabled") for depth in range(len(path))]
-    return {switch: True for switch in around if defaults.get(switch) is False and switch not in chosen}
+    around = [(*path[:depth], name) for depth in range(len(path)) for name in ("enabled", "enable", "create")]
+    return {other: True for other in around if defaults.get(other) is False and other not in chosen and other != path}

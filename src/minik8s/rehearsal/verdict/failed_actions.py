@@ -14,7 +14,7 @@ from minik8s.rehearsal.verdict.why_answers import as_sentence, explain
 _KEEP_THE_FIELD = "Give this field the same value in both versions. Often it has a label with the chart's version."
 _REMOVE_THE_FIELD = "Correct or remove this field. Helm 4 and kubectl refuse unknown fields, and Helm 3 drops them."
 _FOREIGN = re.compile(r'(\w+) "([^"]+)" in namespace "([^"]*)" exists and cannot be imported')
-_QUOTED_OBJECT = re.compile(r"\{.{300,}\}", re.DOTALL)
+_QUOTED_OBJECT = re.compile(r"\{.{120,}\}", re.DOTALL)
 _ADVICE = {
     "unknown field": _REMOVE_THE_FIELD,
     "field not declared in schema": _REMOVE_THE_FIELD,

@@ -47,6 +47,8 @@ class RemarkKind(StrEnum):
     OLD_CONFIGURATION = "An upgrade does not replace the pods of these, so they keep an old configuration"
     NEVER_IN_SYNC = "These never stay equal to their rendering, so Argo CD shows them as out of sync"
     OPTIONAL_VALUE = "These values fail, perhaps because they need a further value or another form"
+    IGNORED_EXAMPLE = "An example for these values appears in no object, perhaps because they need a further value"
+    DUPLICATE_KEY = "These have a key twice. Helm takes the last one, and kustomize refuses them"
     IGNORED_VALUE = "You have set these values, but they change no object"
 
 

@@ -3,7 +3,7 @@
 None of these is a finding. A chart may renew a certificate on purpose, and a program may restart the pods.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from minik8s.rehearsal.observation.cluster_state import Document, ObjectName, reference_to
 from minik8s.rehearsal.setup.chart import kind_and_name
@@ -12,6 +12,8 @@ from minik8s.rehearsal.verdict.judged_moment import JudgedMoment
 from minik8s.rehearsal.verdict.not_modelled import format_names
 from minik8s.rehearsal.verdict.problems import Remark, RemarkKind
 from minik8s.why.missing_references import references_of
+
+SCALED_REPLICAS = "it sets spec.replicas, which its autoscaler changes"
 
 
 def check_changed_settings(moment: JudgedMoment) -> Iterator[Remark]:
@@ -39,16 +41,24 @@ def check_changed_settings(moment: JudgedMoment) -> Iterator[Remark]:
 
 def check_drift(version: SourceVersion) -> Iterator[Remark]:
     """Yield the objects that a tool such as Argo CD finds to differ from their rendering again and again."""
-    autoscalers = [document for document in version.objects if document["kind"] == "HorizontalPodAutoscaler"]
-    targets = [autoscaler["spec"]["scaleTargetRef"] for autoscaler in autoscalers]
-    scaled = {(target["kind"], target["name"]) for target in targets}
+    scaled = scaled_with_replicas(version.objects)
     random_fields = version.chart.random_fields if version.chart else ()
     for document in version.objects:
         name, reference = kind_and_name(document), reference_to(document)
         if fields := [".".join(path[2:]) for path in random_fields if path[:2] == name]:
             yield Remark(RemarkKind.NEVER_IN_SYNC, reference, f"each rendering changes {format_names(fields, 2)}")
-        if name in scaled and document["spec"].get("replicas") is not None:
-            yield Remark(RemarkKind.NEVER_IN_SYNC, reference, "it sets spec.replicas, which its autoscaler changes")
+        if name in scaled:
+            yield Remark(RemarkKind.NEVER_IN_SYNC, reference, SCALED_REPLICAS)
+        if version.chart and (keys := version.chart.duplicate_keys.get(name)):
+            yield Remark(RemarkKind.DUPLICATE_KEY, reference, keys)
+
+
+def scaled_with_replicas(objects: Sequence[Document]) -> list[tuple[str, str]]:
+    """Return the kinds and names of the workloads that set their replicas, although they have an autoscaler."""
+    specs = {kind_and_name(document): document.get("spec") or {} for document in objects}
+    targets = [spec.get("scaleTargetRef") or {} for name, spec in specs.items() if name[0] == "HorizontalPodAutoscaler"]
+    names = [(target.get("kind", ""), target.get("name", "")) for target in targets]
+    return [name for name in names if specs.get(name, {}).get("replicas") is not None]
 
 
 def _read_once(pod: Document) -> Iterator[tuple[ObjectName, str]]:

@@ -5,12 +5,14 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
+from minik8s.api.syntax.selectors import label_selector_matches
 from minik8s.install.helm_charts import helm_hooks
 from minik8s.install.manifest_lookup import is_built_in
 from minik8s.kubectl.apply_patch import without_nulls
 from minik8s.rehearsal.observation.cluster_state import Document, labels_of, reference_to
 from minik8s.rehearsal.observation.workloads import WORKLOAD_KINDS
 from minik8s.rehearsal.verdict.judged_moment import JudgedMoment
+from minik8s.rehearsal.verdict.monitors import find_missing_target
 from minik8s.rehearsal.verdict.problems import Explanation, Observation, Problem, ProblemKind, Remark, RemarkKind
 from minik8s.rehearsal.verdict.why_answers import as_sentence, describe_change
 from minik8s.why import reference_checks
@@ -27,6 +29,7 @@ from minik8s.why.service_ports import diagnose_ports
 _WITH_PODS = (*WORKLOAD_KINDS, "CronJob", "Pod")
 _RBAC = "rbac.authorization.k8s.io/v1"
 _DEFAULT_ROLES = ("cluster-admin", "admin", "edit", "view")
+_LABELS_OF_ONE_POD = ("statefulset.kubernetes.io/pod-name", "apps.kubernetes.io/pod-index")  # No template has them.
 _WRITES = {"*", "create", "update", "patch"}
 
 
@@ -51,15 +54,28 @@ class SourceWiring:
         self._objects = cluster_objects_from_documents(map(_with_any_client, [*own, *others]))
         self._pods = [_pod_of(document) for document in own if _has_pods(document)]
         self._services = [item for item in own if (item["apiVersion"], item["kind"]) == ("v1", "Service")]
+        certificates = [item.get("spec") for item in own if item["kind"] == "Certificate"]  # of cert-manager
+        self._issued = [spec.get("secretName") for spec in certificates if isinstance(spec, dict)]
 
     def check(self) -> Iterator[Observation]:
         """Yield all that does not fit."""
+        pods = [*map(_with_sidecars, self._pods)]
         for document in self._own.values():
             if not helm_hooks(document):  # What a hook has needed may be gone.
                 yield from self._check_references(document)
+            if cause := find_missing_target(document, self._services, pods):
+                yield _judge(document, Diagnosis(cause))
         for service in self._services:
             if service["spec"].get("selector") and service["spec"].get("type") != "ExternalName":
                 yield from self._check_service(service)
+
+    def unused_budgets(self) -> Iterator[Document]:
+        """Yield the PodDisruptionBudgets that select no pod of the source."""
+        for name, budget in self._own.items():
+            if name.kind == "PodDisruptionBudget" and is_built_in(budget):
+                pods = [pod for pod in self._pods if pod["metadata"]["namespace"] == name.namespace]
+                if not any(label_selector_matches(budget["spec"].get("selector"), labels_of(pod)) for pod in pods):
+                    yield budget
 
     def _check_references(self, document: Document) -> Iterator[Observation]:
         references = find_references(document, self._objects)
@@ -76,7 +92,11 @@ class SourceWiring:
         if reference.kind == "ClusterRole":
             return not (reference.name in _DEFAULT_ROLES or reference.name.startswith("system:"))
         is_own = (reference.kind, reference.namespace, reference.name) in self._own
-        is_unknown = reference.kind == "Secret" and self._lacks_secrets and not is_own
+        if reference.kind in ("Gateway", "GatewayClass"):  # These belong to the cluster.
+            return is_own
+        is_unknown = (
+            reference.kind == "Secret" and not is_own and (self._lacks_secrets or reference.name in self._issued)
+        )
         is_defaulted = reference.name == "default" and reference.kind == "ServiceAccount"
         return not (is_unknown or is_defaulted or reference.source.get("optional"))
 
@@ -169,7 +189,8 @@ def _with_sidecars(pod: Document) -> Document:
 
 def _selects(service: Document, pod: Document) -> bool:
     selector, namespace = service["spec"].get("selector"), service["metadata"]["namespace"]
-    return bool(selector) and pod["metadata"]["namespace"] == namespace and has_labels(pod, selector)
+    wanted = {key: value for key, value in (selector or {}).items() if key not in _LABELS_OF_ONE_POD}
+    return bool(selector) and pod["metadata"]["namespace"] == namespace and has_labels(pod, wanted)
 
 
 def _with_any_client(document: Document) -> Document:

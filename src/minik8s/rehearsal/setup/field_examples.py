@@ -1,0 +1,74 @@
+"""Valid examples for the values of a chart that are named like a field of Kubernetes. Pure."""
+
+import json
+import re
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+OUTSIDE = "outside-example"
+"""Begins the name of an object that the user would create."""
+_MARK = 30700
+"""Each example gets another number in its place, by which it is recognized in a rendering."""
+_NAME, _KEY, _OTHER = f"example-{_MARK}", f"example.com/key-{_MARK}", f"{OUTSIDE}-{_MARK}"
+_PAIRS = {_KEY: "one", f"{_KEY}b": "two"}  # Wrong indentation only shows in a second line.
+_REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+_NODE_AFFINITY = {_REQUIRED: {"nodeSelectorTerms": [{"matchExpressions": [{"key": _KEY, "operator": "Exists"}]}]}}
+_SPREAD = {"maxSkew": 1, "topologyKey": _KEY, "whenUnsatisfiable": "ScheduleAnyway"}
+_COMMAND = {"exec": {"command": ["sleep", str(_MARK)]}}
+_OF_OPTIONAL_OBJECT = re.compile(r"(?i)(secret|configMap|volume|claim|pvc|statefulSet|daemonSet)(Annotations|Labels)$")
+_WORD_START = re.compile(r"^|(?=[A-Z])")
+
+_EXAMPLES: Mapping[str, Any] = {
+    "annotations labels nodeSelector": _PAIRS,
+    "priorityClassName runtimeClassName schedulerName ingressClassName": _OTHER,
+    "storageClass storageClassName nameOverride fullnameOverride namespaceOverride namespace name": "example",
+    "affinity": {"nodeAffinity": _NODE_AFFINITY},
+    "nodeAffinity": _NODE_AFFINITY,
+    "podAffinity antiAffinity": {_REQUIRED: [{"topologyKey": "example.com/rack"}]},
+    "tolerations": [{"key": _KEY, "operator": "Exists"}],
+    "topologySpreadConstraints": [_SPREAD | {"labelSelector": {"matchLabels": _PAIRS}}],
+    "resources": {"requests": {"cpu": "100m", "memory": "1Gi"}, "limits": {"memory": f"{_MARK}Mi"}},
+    "securityContext": {"runAsUser": _MARK, "runAsGroup": _MARK},
+    "hostAliases": [{"ip": "192.0.2.1", "hostnames": [_NAME]}],
+    "dnsConfig": {"searches": [_NAME], "options": [{"name": "ndots", "value": "2"}]},
+    "dnsPolicy": "Default",
+    "lifecycle lifecycleHooks": {"preStop": _COMMAND},
+    "livenessProbe readinessProbe startupProbe": _COMMAND | {"periodSeconds": 5},
+    "strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 1}},
+    "terminationGracePeriodSeconds revisionHistoryLimit ttlSecondsAfterFinished": _MARK,
+    "minAvailable maxUnavailable": "50%",
+    "behavior": {"scaleDown": {"stabilizationWindowSeconds": 60, "selectPolicy": "Min"}},
+    "loadBalancerSourceRanges": ["192.0.2.0/25", "192.0.2.128/25"],
+    "externalIPs": ["192.0.2.1", "192.0.2.2"],
+    "loadBalancerIP": "192.0.2.1",
+    "ipFamilies": ["IPv4"],
+    "ipFamilyPolicy": "PreferDualStack",
+    "sessionAffinity": "ClientIP",
+    "trafficPolicy": "Local",
+    "pullSecrets": [{"name": _OTHER}, {"name": f"{_OTHER}b"}],
+    "args command": [f"--{_NAME}", "--second"],
+    "env envs envVars": [{"name": f"EXAMPLE_{_MARK}", "value": "one"}],
+    "envFrom": [{"configMapRef": {"name": _OTHER}}],
+    "volumes": [{"name": _NAME, "emptyDir": {}}],
+    "volumeMounts": [{"name": _NAME, "mountPath": f"/{_NAME}"}],
+    "containers sidecars": [{"name": _NAME, "image": "example.com/example:1"}],
+    "objects manifests": [{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": _NAME + end}} for end in "ab"],
+}
+_BY_FIELD = {field: json.dumps(example) for fields, example in _EXAMPLES.items() for field in fields.split()}
+
+
+class FieldExample(NamedTuple):
+    """A valid value of a field."""
+
+    value: Any
+    mark: str  # a text that only this example has; "" if a rendering need not have it
+
+
+def example_for(name: str, number: int) -> FieldExample | None:
+    """Return an example for a name that is that of a field, or ends with one, such as `podLabels`."""
+    for ending in (name[match.start() :] for match in _WORD_START.finditer(name)):
+        if (text := _BY_FIELD.get(ending[:1].lower() + ending[1:])) and ending != "Name":
+            mark = str(_MARK + number) if str(_MARK) in text else ""
+            is_optional = _OF_OPTIONAL_OBJECT.search(name)
+            return FieldExample(json.loads(text.replace(str(_MARK), mark)), "" if is_optional else mark)
+    return None

@@ -1,0 +1,33 @@
+"""Checks that a ServiceMonitor or a PodMonitor finds its targets. Only a remark, as Prometheus does not run. Pure."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+
+from minik8s.api.syntax.selectors import label_selector_matches
+from minik8s.rehearsal.observation.cluster_state import Document, labels_of
+
+MONITORING = "monitoring.coreos.com/v1"
+_ENDPOINTS = {"ServiceMonitor": "endpoints", "PodMonitor": "podMetricsEndpoints"}
+
+
+def find_missing_target(monitor: Document, services: Sequence[Document], pods: Sequence[Document]) -> str:
+    """Return why a monitor scrapes nothing of its source; "" if it does, and for any other object."""
+    if monitor["apiVersion"] != MONITORING or monitor["kind"] not in _ENDPOINTS:
+        return ""
+    noun, candidates = ("Service", services) if monitor["kind"] == "ServiceMonitor" else ("pod", pods)
+    with suppress(AttributeError, KeyError, TypeError, ValueError):  # No schema has checked its form.
+        spec = monitor["spec"]
+        places = spec.get("namespaceSelector") or {}
+        namespaces = places.get("matchNames") or [monitor["metadata"]["namespace"]]
+        selected = [item for item in candidates if label_selector_matches(spec["selector"], labels_of(item))]
+        targets = [
+            item["spec"] for item in selected if places.get("any") or item["metadata"]["namespace"] in namespaces
+        ]
+        if not targets:
+            return f"it selects no {noun} in the namespace {' or '.join(namespaces)}"
+        parts = [part for target in targets for part in target.get("containers", [target])]
+        names = {port.get("name") for part in parts for port in part.get("ports", ())}
+        for endpoint in spec[_ENDPOINTS[monitor["kind"]]]:
+            if endpoint.get("port") and endpoint["port"] not in names:
+                return f"no {noun} that it selects has a port named {endpoint['port']}"
+    return ""
