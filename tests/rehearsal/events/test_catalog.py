@@ -86,11 +86,13 @@ def test_a_copied_workload_is_only_scaled_if_it_has_a_ready_pod(place: str, is_s
     assert any(each.kind == "scale" for each in plan_events(installed)) == is_scaled
 
 
-def test_only_nodes_with_the_same_workloads_stand_for_each_other() -> None:
-    installed = InstalledSource(
-        SourceVersions(SourceVersion(())), state([*nodes(), *web("Deployment", 2, ["node-0", "node-1"])])
-    )
+@pytest.mark.parametrize("provisioner", ["disks", ""])
+def test_only_nodes_with_the_same_workloads_and_no_static_volume_stand_for_each_other(provisioner: str) -> None:
+    volume = document("v1", "PersistentVolume", "data")
+    volume["metadata"]["annotations"] = {"pv.kubernetes.io/provisioned-by": provisioner}
+    objects = [*nodes(), *web("Deployment", 2, ["node-0", "node-1"]), volume]
+    installed = InstalledSource(SourceVersions(SourceVersion(())), state(objects))
     first, second, empty = (
         event.signature(installed.state) for event in plan_events(installed, EventName("lose")).values()
     )
-    assert first == second != empty
+    assert (first == second) == bool(provisioner) and second != empty

@@ -3,8 +3,9 @@
 from collections.abc import Hashable, Iterator, Sequence
 from functools import partial
 
+from minik8s.api.volumes.volume_matching import PROVISIONED_BY
 from minik8s.rehearsal.events.event import EventKind, InstalledSource, PlannedEvent
-from minik8s.rehearsal.observation.cluster_state import ClusterState, Document
+from minik8s.rehearsal.observation.cluster_state import ClusterState, Document, annotation_of
 from minik8s.rehearsal.observation.recording import StepKind
 from minik8s.rehearsal.observation.workloads import has_ended, workload_of
 from minik8s.rehearsal.runs.node_actions import delete_node, set_lost, start_replacement
@@ -34,7 +35,8 @@ def _load_of(name: str, state: ClusterState) -> Hashable:
     selectors = {key for spec in specs for key in spec.get("nodeSelector", ())}
     selectors |= {key for service in state.of_kind("Service") for key in service["spec"].get("selector", ())}
     has_affinity = any("nodeAffinity" in spec.get("affinity", ()) for spec in specs)
-    if has_affinity or state.of_kind("PersistentVolume") or selectors & _LABELS_OF_ONE:
+    has_own_volume = not all(annotation_of(volume, PROVISIONED_BY) for volume in state.of_kind("PersistentVolume"))
+    if has_affinity or has_own_volume or selectors & _LABELS_OF_ONE:
         return name
     return tuple(sorted(workload_of(pod, state) for pod in state.pods_on(name) if not has_ended(pod)))
 
