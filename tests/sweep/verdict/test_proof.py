@@ -11,7 +11,7 @@ from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.observation.comparable_objects import ObjectId
 from minik8s.sweep.observation.difference_kinds import CHECKS
 from minik8s.sweep.observation.differences import Difference
-from minik8s.sweep.observation.outcomes import RunOutcome
+from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
 from minik8s.sweep.reports.json_document import result_as_json
 from minik8s.sweep.reports.junit import render_junit
 from minik8s.sweep.reports.text import format_report
@@ -41,6 +41,8 @@ REFUSED = Difference("refused", code=422)
         ("never-ready", LEFT, stuck(), Doubt.LASTING_FAULT),
         ("never-ready", Difference("panicked"), RunOutcome(is_mended_by_restart=True), None),
         ("sidecar", Difference("endless"), RunOutcome(), None),
+        ("", Difference("stuck", 1), RunOutcome(errors={1: ["ERROR in the cleanup"]}), None),
+        ("", Difference("stuck", 1), RunOutcome(errors={0: ["ERROR at the creation"]}), Doubt.TEST_CLUSTER),
         ("", REFUSED, RunOutcome(), None),
         ("", Difference("refused", code=404), RunOutcome(), Doubt.TEST_CLUSTER),
         ("created", REFUSED, RunOutcome(spec_changes=["spec.a=1"]), Doubt.GENERATED_SPEC),
@@ -123,6 +125,14 @@ def test_an_undisturbed_deletion_that_a_restart_completes_is_a_question(settings
 
     result = swept(LateCheckPool(program) if settings else program, **settings)
     assert (result.findings, [question.doubt for question in result.questions]) == ([], [Doubt.SLOW_RETRY])
+
+
+def test_no_disturbance_is_blamed_for_a_deletion_that_never_ends_anyway() -> None:
+    usual, hanging = stuck(), Difference("stuck", 0, WEBSITE)
+    usual.phases[1][0]["metadata"]["annotations"] = {"kubectl.kubernetes.io/last-applied-configuration": "{}"}
+    disturbed = replace(outcome(), judged={0: [hanging]})
+    assert Baseline([outcome()] * 3).differences(disturbed) == [hanging]
+    assert Baseline([usual] * 3).differences(disturbed) == []
 
 
 def test_the_reference_explains_each_check_and_each_kind(pytestconfig: pytest.Config) -> None:

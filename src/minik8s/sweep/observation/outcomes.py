@@ -248,6 +248,8 @@ class Baseline:
         )
         for phase, documents in enumerate(run.phases):
             found += run.judged[phase] if phase in run.judged else self.differences_after_step(phase, documents)
+        if self._is_deletion_stuck:  # It does not end either if a disturbance begins it.
+            found = [difference for difference in found if difference.kind != DifferenceKind.STUCK]
         extra = () if run.judged else count_recreations(run.changes, self.names) - self._recreated
         found += [Difference(DifferenceKind.RECREATED, object=each) for each in extra]
         found += [*lost_addresses(found, run.phases, run.changes, self.names)]

@@ -43,6 +43,8 @@ def doubt_about(disturbance: Disturbance | None, differences: Sequence[Differenc
         return None
     if run.is_mended_by_restart and main.has(Trait.RETRY_MENDS):
         return Doubt.SLOW_RETRY
+    if not disturbance and main.kind == DifferenceKind.STUCK and run.errors.get(main.phase - 1):
+        return Doubt.TEST_CLUSTER  # Whatever has kept the program from its work may also keep it from cleaning up.
     if basis is Basis.STANDSTILL:
         return Doubt.LASTING_FAULT if nature is Nature.PERMANENT else _doubt_about_standstill(main, run)
     is_proof = basis is Basis.DIFFERENCE and nature is Nature.TRANSIENT and any(map(_is_in_result, differences))
