@@ -127,6 +127,11 @@ OTHER_CLASSES = {
     ),
 }
 """The same for the examples that need more than a fault of a request."""
+QUESTIONS = {
+    *("dropped_error", "inherited", "late_finalizer", "no_way_back", "outdated", "race", "renamed", "restless"),
+    *("second_fault", "stays_ready", "unrepaired"),
+}
+"""The examples whose bugs only fail a sweep that is strict, or that names their disturbance."""
 INSTANCES = {"elected": 2}
 
 
@@ -164,9 +169,8 @@ def test_sweep_finds_the_bug_in_the_broken_example_and_none_in_the_fixed_one(
     new_cluster: NewCluster, name: str
 ) -> None:
     disturbance, sentence = CLASSES[name]
-    assert [found.cause_and_effect_sentence for found in swept(new_cluster, name, "broken", disturbance).findings] == [
-        sentence
-    ]
+    (found,) = swept(new_cluster, name, "broken", disturbance).findings
+    assert (found.cause_and_effect_sentence, bool(found.doubt)) == (sentence, name in QUESTIONS)
     assert not swept(new_cluster, name, "fixed", disturbance).findings
 
 
@@ -181,8 +185,8 @@ def test_sweep_finds_example_bugs_that_need_disturbances_beyond_failed_requests(
 ) -> None:
     disturbance, sentence = OTHER_CLASSES[name]
     timeouts = replace_fields(TIMEOUTS, loop_s=3.0)
-    result = swept(new_cluster, name, "broken", disturbance, timeouts=timeouts)
-    assert [found.cause_and_effect_sentence for found in result.findings] == [sentence]
+    (found,) = swept(new_cluster, name, "broken", disturbance, timeouts=timeouts).findings
+    assert (found.cause_and_effect_sentence, bool(found.doubt)) == (sentence, name in QUESTIONS)
 
 
 def test_each_disturbance_class_is_applied_without_findings_for_a_correct_operator(new_cluster: NewCluster) -> None:
