@@ -13,6 +13,7 @@ from minik8s.cli.sweep_clusters import max_parallel_clusters
 from minik8s.harness.skipped_checks import SkippedCheck
 from minik8s.install.errors import InstallError
 from minik8s.install.installation_plan import InstallationPlan, ReplacedContainer, ReplacedServicePort
+from minik8s.install.manifest_repair import invented_value
 from minik8s.sweep.disturbances.catalog import GROUPS
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.setup.scenario import Scenario
@@ -85,6 +86,17 @@ def test_sweep_decorator_fails_the_test_if_a_fault_could_not_be_injected(
 
     with pytest.raises(AssertionError, match="the store is busy"):
         test_it()  # type: ignore[call-arg]
+
+
+def test_a_made_up_variable_in_a_secret_hides_no_word(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    def run(sweep: Sweep) -> SweepResult:
+        sweep.secrets.add([{"kind": "Secret", "stringData": {"key": invented_value("API_KEY", "default")}}])
+        return SweepResult(workarounds=["with invented values"])
+
+    monkeypatch.setenv("XDG_DATA_HOME", str(tmp_path))
+    monkeypatch.setattr(Sweep, "run", run)
+    monkeypatch.chdir(tmp_path)
+    assert "with invented values" in CliRunner().invoke(command, ["--", "true"]).output
 
 
 def test_secret_values_are_redacted_in_kubectl_errors(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

@@ -409,8 +409,8 @@ def test_of_the_manifests_of_several_releases_the_newest_are_found(root: Path) -
 
 @pytest.mark.parametrize(
     ("package", "imported", "folders"),
-    [("shop", "shop.carts", ["src"]), ("shop", "src.shop", []), ("operator", "operator", [])],
-    ids=["own package", "part of a namespace package", "name of a standard module"],
+    [("shop", "shop.carts", ["src"]), ("shop", "src.shop", ["."]), ("shop", "carts", []), ("operator", "operator", [])],
+    ids=["own package", "part of a namespace package", "inner package", "name of a standard module"],
 )
 def test_a_script_can_import_the_package_that_contains_it(
     root: Path, package: str, imported: str, folders: list[str]

@@ -16,6 +16,7 @@ from minik8s.cli.sweep_config_file import SweepConfigFile
 from minik8s.cli.sweep_progress import current_progress
 from minik8s.cli.verdict_command import INTERRUPTED, check_verdict_flags, exit_code, verdict_flags
 from minik8s.cluster.directory.cluster import ClusterError
+from minik8s.install.manifest_repair import ANY_VALUE
 from minik8s.sweep.observation.check import CHECKS_VERSION
 
 _CLUSTERS, _CLUSTERS_MAX = 8, 32
@@ -330,6 +331,7 @@ def command(
         sweep.result.workarounds += scenario.repairs
         installed = scenario.installation.documents if scenario.installation else ()
         sweep.secrets.add(installed)
+        sweep.secrets.declare_invented([ANY_VALUE])
         paths = [Path.cwd(), *project.install.paths, *project.install.values, *crds, *given, *project.steps]
         sweep.secrets.declare_public([*paths, *project.program], [*installed, *scenario.first_objects])
         if save:

@@ -70,17 +70,21 @@ def module_folders(root: Path, command: Sequence[str]) -> list[str]:
     found = (next(root.glob(f"{place}{each}/*.py"), None) for each in sorted(packages) for place in _PACKAGE_PLACES)
     folders = [file.parents[1] for file in found if file]
     scripts = (root / word for word in command[1:] if word.endswith(".py"))
-    folders += [package.parent for package in map(_own_imported_package, scripts) if package]
+    folders += [package.parent for package in map(partial(_own_imported_package, root), scripts) if package]
     return [*dict.fromkeys(map(str, folders))]
 
 
-def _own_imported_package(script: Path) -> Path | None:
+def _own_imported_package(root: Path, script: Path) -> Path | None:
     """Return the package that contains a script, if that imports it by a name which hides no standard module."""
     with suppress(OSError):
-        for package in [*takewhile(lambda each: (each / "__init__.py").is_file(), script.parents)][-1:]:
+        regular = [*takewhile(lambda folder: (folder / "__init__.py").is_file(), script.parents)][-1:]
+        # A folder of the root is also a package without `__init__.py`.
+        top = [folder for folder in script.parents if folder.parent == root and folder != root]
+        for package in (*regular, *top):
             own_import = rf"(?m)^\s*(from|import) {re.escape(package.name)}\b"
             is_imported = re.search(own_import, script.read_text(errors="replace"))
-            return package if is_imported and package.name not in sys.stdlib_module_names else None
+            if is_imported and package.name not in sys.stdlib_module_names:
+                return package
     return None
 
 

@@ -33,6 +33,8 @@ _PLACEHOLDER = re.compile(r"\w*REPLACE_\w+|\$\{\w+\}|<[\w -]+>")
 _VARIABLE = re.compile(r"\b(?!KUBERNETES_)[A-Z][A-Z0-9]*(?:_[A-Z0-9]+)+\b")
 _UNSET = re.compile(r"(?i)not (been )?(set|defined|provided)|must (not )?be|required|missing|unset|(?<!\w)empty")
 _KEY_ERROR = re.compile(r"KeyError: '([A-Z][A-Z0-9_]+)'")
+ANY_VALUE = "invented"
+"""The value of a variable whose name suggests no other."""
 _VALUES = {
     "IMAGE|IMG": "example.com/sample:1",
     "URL|URI|ENDPOINT": "http://sample.invalid",
@@ -96,7 +98,7 @@ def invented_value(variable: str, namespace: str) -> str:
     """Return a value that fits the name of a variable. It names no host that exists."""
     values = _VALUES | {"NAMESPACES?": namespace}
     words = reversed(variable.upper().split("_"))
-    return next((value for word in words for key, value in values.items() if re.fullmatch(key, word)), "invented")
+    return next((value for word in words for key, value in values.items() if re.fullmatch(key, word)), ANY_VALUE)
 
 
 def describe_invented_variables(names: Collection[str]) -> str:

@@ -1,7 +1,7 @@
 """The second part of a sweep: it tries each disturbance, repeats those that do harm, and accounts for all of them."""
 
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from dataclasses import dataclass, field
 from functools import partial
@@ -92,7 +92,7 @@ class DisturbanceRunner:
         self._specs = [each for each in self.planned if self.shrinks_specs and each.kind in SPEC_KINDS]
         self._others = [each for each in self.planned if each not in self._specs]
         self._trials = ReproductionTracker(self.learned.baseline, self.learned.runs, self._others, self.policy)
-        self._aged, self._announced = AgedRuns(self.recover_s), set[ReproductionTrial]()
+        self._aged, self._announced = AgedRuns(self.recover_s), set[Hashable]()
         for each in self._others if self.deadline_s < inf else ():
             self._trials.skip_disturbance(each)  # With a budget, no finding waits for a better explanation.
         self._shrinker = SpecShrinker(self.learned.baseline, self._specs)
@@ -208,8 +208,9 @@ class DisturbanceRunner:
     def _announce_confirmed_causes(self) -> None:
         for trial, _, by_chance in self._trials.confirmed_causes:
             own = self._own_differences(trial, by_chance)
-            if trial not in self._announced and own and self.learned.baseline.exemptions.is_failure(own):
-                self._announced.add(trial)
+            effect = trial.group_key, trial.doubt  # A smaller spec may take the place of its cause.
+            if effect not in self._announced and own and self.learned.baseline.exemptions.is_failure(own):
+                self._announced.add(effect)
                 doubt = self._finding_of(trial, own).doubt
                 fails = self.policy.fails_on(trial.disturbance, main_difference(own).check, doubt)
                 sentence = f"if {describe_cause(trial.disturbance)}, {describe_effect(own)}"

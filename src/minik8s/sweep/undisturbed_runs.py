@@ -50,7 +50,12 @@ class UndisturbedRuns:
             own = stored.get(_kind_and_name(document))
             return "" if own == "" else _namespace_of(document) or own or ""  # A cluster-scoped object may name one.
 
-        return [each | {"metadata": each["metadata"] | {"namespace": namespace(each)}} for each in self.manifest]
+        latest: dict[object, Document] = {}  # A later version of an object replaces the earlier one.
+        for number, document in enumerate(self.manifest):
+            metadata = document["metadata"] | {"namespace": namespace(document)}
+            key = document.get("apiVersion"), document["kind"], metadata["namespace"], metadata.get("name", number)
+            latest[key] = document | {"metadata": metadata}
+        return [*latest.values()]
 
     @cached_property
     def primary_objects(self) -> list[Document]:

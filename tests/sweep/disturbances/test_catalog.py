@@ -441,6 +441,13 @@ def test_an_enumeration_of_kubernetes_gets_another_valid_value() -> None:
     assert [alternative_string(*each, {"type": "string"}) for each in fields] == ["IfNotPresent", "UDP", "TCP2"]
 
 
+def test_the_last_version_counts_if_the_manifest_has_an_object_twice() -> None:
+    runs = undisturbed()
+    generated = {"apiVersion": "v1", "kind": "Pod", "metadata": {"generateName": "a-"}, "spec": {}}
+    runs.manifest = [WEBSITE, generated, generated, WEBSITE | {"spec": {"text": "later"}}]
+    assert [document["spec"] for document in runs.manifest_objects] == [{"text": "later"}, {}, {}]
+
+
 def test_the_namespace_in_the_manifest_of_a_cluster_scoped_object_is_ignored() -> None:
     runs = undisturbed()
     runs.runs[0].phases[0][0] = WEBSITE | {"metadata": {"name": "web"}}

@@ -13,7 +13,7 @@ from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
 from minik8s.sweep.observation.stuck_workloads import explain_stuck_objects
 from minik8s.sweep.reports.text import format_finding, format_report
-from minik8s.sweep.verdict.baseline_verdict import survived_panics
+from minik8s.sweep.verdict.baseline_verdict import no_writes_finding, survived_panics
 from minik8s.sweep.verdict.causes import explain_finding, telling_errors
 from minik8s.sweep.verdict.findings import Finding, build_finding
 from minik8s.sweep.verdict.reproduction import ReproductionTracker
@@ -129,3 +129,8 @@ def test_an_interrupted_sweep_lists_its_suspicions() -> None:
         "  If admission adds a sidecar container to each pod, no ConfigMap page is ever created.",
         "    To confirm it: minik8s sweep --only sidecar",
     ]
+
+
+def test_the_last_line_of_an_idle_program_is_not_an_empty_one() -> None:
+    found = no_writes_finding(RunOutcome(log=["waiting", ""]), has_webhooks=False, writes_at_start=True)
+    assert found.differences[0].actual.endswith("Its last line: waiting")

@@ -36,3 +36,9 @@ def test_a_report_has_the_id_of_each_finding_of_a_group() -> None:
     assert lines[start - 1] == "   ID: missing:Service:a"
     assert lines[start + 1].startswith("     2. If `create services b` fails")
     assert lines[start + 2] == "        ID: missing:Service:b"
+
+
+def test_crashes_at_omitted_fields_are_shown_together() -> None:
+    changes = "spec.a=null", "spec.b=0", "spec.c=null;spec.d=null", "spec.e=null;spec.f=0"
+    crashes = [finding(f"created:Website:default/web:{change}", "panicked", "") for change in changes]
+    assert [[*map(crashes.index, group)] for group in group_by_cause(crashes)] == [[0, 2], [1], [3]]

@@ -151,3 +151,13 @@ def test_in_a_hurry_one_round_of_repetitions_confirms_a_new_effect() -> None:
     tried.add_first_run(SLOW, run("Pending"))
     ((trial, count),) = tried.next_repetitions(is_hurried=True)
     assert [tried.add_repetition(trial, run("Pending")) for _ in range(count)] == [False, True]
+
+
+def test_a_crash_is_named_with_the_smallest_spec_that_has_shown_it() -> None:
+    tried = trials(*["Running"] * 5)
+    for changes in ("spec.a=0;spec.b=0;spec.c=0", "spec.b=0", "spec.a=0;spec.b=0"):
+        outcome = run()
+        outcome.spec_changes, outcome.judged = changes.split(";"), {0: [Difference("panicked", path="main.py:7")]}
+        tried.add_shrunk_spec(parse_disturbance(f"created:Website:default/web:{changes}"), outcome)
+    ((cause, alike, _),) = tried.confirmed_causes
+    assert (cause.disturbance.change, len(alike), tried.next_repetitions()) == ("spec.b=0", 2, [])

@@ -73,8 +73,8 @@ def no_writes_finding(run: RunOutcome, *, has_webhooks: bool, writes_at_start: b
         text += ", and does not react to the manifests"
     else:
         text += ". A sweep compares objects, so it can only find out whether the program crashes"
-    if run.log and not has_webhooks:  # It may tell what the program waits for.
-        text += f". Its last line: {shorten_line(run.log[-1])}"
+    if (lines := [*filter(str.strip, run.log)]) and not has_webhooks:  # It may tell what the program waits for.
+        text += f". Its last line: {shorten_line(lines[-1])}"
     return Finding(None, [Difference(DifferenceKind.READ_ONLY, actual=text)], [], 1, 1, outcome=run)
 
 

@@ -10,6 +10,7 @@ from minik8s.sweep.disturbances.catalog import INJECTIONS
 from minik8s.sweep.observation.check import Basis, Trait
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import main_difference
+from minik8s.sweep.specs.schema_changes import split_changes
 from minik8s.sweep.verdict.findings import Finding
 from minik8s.sweep.verdict.proof import Doubt
 
@@ -73,6 +74,9 @@ def _cause(found: Finding) -> Hashable | None:
     if not disturbance:  # A reconciliation that always fails logs its error at several levels, and blocks the deletion.
         is_failing = main.kind == DifferenceKind.ERRORS or (main.kind == DifferenceKind.STUCK and found.errors)
         return "failing" if is_failing else None
+    if main.kind == DifferenceKind.PANICKED and disturbance.change:
+        are_omitted = all(change.endswith("=null") for change in split_changes(disturbance.change))
+        return ("not required", disturbance.moment.resource) if are_omitted else None
     if main.kind == DifferenceKind.DROPPED:
         return main.kind, main.object.kind
     if disturbance.kind == "deleted" and main.kind == DifferenceKind.UNREPAIRED:

@@ -179,7 +179,9 @@ class ReproductionTracker:
             # A change of the spec has another cause than a fault with the same effect. And no question hides a finding.
             trial.group_key = effect, INJECTIONS[disturbance.kind].group == "spec", self._would_fail(trial)
             group = self._groups.setdefault(trial.group_key, _EffectGroup(self._by_chance[effect]))
-            if _is_proven_at_once(main_difference(differences)) and not (group.cause or group.by_chance):
+            is_best = not group.cause or 0 < len(outcome.spec_changes) < len(group.cause.outcome.spec_changes)
+            if _is_proven_at_once(main_difference(differences)) and is_best and not group.by_chance:
+                group.trials += [group.cause] if group.cause else []
                 group.cause = trial
             else:
                 group.trials.append(trial)
