@@ -142,6 +142,7 @@ def test_all_finds_the_faults_of_values_and_of_the_next_version(
         manifest("v1", "ConfigMap", "shop", immutable=True, data={"version": "{{ .Chart.Version }}"}),
         manifest("monitoring.example.com/v1", "ServiceMonitor", "shop"),
         manifest("storage.k8s.io/v1", "StorageClass", "", "standard", provisioner="example.com/disks"),
+        "apiVersion: v1\nkind: Pod\nmetadata: {name: a{{ randNumeric 9 }}, annotations: {helm.sh/hook: test} }",
         optional
         + '  labels: {{ toYaml .Values.podLabels }}\n{{ if .Values.tls }}{{ fail "name a certificate" }}{{ end }}',
         values={"stats": {"enabled": False, "isFast": False}, "tls": False, "podLabels": {}},
@@ -171,7 +172,7 @@ spec: {ports: [{port: 80}], ipFamilies: [{{ ternary "IPv6" "IPv4" .Values.ipv6 }
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata: {name: web}
-spec: {defaultBackend: {service: {name: web, port: {number: 80} } } }
+spec: {defaultBackend: {service: {name: web, port: {number: {{ ternary 443 80 .Values.tls }} } } } }
 {{ if and .Values.monitor.create (.Capabilities.APIVersions.Has "monitoring.coreos.com/v1") }}
 ---
 apiVersion: monitoring.coreos.com/v1
@@ -180,17 +181,26 @@ metadata:
   name: web
   labels: {{ with .Values.monitor.labels }}{{ toYaml . | nindent 2 }}{{ end }}
 {{ end }}
+{{ if .Values.route }}
+hosts: {{ toYaml list | nindent 0 }}
+{{ end }}
+{{ range .Values.volumes }}
+{{ .type }}: a
+{{ end }}
 """
 
 
 def test_only_the_certain_faults_of_values_are_findings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     use_helm(monkeypatch)
-    values = {"fullnameOverride": "", "mode": "once", "annotations": {}, "tolerations": [], "ipv6": False}
-    values |= {"monitor": {"create": False, "labels": {}}, "unused": {"tolerations": []}}
+    values = {"fullnameOverride": "", "mode": "once", "annotations": {}, "tolerations": [], "ipv6": False, "tls": False}
+    values |= {"monitor": {"create": False, "labels": {}}, "unused": {"tolerations": []}, "route": False, "volumes": []}
     done = rehearse(tmp_path, write_chart(tmp_path / "chart", OFFERING, values=values), "values", "--json")
     assert [*findings(done)] == ["values:refused:value/monitor.create,monitor.labels"]
     assert {remark["object"]: remark["kind"] for remark in json.loads(done.stdout)["remarks"]} == {
         "Value//fullnameOverride": "optional-value",
+        "Value//route": "optional-value",
+        "Value//volumes": "optional-value",
+        "Value//tls": "optional-value",
         "Value//mode": "optional-value",
         "Value//tolerations": "ignored-example",
     }

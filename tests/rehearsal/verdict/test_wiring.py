@@ -7,6 +7,7 @@ from tests.rehearsal.objects import document
 
 VARIABLE = {"name": "P", "valueFrom": {"secretKeyRef": {"name": "web", "key": "password"}}}
 CONTAINER = {"name": "web", "image": "web", "ports": [{"name": "http", "containerPort": 8080}], "env": [VARIABLE]}
+CONTAINER["args"] = ["--port=8081"]  # A program can listen on more ports than its command names.
 TEMPLATE = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [CONTAINER]}}
 WEB = document("apps/v1", "Deployment", "web", spec={"template": TEMPLATE})
 ROLE = document("rbac.authorization.k8s.io/v1", "Role", "web", rules=[{"verbs": ["patch"], "resources": ["*"]}])
@@ -28,6 +29,13 @@ def policy(port: int) -> dict:
     )
 
 
+def binding(namespace: str) -> dict:
+    subjects = [{"kind": "ServiceAccount", "name": "horizontal-pod-autoscaler", "namespace": namespace}]
+    return document(
+        ROLE["apiVersion"], "RoleBinding", "web", roleRef={"kind": "Role", "name": "web"}, subjects=subjects
+    )
+
+
 def monitor(port: str, selector: object) -> dict:
     spec = {"selector": selector, "endpoints": [{"port": port}]}
     return document("monitoring.coreos.com/v1", "ServiceMonitor", "web", spec=spec)
@@ -37,6 +45,9 @@ CASES = {
     "a Secret of cert-manager": ([document("cert-manager.io/v1", "Certificate", "a", spec={"secretName": "web"})], []),
     "a Service for one pod": ([secret(), service(**{"apps.kubernetes.io/pod-index": "0"})], []),
     "a sound monitor": ([secret(), service(), monitor("main", {})], []),
+    "a misplaced label": ([secret(), service(), monitor("main", {"a": "b"})], ["UNRESOLVED ServiceMonitor"]),
+    "an account of Kubernetes": ([secret(), ROLE, binding("kube-system")], []),
+    "a missing account": ([secret(), ROLE, binding("other")], ["UNRESOLVED RoleBinding"]),
     "a malformed monitor": ([secret(), service(), monitor("main", ["a"])], []),
     "a monitor for the pod's port": ([secret(), service(), monitor("http", {})], ["UNRESOLVED ServiceMonitor"]),
     "a monitor without a Service": ([secret(), monitor("main", {})], ["UNRESOLVED ServiceMonitor"]),

@@ -26,6 +26,7 @@ from minik8s.rehearsal.verdict.why_answers import as_sentence
 _BATCHES_MAX = 24
 """If a chart has more examples, some share a rendering, and are only tried alone if that shows something."""
 _OTHER_TYPE = "wrong type for value; expected string"  # The chart wants the field as a template.
+_EMPTY_LIST = "could not find expected ':'"  # YAML allows items in the column of their key, but no `[]`.
 _Search = Callable[[HelmChart, ValueTrials], Iterator[Observation]]
 
 
@@ -52,20 +53,20 @@ def _try_switches(chart: HelmChart, trials: ValueTrials) -> Iterator[Observation
     for values, fault in _new_faults(trials, [item.values for item in variants if trials.text(item.enabling)]):
         if fault.kind or all(values.values()):  # Who switches a part off provides it in another way.
             is_offered = all(isinstance(value, bool) for value in values.values())
-            yield _judge(values, fault, is_certain=(is_offered or fault.is_misplaced) and not fault.lacks_value)
+            lacks_value = fault.lacks_value or _EMPTY_LIST in fault.cause
+            yield _judge(values, fault, is_certain=(is_offered or fault.is_misplaced) and not lacks_value)
 
 
 def _try_examples(chart: HelmChart, trials: ValueTrials) -> Iterator[Observation]:
-    defaults = default_values(chart)
-    variants = [item for item in examples(defaults, values_of_user(chart)) if trials.text(item.enabling)]
+    variants = [item for item in examples(default_values(chart), values_of_user(chart)) if trials.text(item.enabling)]
     suspects: list[ValueVariant] = []
     for batch in (variants[start::_BATCHES_MAX] for start in range(_BATCHES_MAX)):
         suspects += _suspects(trials, batch)
     for values, fault in _new_faults(trials, [item.values for item in suspects]):
         is_switch = all(value is True for value in values.values())
         if not (is_switch or _OTHER_TYPE in fault.cause):
-            has_type = all(defaults[path] is not None for path in values)
-            yield _judge(values, fault, is_certain=has_type and fault.is_misplaced and not fault.lacks_value)
+            is_valid = all(item.is_valid for item in variants if item.path in values)
+            yield _judge(values, fault, is_certain=is_valid and fault.is_misplaced and not fault.lacks_value)
     # If no example of a section has an effect, the section needs a value that is not known.
     ignored = [item for item in suspects if (text := trials.text(item.values)) and item.mark not in text]
     in_use = {item.path[:-1] for item in variants if item.mark and item not in ignored}
@@ -125,7 +126,9 @@ def _judge(values: Values, fault: ValueFault, *, is_certain: bool) -> Observatio
         detail = fault.cause if is_named else f"{fault.effect}: {fault.cause}"
         return Remark(RemarkKind.OPTIONAL_VALUE, subject, detail)
     settings = " and ".join(f"{'.'.join(path)}={json.dumps(value)}" for path, value in values.items())
-    explanation = Explanation(as_sentence(fault.cause))
+    explanation = Explanation(
+        as_sentence(f"in {fault.cause}" if fault.cause.startswith(f"{fault.template}:") else fault.cause)
+    )
     return Problem(fault.kind, subject, f"{fault.effect} with {settings}", explanation, template=fault.template)
 
 

@@ -75,9 +75,10 @@ def remark_lines(remarks: set[Remark], *, is_copy: bool = False) -> Iterator[str
     """Yield a line for each kind of remark, with its objects. For a copy, all that stay down are named."""
     for kind in RemarkKind:
         if names := {str(each.subject) for each in remarks if each.kind is kind}:
-            if details := [
-                f"{each.subject}: {each.detail}" for each in sorted(remarks) if each.kind is kind and each.detail
-            ]:
+            subjects: dict[str, list[str]] = {}
+            for remark in sorted(each for each in remarks if each.kind is kind and each.detail):
+                subjects.setdefault(remark.detail, []).append(str(remark.subject))
+            if details := [f"{format_names(alike)}: {detail}" for detail, alike in subjects.items()]:
                 yield from list_with_heading(f"{kind}:", details)
             elif is_copy and kind is RemarkKind.STAYS_DOWN:
                 yield from (f"{kind}:", *(f"  {name}" for name in sorted(names)))

@@ -31,11 +31,12 @@ _INVALID = (400, 422)
 _NOT_IN_SCHEMA = "failed to create typed patch object"  # A server-side apply says this with the status 500.
 _LACKS_VALUE = re.compile(
     r'Required value|Forbidden|value: (""|0|null|"[-.]|"[^"]*[-.]")|omits key field|error calling|at <|may not be empty'
-    r'|<nil>|is required|: "null"|^\S+ "" is invalid'
+    r'|Not found|ha(s|ve) no (port|key)|<nil>|is required|: "null"|^\S+ "" is invalid'
 )
 _OF_OUR_NETWORK = re.compile(
     r"not configured (on this cluster|for dual-stack)|failed to allocate IP|range of valid ports"
 )
+_OUTER_TEMPLATES = re.compile(r"^.* error calling include: (?=.* at <)")
 _TEMPLATE = re.compile(r"[\w./-]+/templates/[\w./-]+")
 _WRONG_FORM = re.compile(r"error converting YAML to JSON|field not declared in schema|unknown field")
 _VARYING = re.compile(r'\d+|[^\s,]*[-/][^\s,]*|, (but|only) [^(]*|(?<=NetworkPolicy )\S+|^\S+ "[^"]*"')
@@ -102,7 +103,7 @@ class ValueTrials:
             rendered = self._render(replace(self._release, values=(), set_values=(), flags=flags), values)
         except InstallError:
             return None
-        fields = fields_of(document for _, document in rendered)
+        fields = fields_of(self._chart.without_random_name(document) for _, document in rendered)
         return {path: value for path, value in fields.items() if path not in self._chart.random_fields}
 
     def _try(self, values: Values) -> tuple[list[str], list[ValueFault]]:
@@ -112,6 +113,7 @@ class ValueTrials:
                 rendered = self._render(self._release, values)
             except InstallError as error:
                 cause = " ".join(str(error).split("Error: ", 1)[-1].split())
+                cause = _OUTER_TEMPLATES.sub("", cause)
                 template = next(iter(_TEMPLATE.findall(cause)), "")
                 fault = ValueFault(ProblemKind.REFUSED, "the chart does not render", cause, template)
                 self._results[key] = [], [] if is_refusal_by_chart(error) else [fault]

@@ -44,6 +44,12 @@ class HelmChart(NamedTuple):
         """The subject of a finding that concerns no single object."""
         return ObjectName("Release", self.release.namespace, self.release.name)
 
+    def without_random_name(self, document: Document) -> Document:
+        """Return a rendered object so that it can be compared, even if each rendering gives it a new name."""
+        kinds = {path[0] for path in self.random_fields if path[2:] == ("metadata", "name")}
+        is_random = document["kind"] in kinds and kind_and_name(document) not in self.templates
+        return document | {"metadata": (document.get("metadata") or {}) | {"name": ""}} if is_random else document
+
 
 def inspect_chart(path: Path, release: HelmRelease, rendered: RenderedSource) -> HelmChart:
     """Render a chart a second time, and compare. Raises InstallError."""

@@ -15,7 +15,9 @@ _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 _NODE_AFFINITY = {_REQUIRED: {"nodeSelectorTerms": [{"matchExpressions": [{"key": _KEY, "operator": "Exists"}]}]}}
 _SPREAD = {"maxSkew": 1, "topologyKey": _KEY, "whenUnsatisfiable": "ScheduleAnyway"}
 _COMMAND = {"exec": {"command": ["sleep", str(_MARK)]}}
-_OF_OPTIONAL_OBJECT = re.compile(r"(?i)(secret|configMap|volume|claim|pvc|statefulSet|daemonSet)(Annotations|Labels)$")
+_OF_OPTIONAL_OBJECT = re.compile(
+    r"(?i)(secret|configMap|service|match|deployment|volume|claim|pvc|statefulSet|daemonSet)(Annotations|Labels)$"
+)
 _WORD_START = re.compile(r"^|(?=[A-Z])")
 
 _EXAMPLES: Mapping[str, Any] = {
@@ -24,9 +26,8 @@ _EXAMPLES: Mapping[str, Any] = {
     "storageClass storageClassName nameOverride fullnameOverride namespaceOverride namespace name": "example",
     "affinity": {"nodeAffinity": _NODE_AFFINITY},
     "nodeAffinity": _NODE_AFFINITY,
-    "podAffinity antiAffinity": {_REQUIRED: [{"topologyKey": "example.com/rack"}]},
     "tolerations": [{"key": _KEY, "operator": "Exists"}],
-    "topologySpreadConstraints": [_SPREAD | {"labelSelector": {"matchLabels": _PAIRS}}],
+    "topologySpreadConstraints": [_SPREAD],
     "resources": {"requests": {"cpu": "100m", "memory": "1Gi"}, "limits": {"memory": f"{_MARK}Mi"}},
     "securityContext": {"runAsUser": _MARK, "runAsGroup": _MARK},
     "hostAliases": [{"ip": "192.0.2.1", "hostnames": [_NAME]}],
@@ -34,7 +35,6 @@ _EXAMPLES: Mapping[str, Any] = {
     "dnsPolicy": "Default",
     "lifecycle lifecycleHooks": {"preStop": _COMMAND},
     "livenessProbe readinessProbe startupProbe": _COMMAND | {"periodSeconds": 5},
-    "strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 1}},
     "terminationGracePeriodSeconds revisionHistoryLimit ttlSecondsAfterFinished": _MARK,
     "minAvailable maxUnavailable": "50%",
     "behavior": {"scaleDown": {"stabilizationWindowSeconds": 60, "selectPolicy": "Min"}},
@@ -46,6 +46,10 @@ _EXAMPLES: Mapping[str, Any] = {
     "sessionAffinity": "ClientIP",
     "trafficPolicy": "Local",
     "pullSecrets": [{"name": _OTHER}, {"name": f"{_OTHER}b"}],
+}
+_OF_SEVERAL_FORMS: Mapping[str, Any] = {
+    "podAffinity antiAffinity": {_REQUIRED: [{"topologyKey": "example.com/rack"}]},
+    "strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 1}},
     "args command": [f"--{_NAME}", "--second"],
     "env envs envVars": [{"name": f"EXAMPLE_{_MARK}", "value": "one"}],
     "envFrom": [{"configMapRef": {"name": _OTHER}}],
@@ -54,7 +58,13 @@ _EXAMPLES: Mapping[str, Any] = {
     "containers sidecars": [{"name": _NAME, "image": "example.com/example:1"}],
     "objects manifests": [{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": _NAME + end}} for end in "ab"],
 }
-_BY_FIELD = {field: json.dumps(example) for fields, example in _EXAMPLES.items() for field in fields.split()}
+"""Many charts have a form of their own for these, so the failure of an example proves nothing."""
+_BY_FIELD = {
+    field: (json.dumps(example), table is _EXAMPLES)
+    for table in (_EXAMPLES, _OF_SEVERAL_FORMS)
+    for fields, example in table.items()
+    for field in fields.split()
+}
 
 
 class FieldExample(NamedTuple):
@@ -62,13 +72,15 @@ class FieldExample(NamedTuple):
 
     value: Any
     mark: str  # a text that only this example has; "" if a rendering need not have it
+    has_one_form: bool
 
 
 def example_for(name: str, number: int) -> FieldExample | None:
     """Return an example for a name that is that of a field, or ends with one, such as `podLabels`."""
     for ending in (name[match.start() :] for match in _WORD_START.finditer(name)):
-        if (text := _BY_FIELD.get(ending[:1].lower() + ending[1:])) and ending != "Name":
+        if (found := _BY_FIELD.get(ending[:1].lower() + ending[1:])) and ending != "Name":
+            text, has_one_form = found
             mark = str(_MARK + number) if str(_MARK) in text else ""
             is_optional = _OF_OPTIONAL_OBJECT.search(name)
-            return FieldExample(json.loads(text.replace(str(_MARK), mark)), "" if is_optional else mark)
+            return FieldExample(json.loads(text.replace(str(_MARK), mark)), "" if is_optional else mark, has_one_form)
     return None

@@ -30,6 +30,7 @@ class ValueVariant(NamedTuple):
     value: Any
     enabling: Values
     mark: str = ""  # see FieldExample
+    is_valid: bool = True  # False: the chart may expect another form
 
     @property
     def values(self) -> Values:
@@ -90,8 +91,10 @@ def examples(defaults: Values, chosen: Values) -> Iterator[ValueVariant]:
             enabling[service_type] = "LoadBalancer"
         if defaults.get(alternative := (*path[:-1], _EXCLUDES.get(path[-1], ""))):
             enabling[alternative] = None
-        if path[-1] != "namespace" or (*path[:-1], "namespaceSelector") not in empty:
-            yield ValueVariant(path, example.value, enabling, mark)
+        needs_selector = path[-1] == "namespace" and (*path[:-1], "namespaceSelector") in empty
+        names_foreign_object = path[-1] == "name" and (*path[:-1], "create") not in defaults
+        if not (needs_selector or names_foreign_object):
+            yield ValueVariant(path, example.value, enabling, mark, example.has_one_form and value is not None)
 
 
 def nested(values: Values) -> Document:

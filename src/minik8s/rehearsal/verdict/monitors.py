@@ -17,6 +17,8 @@ def find_missing_target(monitor: Document, services: Sequence[Document], pods: S
     noun, candidates = ("Service", services) if monitor["kind"] == "ServiceMonitor" else ("pod", pods)
     with suppress(AttributeError, KeyError, TypeError, ValueError):  # No schema has checked its form.
         spec = monitor["spec"]
+        if unknown := sorted(spec["selector"].keys() - {"matchLabels", "matchExpressions"}):
+            return f"its selector has the unknown field {unknown[0]}"
         places = spec.get("namespaceSelector") or {}
         namespaces = places.get("matchNames") or [monitor["metadata"]["namespace"]]
         selected = [item for item in candidates if label_selector_matches(spec["selector"], labels_of(item))]

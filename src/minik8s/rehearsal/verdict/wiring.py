@@ -97,7 +97,8 @@ class SourceWiring:
         is_unknown = (
             reference.kind == "Secret" and not is_own and (self._lacks_secrets or reference.name in self._issued)
         )
-        is_defaulted = reference.name == "default" and reference.kind == "ServiceAccount"
+        is_of_controller = reference.namespace == "kube-system" and not reference.template
+        is_defaulted = reference.kind == "ServiceAccount" and (reference.name == "default" or is_of_controller)
         return not (is_unknown or is_defaulted or reference.source.get("optional"))
 
     def _is_certain(self, reference: NamedReference) -> bool:
@@ -117,7 +118,8 @@ class SourceWiring:
             return
         ports, spec = service["spec"].get("ports") or [], service["spec"]
         unnamed = [port for port in ports if not any(target_port(port, _with_sidecars(pod)) for pod in pods)]
-        if diagnosis := diagnose_ports(service | {"spec": spec | {"ports": unnamed or ports}}, pods, self._objects):
+        doubtful = unnamed or [port for port in ports if not all(_declares(pod, port) for pod in pods)]
+        if diagnosis := diagnose_ports(service | {"spec": spec | {"ports": doubtful}}, pods, self._objects):
             is_dead = unnamed == ports and spec.get("clusterIP") != "None"
             if not diagnosis.is_hint:
                 yield _judge(service, diagnosis, "has no usable endpoint" if is_dead else "")
@@ -185,6 +187,15 @@ def _pod_of(workload: Document) -> Document:
 def _with_sidecars(pod: Document) -> Document:
     containers = [*pod["spec"]["containers"], *pod["spec"].get("initContainers", ())]
     return pod | {"spec": pod["spec"] | {"containers": containers}}
+
+
+def _declares(pod: Document, port: Document) -> bool:
+    """Whether a pod declares the target of a Service's port. Its command may name only some of its ports."""
+    pod = _with_sidecars(pod)
+    declared = [item for container in pod["spec"]["containers"] for item in container.get("ports", ())]
+    return (target_port(port, pod), port["protocol"]) in [
+        (item["containerPort"], item.get("protocol", "TCP")) for item in declared
+    ]
 
 
 def _selects(service: Document, pod: Document) -> bool:
