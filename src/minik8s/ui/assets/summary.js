@@ -65,7 +65,7 @@ function facts(moments, failures, lastsMs, longestMs, isServed, hasStore) {
     [count("election") === 1 ? "election" : "elections", count("election"), false],
     [count("restart") === 1 ? "restart" : "restarts", count("restart"), false],
     [failures === 1 ? "failed request" : "failed requests", failures, true],
-    ["longest stop of writes", longestMs ? duration(longestMs) : "none", longestMs > 0],
+    longestMs ? ["longest stop of writes", duration(longestMs), true] : ["stops of writes", 0, false],
   ];
-  return listed.filter(([, value]) => hasStore || (value && value !== "none")).map(([name, value, isBad]) => h("div", {class: isBad && value ? "bad" : ""}, h("dt", {}, name), h("dd", {}, value)));
+  return listed.filter(([, value]) => hasStore || value).map(([name, value, isBad]) => h("div", {class: isBad && value ? "bad" : ""}, h("dt", {}, name), h("dd", {}, value)));
 }
