@@ -10,6 +10,11 @@ def with_length_prefix(message: bytes) -> bytes:
     return b"\x00" + len(message).to_bytes(4, "big") + message
 
 
+def length_prefix(message: bytes) -> bytes:
+    """Returns the prefix alone, for a message that is too large to be copied."""
+    return b"\x00" + len(message).to_bytes(4, "big")
+
+
 class MessageReader:
     """Joins the received data of one gRPC call into complete messages."""
 

@@ -12,9 +12,12 @@ from typing import Any, Protocol
 from minik8s.kit.rpc import frames, headers
 from minik8s.kit.rpc.headers import GrpcRequestHeaders
 from minik8s.kit.rpc.limits import RpcLimits
-from minik8s.kit.rpc.messages import PREFIX_BYTES, MessageReader, with_length_prefix
+from minik8s.kit.rpc.messages import PREFIX_BYTES, MessageReader, length_prefix, with_length_prefix
 from minik8s.kit.rpc.status import RpcError, StatusCode
 from minik8s.kit.rpc.write_buffer import WriteBuffer
+
+_PIECE_BYTES = 1 << 20  # One copy of a whole large message would hold up the event loop.
+_FLUSHED_MESSAGES = 16
 
 
 class _ServerConnectionInterface(Protocol):
@@ -37,7 +40,7 @@ class ServerCall:
 
     __slots__ = (
         "_arrived", "_connection", "_drained", "_ending", "_has_begun", "_inbox", "_messages", "_pending",
-        "_sent", "_write_buffer", "credit", "head", "held_bytes", "is_closed", "is_half_closed", "stream_id",
+        "_rest", "_sent", "_write_buffer", "credit", "head", "held_bytes", "is_closed", "is_half_closed", "stream_id",
         "task", "timer", "unary", "unread_bytes", "window",
     )  # fmt: skip
 
@@ -66,6 +69,8 @@ class ServerCall:
         self._pending = b""
         self._sent = 0
         """How many bytes of `_pending` were sent."""
+        self._rest: memoryview | None = None
+        """The part of a large message that follows `_pending`."""
         self._ending = b""
         self._has_begun = False
         self._drained: asyncio.Future[None] | None = None
@@ -96,8 +101,8 @@ class ServerCall:
         """Sends the response headers, so that the client knows that the call was accepted before the first message."""
         self.send_pending()
 
-    async def write(self, message: bytes) -> None:
-        """Sends a message. Returns when the client and the network accept more data.
+    async def write(self, message: bytes, *following: bytes) -> None:
+        """Sends a message, or several small ones. Returns when the client and the network accept more data.
 
         Only one task may write at a time.
 
@@ -105,7 +110,9 @@ class ServerCall:
         """
         if self.is_closed:
             raise RpcError(StatusCode.CANCELLED, "the call has ended")
-        self._send_message(message)
+        self._send_message(message, *following)
+        if len(following) >= _FLUSHED_MESSAGES:
+            self._write_buffer.flush()  # The client decodes them while the messages of other calls are made.
         if self._pending or self._write_buffer.is_full:
             self._write_buffer.suspend_call(self)
             self._drained = asyncio.get_running_loop().create_future()
@@ -150,7 +157,7 @@ class ServerCall:
         self._ending = headers.SUCCESS
         if failure:
             self._ending = headers.encode_failure_trailers(failure)
-            self._pending, self._sent = b"", 0
+            self._pending, self._sent, self._rest = b"", 0, None
         self.send_pending()
 
     def send_pending(self) -> None:
@@ -170,6 +177,9 @@ class ServerCall:
             parts += cut
             if self._sent * 2 >= len(self._pending):  # Only when half of it was sent, as each time the rest is copied.
                 self._pending, self._sent = self._pending[self._sent :], 0
+        if self._rest and not self._pending:
+            self._pending, self._rest = bytes(self._rest[:_PIECE_BYTES]), self._rest[_PIECE_BYTES:] or None
+            asyncio.get_running_loop().call_soon(self.send_pending)
         if self._ending and not self._pending:
             parts.append(self._write_buffer.header_frames(frames.END_STREAM, self.stream_id, self._ending))
             if not self.is_half_closed:
@@ -188,7 +198,7 @@ class ServerCall:
     def close(self) -> None:
         """Drops pending data and removes the call from its connection."""
         self.is_closed = True
-        self._pending, self._sent = b"", 0
+        self._pending, self._sent, self._rest = b"", 0, None
         if self.timer:
             self.timer.cancel()
             self.timer = None  # It refers to this call.
@@ -202,10 +212,17 @@ class ServerCall:
 
     # Internal methods.
 
-    def _send_message(self, message: bytes) -> None:
+    def _send_message(self, message: bytes, *following: bytes) -> None:
         if self.is_closed:
             return
-        self._pending += with_length_prefix(message)
+        if self._rest:  # The previous write was cancelled.
+            self._pending, self._rest = self._pending + self._rest, None
+        if following:
+            self._pending += b"".join(map(with_length_prefix, (message, *following)))
+        elif len(message) <= _PIECE_BYTES:
+            self._pending += with_length_prefix(message)
+        else:
+            self._pending, self._rest = self._pending + length_prefix(message), memoryview(message)
         self.send_pending()
 
     async def _read_messages(self) -> AsyncIterator[bytes]:
