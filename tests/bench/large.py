@@ -32,7 +32,7 @@ async def measure(keys: int, *, members: int = 1) -> dict[str, Any]:
             name = await cluster.leader()
             empty_bytes = memory_bytes(cluster.processes[name].pid)
             begun_s = time.monotonic()
-            await _fill(cluster, name, keys)
+            await fill(cluster, name, keys)
             load_s = time.monotonic() - begun_s
             await asyncio.sleep(2)
             full_bytes = memory_bytes(cluster.processes[name].pid)
@@ -77,7 +77,7 @@ async def measure(keys: int, *, members: int = 1) -> dict[str, Any]:
             }
 
 
-async def _fill(cluster: Cluster, name: str, keys: int) -> None:
+async def fill(cluster: Cluster, name: str, keys: int) -> None:
     """All keys, by transactions of many puts."""
     firsts = iter(range(0, keys, _KEYS_PER_TXN))
 

@@ -11,6 +11,7 @@ watchers slow down a put. For these two, as for all times, a ratio below 1 means
     scripts/bench store --rounds 5 --json
     scripts/bench store --only put_100
     scripts/bench store --etcd /opt/etcd-3.6/etcd
+    scripts/bench store --large 1000000
     scripts/bench store --keys 1000000
     scripts/bench store --catch-up-mb 1024
 """
@@ -32,7 +33,7 @@ from typing import Any
 import grpc
 
 from minik8s.wire.etcd import rpc_pb2 as rpc
-from tests.bench import catchup, large, store_clients
+from tests.bench import catchup, large, long_requests, store_clients
 from tests.bench.h2load import h2load, has_h2load
 from tests.chaos.cluster import Cluster
 from tests.ports import free_port
@@ -90,10 +91,14 @@ class Bench:
         default_factory=lambda: {kind: Figures() for kind in ("minik8s", "etcd", "echo")}
     )
 
+    def kinds(self, number: int) -> list[str]:
+        """The stores, in the order for this round."""
+        kinds = ["minik8s", "etcd"] if shutil.which(self.etcd_program) else ["minik8s"]
+        return kinds if number % 2 else kinds[::-1]
+
     async def round(self, number: int) -> None:
         """Everything once, the order turned from round to round."""
-        kinds = ["minik8s", "etcd"] if shutil.which(self.etcd_program) else ["minik8s"]
-        for kind in kinds if number % 2 else reversed(kinds):
+        for kind in self.kinds(number):
             with tempfile.TemporaryDirectory(prefix=f"minik8s-bench-{kind}-") as directory:
                 await self._measure(kind, Path(directory))
             if "put_tls_4k_100" in self.wanted:
@@ -300,6 +305,15 @@ async def run(
     return bench.as_json()
 
 
+async def run_large(rounds: int, keys: int, etcd_program: str = "etcd") -> dict[str, Any]:
+    bench = Bench((), 0, etcd_program=etcd_program)
+    for number in range(rounds):
+        for kind in bench.kinds(number):
+            for name, value in (await long_requests.measure(kind, etcd_program, keys)).items():
+                bench.figures[kind].add(name, value)
+    return bench.as_json()
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     names = (*UNARY, *OTHERS)
@@ -308,6 +322,7 @@ def main() -> int:
     parser.add_argument("--only", default=",".join(names), help=f"which of {','.join(names)} (all)")
     parser.add_argument("--etcd", metavar="PROGRAM", help="the etcd to compare with (that in PATH)")
     parser.add_argument("--json", action="store_true", help="print ratios and figures as JSON")
+    parser.add_argument("--large", type=int, metavar="KEYS", help="instead, measure both stores with so many keys")
     parser.add_argument("--keys", type=int, help="instead, measure one member of ours with so many keys of 256 bytes")
     parser.add_argument("--catch-up-mb", type=int, help="instead, measure a member that joins with so much to learn")
     args = parser.parse_args()
@@ -324,7 +339,10 @@ def main() -> int:
         parser.error("h2load is not installed: apt-get install nghttp2-client")
     if args.etcd and not shutil.which(args.etcd):
         parser.error(f"--etcd: {args.etcd} is not a program")
-    found = asyncio.run(run(args.rounds, wanted, args.seconds, etcd_program=args.etcd or "etcd"))
+    if args.large:
+        found = asyncio.run(run_large(args.rounds, args.large, args.etcd or "etcd"))
+    else:
+        found = asyncio.run(run(args.rounds, wanted, args.seconds, etcd_program=args.etcd or "etcd"))
     if args.json:
         print(json.dumps(found))
     else:

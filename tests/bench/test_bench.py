@@ -26,7 +26,7 @@ from tests.bench import (
     writes,
 )
 from tests.bench.h2load import has_h2load
-from tests.bench.store import ECHOED, OTHERS, UNARY, run
+from tests.bench.store import ECHOED, OTHERS, UNARY, run, run_large
 from tests.chaos.cluster import has_etcd
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.sim.store.virtual_loop import run as run_virtual
@@ -45,6 +45,12 @@ def test_store_benchmark_reports_a_ratio_to_etcd_for_every_workload():
 def test_large_store_benchmark_reports_memory_snapshot_size_and_startup_time():
     found = asyncio.run(large.measure(2000))
     assert found["memory_bytes_per_key"] > 0 and found["snapshot_mb"] >= 0 and found["start_up_s"] > 0
+
+
+@pytest.mark.slow
+def test_benchmark_of_long_requests_reports_their_times_and_the_longest_put():
+    figures = asyncio.run(run_large(1, 2000, "no etcd"))["figures"]["minik8s"]
+    assert all(figures[name] > 0 for name in ("restart_s", "list_s", "hash_longest_put_ms", "delete_s"))
 
 
 @pytest.mark.slow
