@@ -27,3 +27,13 @@ class BootedClock:
 
     def monotonic_s(self) -> float:
         return self._uptime_s + self._time()
+
+
+class TickingClock(BootedClock):
+    """Each reading takes 10 ns, so that work with a tiny time limit pauses after a few steps."""
+
+    _spent_s = 0.0
+
+    def monotonic_s(self) -> float:
+        self._spent_s += 1e-8
+        return super().monotonic_s() + self._spent_s

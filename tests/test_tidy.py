@@ -140,7 +140,8 @@ ORDER = {
     "node/runtime/engines/oci": "cni plugins *",
     "rehearsal": "errors observation setup verdict runs events reports rehearsal",
     "store": """
-        errors protobuf_encoding initial_cluster state raft consensus backups services in_process_store servers member
+        errors steps protobuf_encoding initial_cluster state raft consensus backups services in_process_store servers
+        member
         verify
     """,
     "store/raft": """

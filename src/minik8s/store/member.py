@@ -109,8 +109,8 @@ class Member:
 
     def damage_state(self) -> None:
         """Add a lease without the log, as a bug would, and start a comparison. For `minik8s fault damage`."""
-        grant = rpc_pb2.LeaseGrantRequest(ID=self.service.rng.getrandbits(62) + 1, TTL=_STRAY_LEASE_TTL_S)
-        self.service.machine.apply(commands.LEASE_GRANT + grant.SerializeToString())
+        lease_id = self.service.rng.getrandbits(62) + 1
+        self.service.expiry.lease_renewed(self.service.machine.space.leases.grant(lease_id, _STRAY_LEASE_TTL_S))
         self._corruption_check.request()
 
     def _may_need_auth(self) -> bool:

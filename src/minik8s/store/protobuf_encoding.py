@@ -4,6 +4,7 @@ KeyValues are stored encoded. A response with 500 keys takes 8 µs when their by
 Field numbers must be below 16, so that their tags have one byte.
 """
 
+from collections.abc import Iterator
 from typing import TypeVar
 
 from google.protobuf.message import DecodeError, Message
@@ -42,6 +43,11 @@ def message_field(field: int, data: bytes) -> bytes:
     return _SMALL[field << 3 | 2] + (_SMALL[size] if size < 128 else encode_varint(size)) + data
 
 
+def field_prefix(field: int, size_bytes: int) -> bytes:
+    """Encode what `message_field` puts in front of data of this size."""
+    return _SMALL[field << 3 | 2] + encode_varint(size_bytes)
+
+
 def repeated_field(field: int, items: list[bytes]) -> bytes:
     """Encode a repeated bytes, string or message field."""
     return b"".join([message_field(field, data) for data in items])
@@ -50,6 +56,28 @@ def repeated_field(field: int, items: list[bytes]) -> bytes:
 def renumber_field(field: int, framed: bytes) -> bytes:
     """Change the field number of a field that `message_field` has encoded."""
     return _SMALL[field << 3 | 2] + framed[1:]
+
+
+def split_between_fields(message: bytes, size_bytes: int) -> Iterator[bytes]:
+    """Split one of our responses into messages of about this size, which give the whole when they are merged."""
+    start = offset = 0
+    while len(message) - start > size_bytes:
+        tag, offset = _decode_varint(message, offset)
+        number, offset = _decode_varint(message, offset)
+        if tag & 7 == 2:  # The number is a length. etcd's API has no fields of a fixed size.
+            offset += number
+        if offset - start >= size_bytes:
+            yield message[start:offset]
+            start = offset
+    yield message[start:]
+
+
+def _decode_varint(data: bytes, offset: int) -> tuple[int, int]:
+    """Return the number at `offset`, and the offset after it."""
+    number = shift = 0
+    while (byte := data[offset]) > 127:
+        number, shift, offset = number | (byte & 127) << shift, shift + 7, offset + 1
+    return number | byte << shift, offset + 1
 
 
 def decode(kind: type[_M], data: bytes) -> _M:

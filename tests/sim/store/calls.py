@@ -91,7 +91,11 @@ class Call:
         while self.method == "Watch":
             yield await self._requests.get()
 
-    async def write(self, data: bytes) -> None:
+    async def write(self, *messages: bytes) -> None:
+        for data in messages:
+            await self._receive(data)
+
+    async def _receive(self, data: bytes) -> None:
         self._world.fingerprint = zlib.crc32(data, self._world.fingerprint)
         if not self.done.is_set():
             self.response = METHODS[self.method].response.FromString(data)

@@ -164,7 +164,8 @@ async def _end_waiting_session(client: Client, call: Call, lease: int) -> None:
     if own and (await client.call("LeaseRevoke", at=process, ID=lease)).response:
         client.world.scheduler.reach("a waiter whose session ends")
         if history.at_index(process.applied_index).kv.get(own.key) is None:
-            process.call_later(0.01, process.call_later, 0.01, check)  # The second timer follows a pause.
+            # The response and the event may wait for the steps of long reads.
+            process.call_later(0.05, process.call_later, 0.05, check)  # The second timer follows a pause.
 
 
 async def _lead(client: Client, leader: Any) -> None:

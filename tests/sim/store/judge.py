@@ -36,6 +36,8 @@ class Judge:
                 "state machine safety", f"{process.name} applies {index} after {process.applied_index}"
             )
             return
+        if process.raft._core.is_within_entry():
+            return
         is_whole = index % 16 == 0 or index > process.applied_index + 4  # such as after a snapshot or a restart
         self._compare(process.name, process.member.service.machine, index, is_whole=is_whole)
 

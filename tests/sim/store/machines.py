@@ -12,7 +12,7 @@ from minik8s.kit.process.run import StartError
 from minik8s.store.initial_cluster import InitialCluster
 from minik8s.store.member import Config, Member
 from minik8s.store.raft.errors import MemberDataLost, MemberRemoved
-from tests.clocks import BootedClock
+from tests.clocks import TickingClock
 from tests.sim.store import raft_rules
 from tests.sim.store.durable_log import DurableLog
 from tests.sim.store.files import Directory, Disk, DiskPath, File
@@ -126,7 +126,7 @@ class MemberProcess(NetworkedLoop):
         urls = [f"http://{self.name}:2379"]
         flags = {"joins": machine.joins, **self.world.settings.flags}
         config = Config(self.name, machine.data_dir, cluster, urls, urls, peer_url(self.name), **flags)
-        self.member = Member(config, clock=BootedClock(self, rng.uniform(0, 1000)), rng=random.Random(rng.random()))
+        self.member = Member(config, clock=TickingClock(self, rng.uniform(0, 1000)), rng=random.Random(rng.random()))
         self.raft = self.member.service.consensus
         self.main = self.create_task(self.member.run())
         self.main.add_done_callback(self._on_exit)

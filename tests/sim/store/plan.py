@@ -56,6 +56,8 @@ _RAFT = {
     "early_snapshot_s": (0.5,),
     "early_snapshot_bytes": (500, None),
     "max_unwritten_bytes": (3000, None, None),
+    "apply_slice_s": (0, 3e-8, None, None),  # a few readings of `TickingClock`
+    "apply_pause_s": (0.005, None),
 }
 _SERVICE = {"pending_max": (3, None, None, None)}
 _CONSTANTS = {
@@ -68,9 +70,11 @@ _CONSTANTS = {
     "raft.wal._SMALL_FRAME_BYTES": (256, 2048),
     "services.autocompaction._REVISION_INTERVAL_S": (1,),
     "services.concurrency._SESSION_TTL_S": (2,),
+    "services.service._UNPINNED_TXN_S": (0, 2.5e-8, None),
     "services.watch._CACHED_EVENTS_BYTES": (3000, None),
     "services.watch._SCANNED_CHANGES_MAX": (1, None),
     "services.watch._SORTED_REVISIONS_MAX": (1, None),
+    "services.watch_stream._EVENTS_AT_ONCE_MAX": (1, None),
     "services.watch_stream._REPLIES_MAX": (2, None),
     "services.watch_stream._REVISIONS_PER_RESPONSE": (1, 3, None),
     "services.watch_stream._REVISIONS_PER_TURN": (2, None),
@@ -80,11 +84,13 @@ _CONSTANTS = {
     "state.lease.CHECKPOINT_INTERVAL_S": (1,),
     "state.lease._SHORT_TTL_MAX_S": (2, 2, None),
     "state.long_reads._KEYS_AT_ONCE_MAX": (1, None),
-    "state.long_reads._KEYS_PER_STEP": (1, 3),
-    "state.long_reads._BYTES_PER_STEP": (200, None),
     "state.mvcc._SWEPT_AT_ONCE": (2, None),
     "state.mvcc._COUNTS_MAX": (2, None),
+    "state.snapshot._KEYS_PER_SEARCH": (4, None),
     "state.snapshot._RECORDS_PER_CHUNK": (5, 20, None),
+    "steps._ITEMS_PER_STEP": (1, 3, None),
+    "steps._SORTED_PER_STEP": (2, None),
+    "steps._BYTES_PER_STEP": (200, None),
 }
 
 

@@ -147,3 +147,61 @@ def test_change_of_a_deposed_leader_that_catches_up_by_a_snapshot_is_not_lost():
         assert "m3" in world.rules.configurations[-1].members
 
     play(scene, flags={"snapshot_entries": 8}, raft={"keep_entries": 0})
+
+
+def test_snapshot_arrives_although_its_chunks_in_flight_exceed_four_frames():
+    async def scene(world, leader, followers):
+        away = followers[0].machine
+        away.kill()
+        for _ in range(40):
+            await Client(world).call("Put", at=leader, key=b"a", value=b"x" * 1500)
+        away.start()
+        await asyncio.sleep(5)
+        assert away.process.raft.applied_index == leader.raft.applied_index
+
+    play(
+        scene,
+        latency_s=0.015,
+        sync_s=0.0005,
+        socket_bytes=2000,
+        flags={"request_bytes_max": 2000, "snapshot_entries": 20},
+        raft={"max_batch_bytes": 1, "keep_entries": 0, "install_chunk_bytes": 2000},
+        constants={"member._LOG_ENTRY_SLACK_BYTES": 100, "raft.config._FRAME_SLACK_BYTES": 200},
+    )
+
+
+def test_leader_stays_and_answers_reads_during_a_deletion_that_outlasts_the_election_timeout():
+    async def scene(world, leader, followers):
+        client, term, everything = Client(world), leader.raft.term, {"key": b"k", "range_end": b"l"}
+        for number in range(30):
+            await client.call("Put", at=leader, key=b"k%d" % number)
+        deletion = asyncio.ensure_future(client.call("DeleteRange", at=leader, patience_s=7, **everything))
+        for _ in range(6):
+            await asyncio.sleep(0.4)
+            assert (await client.call("Range", at=leader, serializable=True, **everything)).response.count == 30
+        assert (await deletion).response.deleted == 30
+        assert leader.raft.term == term
+
+    play(scene, raft={"apply_slice_s": 0, "apply_pause_s": 0.04}, constants={"steps._ITEMS_PER_STEP": 1})
+
+
+def test_snapshot_replaces_an_unfinished_entry():
+    async def scene(world, leader, followers):
+        client, slow = Client(world), followers[0]
+        for number in range(30):
+            await client.call("Put", at=leader, key=b"k%d" % number)
+        deletion = asyncio.ensure_future(client.call("DeleteRange", at=leader, key=b"k", range_end=b"l"))
+        await asyncio.sleep(0.3)
+        assert slow.raft._core.is_within_entry()
+        slow.raft._core.apply_due_s += 15
+        world.network.cuts.update(cut := links([leader], [slow]))
+        await deletion
+        for _ in range(45):
+            await asyncio.sleep(0.1)
+            assert await writes(leader)
+        world.network.cuts.subtract(cut)
+        await asyncio.sleep(15)
+        assert await writes(slow)
+
+    raft = {"apply_slice_s": 0, "apply_pause_s": 0.01, "keep_entries": 0}
+    play(scene, flags={"snapshot_entries": 20}, raft=raft, constants={"steps._ITEMS_PER_STEP": 1})

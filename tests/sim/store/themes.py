@@ -94,6 +94,20 @@ THEMES = {
         (*_CRASHES, "stop", "mistype", "tear_write", "misdial"),
         {"members": (1,), "pause_s": (0.05, 0.1)},
     ),
+    "commands in steps": Theme(
+        ("write", "write", "read", "read", "list_in_pages", "compact", "watch", "use_leases", "inspect"),
+        (*_CRASHES, "leave_behind", "stall_disk"),
+        {
+            **_BEHIND,
+            "members": (1, 1, 3),
+            "duration_s": (3,),
+            "pause_s": (0.05, 0.1),
+            "sync_s": (0.02,),
+            "apply_slice_s": (0, 3e-8, 8e-8),
+            "apply_pause_s": (0.01, 0.03),
+            "steps._ITEMS_PER_STEP": (1,),
+        },
+    ),
     "leases": Theme(
         ("use_leases", "renew_late", "renew_late"),
         (

@@ -80,11 +80,15 @@ async def test_follower_installs_a_whole_snapshot_once_and_does_not_ask_for_it_a
     disk = FileRaftStorage(msgspec.structs.replace(CONFIG, data_dir=tmp_path))
     await disk.open()
     acks, installed = [], []
+
+    async def install(peer, header):
+        installed.append(header)
+
     receiver = SnapshotReceiver(
         CONFIG,
         disk,
         send=lambda peer, ack: acks.append((ack.index, ack.next_offset)),
-        install=lambda peer, header: installed.append(header),
+        install=install,
         life=MemberLife("a"),
     )
     receiving = asyncio.ensure_future(receiver.run())

@@ -168,3 +168,21 @@ def test_large_log_starts_a_snapshot_without_a_compaction(state_bytes, times_s):
 
 def test_members_take_early_snapshots_in_turns():
     assert [run(snapshot_times_s(lambda second: 100 * (second % 300), name)) for name in "abc"] == [[320], [327], [334]]
+
+
+def test_snapshot_that_is_due_within_an_entry_begins_at_its_end():
+    async def main():
+        disk, journal, is_within_entry = Disk(), Journal(), True
+        config = RaftConfig("a", Path("none"), {"a": ("h", 1)}, ("h", 1))
+        keeper = RaftSnapshotter(config, journal, disk, Ledger(), LoopClock(), snapshot_index=0, sending=lambda: None)
+        task = asyncio.ensure_future(keeper.run(lambda: 1, lambda: is_within_entry))
+        journal.add(b"x", 1, 1)
+        keeper.replace_snapshot()
+        await asyncio.sleep(1)
+        within, is_within_entry = disk.snapshots, False
+        keeper.on_entry_applied(1, 1)
+        await asyncio.sleep(1)
+        task.cancel()
+        return within, disk.snapshots
+
+    assert run(main()) == (0, 1)

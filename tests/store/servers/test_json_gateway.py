@@ -2,10 +2,12 @@
 
 import asyncio
 import json
+import threading
 from typing import Any
 
 import aiohttp
 import pytest
+from google.protobuf import json_format
 
 from tests.store.serving import serving
 from tests.waiting import until
@@ -78,3 +80,23 @@ def test_json_watch_streams_events_until_the_client_disconnects():
                 await until(lambda: not service.streams)
 
     asyncio.run(main())
+
+
+def test_large_response_is_converted_beside_the_event_loop(monkeypatch):
+    threads, convert = [], json_format.MessageToDict
+
+    def convert_and_record(*arguments: Any, **options: Any) -> Any:
+        threads.append(threading.current_thread())
+        return convert(*arguments, **options)
+
+    async def main() -> None:
+        async with serving() as (service, address):
+            for number in range(3000):
+                service.mvcc.put(b"a%d" % number, b"x" * 30, 0)
+            service.mvcc.commit()
+            code, answer = await ask(address, "kv/range", {"key": A, "range_end": "AA=="})
+            assert (code, len(answer["kvs"]), answer["count"]) == (200, 3000, "3000")
+
+    monkeypatch.setattr(json_format, "MessageToDict", convert_and_record)
+    asyncio.run(main())
+    assert [thread is threading.current_thread() for thread in threads] == [False]

@@ -101,7 +101,7 @@ async def test_lease_of_events_expires_in_time_although_leaders_restart_and_chan
             if not world.keys():
                 break
     assert not world.keys()
-    assert age_s >= 3660
+    assert 3660 <= age_s <= 3660 * 1.05 + 20
 
 
 @scenario
@@ -144,3 +144,19 @@ async def test_lease_keeps_its_keys_until_the_alarm_corrupt_is_disarmed():
             await world.pass_s(20)
             await world.pass_s(20)
             assert world.keys() == keys
+
+
+@pytest.mark.parametrize(("command_s", "survives"), [(6, True), (16, False)])
+@scenario
+async def test_lease_waits_for_a_renewal_that_a_long_command_holds_up(command_s, survives):
+    async with World() as world:
+        await world.grant(7, 3)
+        await world.put(b"lock", 7)
+        await world.pass_s(0)
+        for second in range(command_s):
+            for observer in world.machine.step_observers:
+                observer(second == 0)
+            await world.pass_s(1)
+        assert bool(world.keys()) == survives
+        await world.pass_s(1)
+        assert not world.keys()

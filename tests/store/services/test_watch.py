@@ -12,6 +12,7 @@ from minik8s.store.errors import NO_LEADER, EtcdError
 from minik8s.store.services.watch import WatchHub
 from minik8s.store.services.watch_stream import WatchStream
 from minik8s.store.state.mvcc import Mvcc, in_range
+from minik8s.store.steps import finish
 from minik8s.wire.etcd import rpc_pb2 as rpc
 
 
@@ -390,7 +391,7 @@ def test_events_of_a_large_revision_are_encoded_once(keys, value_bytes):
 def test_similar_watchers_each_get_their_part_of_large_revisions_in_the_order_of_writing():
     world, keys = World(), [str(number) for number in random.Random(1).sample(range(50), 50)]
     world.put(*keys)
-    world.mvcc.delete_keys([key.encode() for key in reversed(keys)])
+    finish(world.mvcc.delete_steps([key.encode() for key in reversed(keys)]))
     world.commit()
     history = [("put", key, 2) for key in keys] + [("delete", key, 3) for key in reversed(keys)]
     watchers = 2 * list(itertools.product("12", ("", "3", "\0"), (2, 3), ([], ["NOPUT"], ["NODELETE"]), (False, True)))

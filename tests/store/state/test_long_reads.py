@@ -7,7 +7,8 @@ import pytest
 
 from minik8s.store.services.maintenance import MaintenanceService
 from minik8s.store.state import long_reads
-from minik8s.store.state.mvcc import FROM_KEY, Mvcc
+from minik8s.store.state.key_versions import FROM_KEY
+from minik8s.store.state.mvcc import Mvcc
 from minik8s.store.state.range import execute_range
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.factories import scenario
@@ -17,7 +18,7 @@ from tests.store.serving import serving
 @pytest.fixture(autouse=True)
 def small_steps(monkeypatch):
     monkeypatch.setattr(long_reads, "_KEYS_AT_ONCE_MAX", 3)
-    monkeypatch.setattr(long_reads, "_KEYS_PER_STEP", 3)
+    monkeypatch.setattr("minik8s.store.steps._ITEMS_PER_STEP", 3)
     monkeypatch.setattr("minik8s.store.state.mvcc._SWEPT_AT_ONCE", 8)
 
 

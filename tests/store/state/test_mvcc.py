@@ -5,7 +5,9 @@ import random
 import pytest
 
 from minik8s.store.errors import COMPACTED, FUTURE_REVISION, EtcdError
-from minik8s.store.state.mvcc import FROM_KEY, Mvcc, in_range
+from minik8s.store.state.key_versions import FROM_KEY
+from minik8s.store.state.mvcc import Mvcc, in_range
+from minik8s.store.steps import finish
 from minik8s.wire.etcd import kv_pb2
 
 
@@ -252,7 +254,7 @@ def test_deleting_few_or_most_keys_writes_the_tombstones_that_protobuf_encodes(c
     for key in keys:
         mvcc.put(key, b"v", 0)
     mvcc.commit()
-    mvcc.delete_keys(keys[:count])
+    finish(mvcc.delete_steps(keys[:count]))
     mvcc.commit()
     tombstones = [kv_pb2.Event(kv={"key": key, "mod_revision": 3}).SerializeToString() for key in keys[:count]]
     assert [record.framed for record in mvcc.changes_at(3)] == tombstones

@@ -78,8 +78,8 @@ class RaftConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     """If at least `linger_above` commands are in flight, the next batch waits up to `linger_max_s` for more commands.
     Below that it is sent at once. A longer wait delays every write under load."""
     apply_slice_s: float = 0.02
-    """The longest time for which a member applies log entries without a pause. Must be well below `heartbeat_s`, or
-    heartbeats are late while a long log is applied."""
+    """The longest time for which a member applies log entries or loads a snapshot without a pause. Must be well
+    below `heartbeat_s`, or heartbeats are late meanwhile."""
 
     joins: bool = False
     """Whether this member joins a running cluster that has added it. It does not vote until the log makes it a voter.
@@ -148,6 +148,9 @@ class RaftConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     """The limit for log entries that wait in memory for a slow or hanging disk. Beyond it, a leader gives up its
     leadership, and a follower accepts no more entries, until the disk has caught up."""
 
+    apply_pause_s: float = 0.001
+    """The pause after each `apply_slice_s`. A request needs several passes of the event loop, which fit into it."""
+
     @property
     def member_names(self) -> tuple[str, ...]:
         """All names, sorted."""
@@ -165,3 +168,8 @@ class RaftConfig(DataclassCompatible, msgspec.Struct, frozen=True):
         """The largest frame that is accepted. The largest entry is an almost full batch with one more large command.
         Leaders of earlier releases may put another batch in front of it."""
         return 2 * self.max_batch_bytes + self.max_command_bytes + _FRAME_SLACK_BYTES
+
+    @property
+    def max_unsent_bytes(self) -> int:
+        """A connection on which more waits is closed. It has room for the unacknowledged chunks of a snapshot."""
+        return 4 * self.max_frame_bytes + self.install_chunks_ahead * (self.install_chunk_bytes + _FRAME_SLACK_BYTES)

@@ -1,11 +1,12 @@
 """The Raft algorithm of a member: PySyncObj's decisions (roles, terms, votes, commit), with its bugs corrected.
 
 The node calls `tick` when a deadline is due or something changed, `step` for a message of a peer, and `append` to
-propose an entry as leader. The core calls `send` to send a message, and `apply` for a committed entry. It does no I/O
-and never waits. It reaches the library through `pysyncobj_seam`. S1 to S11 are the bugs listed in DESIGN.md.
+propose an entry as leader. The core calls `send` to send a message, and `apply` for a committed entry, which may
+return the steps of its work. The core does no I/O and never waits. It reaches the library through `pysyncobj_seam`.
+S1 to S11 are the bugs listed in DESIGN.md.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from minik8s.kit.process.log import get_logger
@@ -36,7 +37,6 @@ from minik8s.store.raft.unanswered_heartbeats import UnansweredHeartbeats
 log = get_logger(__name__)
 
 _BATCHES_AT_ONCE = 8
-_ENTRIES_BETWEEN_LOOKS = 16
 
 
 class RaftCore(PeerTrackingMixin):
@@ -50,7 +50,7 @@ class RaftCore(PeerTrackingMixin):
         clock: Clock,
         *,
         send: Callable[[str, Message], None],
-        apply: Callable[[int, int, bytes], None],
+        apply: Callable[[int, int, bytes], Iterator[None] | None],
         is_writable: Callable[[str], bool],
         needs_snapshot: Callable[[str], None],
         life: MemberLife | None = None,
@@ -59,6 +59,9 @@ class RaftCore(PeerTrackingMixin):
         self.elections = elections
         self._send = send
         self._apply = apply
+        self._unfinished_entry: Iterator[None] | None = None
+        self.apply_due_s = float("-inf")
+        """The end of the pause in applying committed entries."""
         self._is_writable = is_writable
         self._needs_snapshot = needs_snapshot
         self._transfer_term = 0
@@ -79,6 +82,10 @@ class RaftCore(PeerTrackingMixin):
             return self._election_due_s()
         heartbeat_s = self._heartbeat_due_s()
         return min(heartbeat_s, self._pacing.next_round_s) if self._has_deferred else heartbeat_s
+
+    def is_within_entry(self) -> bool:
+        """Whether a part of the entry after `applied_index` is applied."""
+        return self._unfinished_entry is not None
 
     # Events.
 
@@ -132,6 +139,7 @@ class RaftCore(PeerTrackingMixin):
 
     def on_snapshot_installed(self, index: int) -> None:
         """Continue after a snapshot that ends with the entry at `index` has replaced log and state."""
+        self._unfinished_entry = None
         self._commit_floor = index
         self._set_commit_index(index)
         self._set_applied_index(index)
@@ -545,13 +553,25 @@ class RaftCore(PeerTrackingMixin):
             commit = max(self._commit_floor, min(commit, self._committable_index()))
         self._set_commit_index(commit)
         self.journal.setRaftCommitIndex(commit)
-        deadline_s = self._clock.monotonic_s() + self.config.apply_slice_s
+        now_s = self._clock.monotonic_s()
+        if now_s >= self.apply_due_s and not self._apply_entries(commit, now_s + self.config.apply_slice_s):
+            self.apply_due_s = self._clock.monotonic_s() + self.config.apply_pause_s
+
+    def _apply_entries(self, commit: int, deadline_s: float) -> bool:
+        """Apply entries until the deadline. Returns whether all up to `commit` are applied."""
         for index in range(self.applied_index() + 1, commit + 1):
-            if index % _ENTRIES_BETWEEN_LOOKS == 0 and self._clock.monotonic_s() > deadline_s:
-                break
             command, _, term = self.journal.entry_at(index)
-            self._apply(index, term, command)
+            continued, self._unfinished_entry = self._unfinished_entry, None
+            steps = continued or self._apply(index, term, command)
+            for _ in steps or ():
+                if self._clock.monotonic_s() >= deadline_s:
+                    self._unfinished_entry = steps
+                    return False
             self._set_applied_index(index)
+            # A snapshot can begin only between two entries, so the pauses must not all be within them.
+            if index < commit and (continued or self._clock.monotonic_s() >= deadline_s):
+                return False
+        return True
 
     # Conversion between PySyncObj's dictionaries and our messages.
 

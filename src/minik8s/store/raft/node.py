@@ -11,7 +11,7 @@ The node passes data between these parts and makes no decisions. Everything runs
 import asyncio
 import random
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any
+from typing import Any, cast
 
 import msgspec
 
@@ -53,9 +53,10 @@ from minik8s.store.raft.read_index import ReadIndex, read_core_state
 from minik8s.store.raft.snapshot_transfer import SnapshotReceiver, SnapshotSender
 from minik8s.store.raft.snapshots import SnapshotHeader
 from minik8s.store.raft.snapshotter import RaftSnapshotter
-from minik8s.store.raft.state_machine import ReplicatedStateMachine
+from minik8s.store.raft.state_machine import InOneStep, ReplicatedStateMachine, SteppedStateMachine
 from minik8s.store.raft.transport import SocketNetwork
 from minik8s.store.raft.writer import JournalWriter
+from minik8s.store.steps import Steps
 
 log = get_logger(__name__)
 
@@ -94,6 +95,7 @@ class RaftNode:
         """Set once the log of the start is applied, as far as it is known to be committed."""
         self._replay_index = 0
         self._machine = machine
+        self._steps = machine if isinstance(machine, SteppedStateMachine) else InOneStep(machine)
         self._has_run = has_run
         self._state_bytes = state_bytes
         self._clock = clock
@@ -194,7 +196,7 @@ class RaftNode:
         await self._writer.wait_for_first_term()
         assert self._keeper
         group.create_task(self._receiver.run())
-        group.create_task(self._keeper.run(lambda: self.applied_index))
+        group.create_task(self._keeper.run(lambda: self.applied_index, self._core.is_within_entry))
 
     def _recover_state(self, state: RecoveredLogState) -> None:
         """Restore the state on disk, and create the parts of the node. Raises StartError."""
@@ -431,9 +433,8 @@ class RaftNode:
         gather_until_s = self._reads.process_reads()
         core.replicate()
         self._writer.wake()
-        if core.applied_index() < core.commit_index():
-            self._turns.schedule_soon()
-        self._set_timer(core.next_wake_s(), linger_until_s, gather_until_s)
+        apply_due_s = core.apply_due_s if core.applied_index() < core.commit_index() else None
+        self._set_timer(core.next_wake_s(), linger_until_s, gather_until_s, apply_due_s)
 
     def _update_life(self, core: RaftCore) -> None:
         if core.leader() is None:
@@ -471,11 +472,16 @@ class RaftNode:
     def _append_entry(self, entry: bytes) -> None:
         self._core.append(entry)
 
-    def _apply_entry(self, index: int, term: int, entry: bytes) -> None:
+    def _apply_entry(self, index: int, term: int, entry: bytes) -> Steps[None]:
         batch = decode_batch(entry)
         self._proposer.requeue_older_term_batches(term)
         if batch:
-            self._proposer.on_batch_applied(batch, [self._machine.apply(command) for command in batch.commands])
+            results: list[Any] = []
+            for command in batch.commands:
+                if results:
+                    yield
+                results.append((yield from self._steps.apply_steps(command)))
+            self._proposer.on_batch_applied(batch, results)
         elif configuration := decode_entry(entry):
             self._on_members_changed(index, set(configuration.members))
         assert self._keeper
@@ -524,13 +530,14 @@ class RaftNode:
                 self._catch_up.fall_behind()
                 self._receiver.on_chunk(peer, chunk)
 
-    def _install_snapshot(self, peer: str, header: SnapshotHeader) -> None:
+    async def _install_snapshot(self, peer: str, header: SnapshotHeader) -> None:
         """Replace log and state by a leader's snapshot, which is complete and on disk."""
         core, keeper = self._core, self._keeper
         assert keeper
-        if header.index > core.commit_index() and not self._journal.contains_entry(header.index, header.term):
+        replace_state = await self._load_snapshot() if self._lacks_entries_of(header) else None
+        if replace_state and self._lacks_entries_of(header):  # Another leader may have sent them meanwhile.
             log.info("installing a snapshot", member=self.name, index=header.index, was=core.applied_index())
-            self._restore_snapshot()
+            replace_state()
             self._journal.install_snapshot(header)
             core.on_snapshot_installed(header.index)
             keeper.on_snapshot_installed(header.index)
@@ -541,6 +548,23 @@ class RaftNode:
         if peer == core.leader():
             core.acknowledge(peer, min(header.index, core.commit_index()))
         self._turns.schedule_soon()
+
+    def _lacks_entries_of(self, header: SnapshotHeader) -> bool:
+        return header.index > self.commit_index and not self._journal.contains_entry(header.index, header.term)
+
+    async def _load_snapshot(self) -> Callable[[], None]:
+        steps = self._steps.load_steps(self._disk.snapshot_chunks())
+        deadline_s = self._clock.monotonic_s() + self.config.apply_slice_s
+        while True:
+            try:
+                next(steps)
+            except StopIteration as end:
+                return cast(Callable[[], None], end.value)
+            except ValueError as error:
+                raise StartError(f"{self.config.data_dir}: {error}") from error
+            if self._clock.monotonic_s() >= deadline_s:
+                await asyncio.sleep(self.config.apply_pause_s)
+                deadline_s = self._clock.monotonic_s() + self.config.apply_slice_s
 
     def _stop(self) -> None:
         self._turns.stop()

@@ -2,8 +2,8 @@
 
 The leader sends its snapshot file in chunks: a few at a time, at a limited rate, between Raft's other messages, so that
 heartbeats and writes continue. The follower writes the chunks to a file, checks it, and makes it durable. Only then
-does it replace its log and its state, in one step. It acknowledges the snapshot when its log on disk refers to it. A
-crash before that leaves the member as it was.
+does it load the state, beside its old one, and replace its log and its state in one step. It acknowledges the snapshot
+when its log on disk refers to it. A crash before that leaves the member as it was.
 
 The leader checks its file before each transfer, and replaces a damaged one from its state in memory. A transfer that
 fails is reported as a problem on both sides, and is repeated at growing intervals.
@@ -162,7 +162,7 @@ class SnapshotReceiver:
         config: RaftConfig,
         disk: RaftStorage,
         send: Callable[[str, Message], None],
-        install: Callable[[str, SnapshotHeader], None],
+        install: Callable[[str, SnapshotHeader], Awaitable[None]],
         life: MemberLife,
     ) -> None:
         self._life = life
@@ -222,5 +222,5 @@ class SnapshotReceiver:
             self._life.set_problem(CATCH_UP, f"received an unreadable snapshot from {peer}: {why}")
             return False
         await draft.make_current(header)
-        self._install(peer, header)
+        await self._install(peer, header)
         return True

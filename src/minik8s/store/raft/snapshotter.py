@@ -50,7 +50,7 @@ class RaftSnapshotter:
         set_problem: Callable[[str, str | None], None] = lambda subject, problem: None,
     ) -> None:
         self._set_problem = set_problem
-        self._is_file_damaged = False
+        self._is_file_damaged = self._is_postponed = False
         self._config = config
         self._journal = journal
         self._disk = disk
@@ -75,7 +75,8 @@ class RaftSnapshotter:
                 self._next_snapshot_index(),
                 self._config.snapshot_bytes * (1 + self._stagger_fraction()),
             )
-        if index >= self._due_index or self._applied_bytes >= self._due_bytes or self._is_due_early():
+        is_due = index >= self._due_index or self._applied_bytes >= self._due_bytes or self._is_due_early()
+        if is_due or self._is_postponed:
             self._due.set()
 
     def on_snapshot_installed(self, index: int) -> None:
@@ -94,10 +95,14 @@ class RaftSnapshotter:
         if keep_from > self._journal.first_index:
             self._journal.compact(keep_from)
 
-    async def run(self, applied_index: Callable[[], int]) -> None:
+    async def run(self, applied_index: Callable[[], int], is_within_entry: Callable[[], bool] = lambda: False) -> None:
         """Take snapshots until cancelled. One that cannot be written is tried again, as the log has all its data."""
         while True:
             await self._due.wait()
+            self._is_postponed = is_within_entry()
+            if self._is_postponed:
+                self._due.clear()  # The end of the entry sets it again.
+                continue
             index = applied_index()
             if (index > self._snapshot_index or self._is_file_damaged) and not await self._take_snapshot(index):
                 await asyncio.sleep(self._config.snapshot_retry_s)

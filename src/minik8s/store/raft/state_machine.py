@@ -1,7 +1,10 @@
 """The interface of the replicated state machine, to which Raft applies the commands in its log."""
 
-from collections.abc import Iterable, Iterator
-from typing import Any, Protocol
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
+from typing import Any, Protocol, runtime_checkable
+
+from minik8s.store.steps import Steps
 
 
 class ReplicatedStateMachine(Protocol):
@@ -16,3 +19,29 @@ class ReplicatedStateMachine(Protocol):
 
     def restore(self, stream: Iterable[bytes]) -> None:
         """Replace the state by a later snapshot. Raises ValueError, and then changes nothing."""
+
+
+@runtime_checkable
+class SteppedStateMachine(Protocol):
+    """The additional methods of a state machine whose work may take longer than a heartbeat interval."""
+
+    def apply_steps(self, command: bytes) -> Steps[Any]:
+        """Do `apply` in steps."""
+
+    def load_steps(self, stream: Iterable[bytes]) -> Steps[Callable[[], None]]:
+        """Prepare `restore` in steps, which change nothing. Returns the function that completes it."""
+
+
+class InOneStep:
+    """Makes a SteppedStateMachine of one that has no steps."""
+
+    def __init__(self, machine: ReplicatedStateMachine) -> None:
+        self._machine = machine
+
+    def apply_steps(self, command: bytes) -> Steps[Any]:
+        yield from ()
+        return self._machine.apply(command)
+
+    def load_steps(self, stream: Iterable[bytes]) -> Steps[Callable[[], None]]:
+        yield from ()
+        return partial(self._machine.restore, stream)

@@ -304,7 +304,7 @@ class PeerLink(asyncio.Protocol):
             return
         data = encode(message)
         self._transport.write(len(data).to_bytes(_LENGTH_BYTES, "little") + data)
-        if self._transport.get_write_buffer_size() > 4 * self._config.max_frame_bytes:
+        if self._transport.get_write_buffer_size() > self._config.max_unsent_bytes:
             log.warning("closing a peer connection", peer=self.peer, why="it does not accept data")
             self.abort()
 

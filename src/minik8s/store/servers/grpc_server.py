@@ -44,7 +44,7 @@ from minik8s.store.services.membership import ClusterMembershipService
 from minik8s.store.services.service import KvWatchLeaseService
 from minik8s.store.services.watch_permissions import WatchPermissions
 from minik8s.store.services.watch_stream import WatchStream
-from minik8s.store.state.mvcc import FROM_KEY
+from minik8s.store.state.key_versions import FROM_KEY
 from minik8s.wire.etcd import election_pb2, lock_pb2, rpc_pb2
 from minik8s.wire.grpc import health_pb2, reflection_pb2
 from minik8s.wire.reflection import METHODS as REFLECTION_METHODS
@@ -53,6 +53,7 @@ from minik8s.wire.reflection import Reflection
 _RECEIVE_SLACK_BYTES = 512 * 1024  # as in etcd, for the data around the largest request
 _HAS_LEADER = ("hasleader", "true")
 _STOP_GRACE_S = 0.5
+_WRITE_BYTES = 64 << 10  # of the watch responses that are sent together
 _REFLECTION = Reflection([file.DESCRIPTOR for file in (rpc_pb2, lock_pb2, election_pb2, health_pb2)])
 
 _Handler = Callable[[Any, Caller], Awaitable[Message]]
@@ -256,6 +257,7 @@ class _BidiStreamHandlers:
         stream.requires_leader = _HAS_LEADER in call.metadata
         permissions = WatchPermissions(self._service, call)
         failure: EtcdError | None = None
+        bytes_max = self._service.config.response_bytes_max
 
         async def end_stream_on_error(work: Callable[[], Awaitable[None]]) -> None:
             try:
@@ -271,7 +273,8 @@ class _BidiStreamHandlers:
                 try:
                     async for response in stream:
                         await permissions.check_unconfirmed()
-                        await call.write(_limit_size(response, self._service.config.response_bytes_max))
+                        following = stream.take_following(min(_WRITE_BYTES, bytes_max) - len(response))
+                        await call.write(_limit_size(response, bytes_max), *following)
                 except EtcdError as error:
                     failure = error
                 reader.cancel()

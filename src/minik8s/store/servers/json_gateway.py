@@ -5,11 +5,13 @@ As in etcd's gateway, bytes are base64, 64-bit numbers are strings, and a stream
 is sent in the header `Authorization`.
 """
 
+import asyncio
 import contextlib
 import json
 import re
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
+from itertools import islice
 from typing import Any, cast
 
 from aiohttp import web
@@ -20,6 +22,7 @@ from minik8s.kit.rpc.headers import GrpcRequestHeaders
 from minik8s.kit.rpc.methods import Resolve, UnaryMethod
 from minik8s.kit.rpc.server_call import ServerCall
 from minik8s.kit.rpc.status import RpcError, StatusCode
+from minik8s.store import protobuf_encoding
 from minik8s.wire.etcd import election_pb2, lock_pb2, rpc_pb2
 
 _PACKAGES: dict[str, Any] = {"etcdserverpb": rpc_pb2, "v3lockpb": lock_pb2, "v3electionpb": election_pb2}
@@ -75,6 +78,8 @@ _METHODS = {
     "election/observe": "v3electionpb.Election/Observe",
     "election/resign": "v3electionpb.Election/Resign",
 }
+_INLINE_BYTES_MAX = 64 << 10  # A larger response is converted in a thread, so that heartbeats go on.
+_TOKENS_PER_PIECE = 5000
 _BASE64 = re.compile("[A-Za-z0-9+/_-]*={0,2}")
 _HTTP = {
     StatusCode.CANCELLED: 499,
@@ -115,7 +120,7 @@ def _route_handler(find: Resolve, name: str) -> Callable[[web.Request], Any]:
                 answer = await method.call(
                     messages[0] if messages else b"", cast(ServerCall, _JsonCall(request, metadata))
                 )
-                return web.json_response(text=_protobuf_to_json(answered, answer))
+                return await _respond(request, await _json_pieces(answered, answer))
         except RpcError as error:
             return web.json_response(_error_document(error), status=_HTTP.get(error.code, 500))
         call = _JsonStream(request, metadata, messages, answered)
@@ -169,11 +174,15 @@ class _JsonStream(_JsonCall):
         for message in self.messages:
             yield message
 
-    async def write(self, message: bytes) -> None:
+    async def write(self, *messages: bytes) -> None:
         try:
             if not self.response.prepared:
                 await self.response.prepare(self.request)
-            await self.response.write(b'{"result":' + _protobuf_to_json(self.answered, message).encode() + b"}\n")
+            for message in messages:
+                pieces = await _json_pieces(self.answered, message)
+                pieces[0] = b'{"result":' + pieces[0]
+                pieces[-1] += b"}\n"
+                await _write_pieces(self.response, pieces)
         except ConnectionError as error:
             raise RpcError(StatusCode.CANCELLED, "the client has gone") from error
 
@@ -215,9 +224,35 @@ def _check_base64(kind: Any, document: Any) -> None:
                 raise ValueError(f"invalid value for bytes field {name}: {each!r} is not base64")
 
 
-def _protobuf_to_json(kind: type[Message], message: bytes) -> str:
-    document = json_format.MessageToDict(kind.FromString(message), preserving_proto_field_name=True)
-    return json.dumps(document, separators=(",", ":"))
+async def _respond(request: web.Request, pieces: list[bytes]) -> web.StreamResponse:
+    response = web.StreamResponse(headers={"Content-Type": "application/json; charset=utf-8"})
+    response.content_length = sum(map(len, pieces))
+    with contextlib.suppress(ConnectionError):
+        await response.prepare(request)
+        await _write_pieces(response, pieces)
+    return response
+
+
+async def _write_pieces(response: web.StreamResponse, pieces: list[bytes]) -> None:
+    for piece in pieces:
+        await response.write(piece)
+        await asyncio.sleep(0)  # A write to a fast client never waits.
+
+
+async def _json_pieces(kind: type[Message], message: bytes) -> list[bytes]:
+    if len(message) > _INLINE_BYTES_MAX:
+        return await asyncio.to_thread(_protobuf_to_json, kind, message)
+    return _protobuf_to_json(kind, message)
+
+
+def _protobuf_to_json(kind: type[Message], message: bytes) -> list[bytes]:
+    """Return the JSON in pieces. One call of `FromString` or `json.dumps` would keep the GIL until its end."""
+    parsed = kind()
+    for part in protobuf_encoding.split_between_fields(message, _INLINE_BYTES_MAX):
+        parsed.MergeFromString(part)
+    document = json_format.MessageToDict(parsed, preserving_proto_field_name=True)
+    tokens = json.JSONEncoder(separators=(",", ":")).iterencode(document)
+    return list(iter(lambda: "".join(islice(tokens, _TOKENS_PER_PIECE)).encode(), b""))
 
 
 def _error_document(error: RpcError) -> dict[str, Any]:

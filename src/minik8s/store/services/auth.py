@@ -15,7 +15,7 @@ from minik8s.store.services.passwords import PasswordHasher
 from minik8s.store.services.service import KvWatchLeaseService
 from minik8s.store.state import commands
 from minik8s.store.state.auth_store import READWRITE, ROOT, KeyPermission
-from minik8s.store.state.mvcc import FROM_KEY
+from minik8s.store.state.key_versions import FROM_KEY
 from minik8s.wire.etcd import rpc_pb2
 
 _PASSWORD_BYTES_MAX = 72  # This is the limit of etcd. A password that works here must work there.

@@ -20,7 +20,7 @@ from minik8s.store.errors import (
 )
 from minik8s.store.services.callers import ANONYMOUS, Caller
 from minik8s.store.services.service import KvWatchLeaseService
-from minik8s.store.state.mvcc import KeyVersion
+from minik8s.store.state.key_versions import KeyVersion
 from minik8s.wire.etcd import election_pb2, lock_pb2, rpc_pb2
 
 _SESSION_TTL_S = 60  # the TTL of the lease for clients without one, as in etcd

@@ -4,6 +4,8 @@ Every member has the timers, as any member can be asked for the remaining time o
 applies the grant or the renewal. Only the leader ends expired leases (`periodic_tasks`). A new leader restarts all
 timers through the log, with the time that is left according to the checkpoints (`state.lease`). So a change of the
 leader may lengthen a lease, but never shortens it.
+
+Renewals wait behind a long command. So expiries wait, too, until those renewals have had time to arrive.
 """
 
 import heapq
@@ -12,6 +14,10 @@ from collections.abc import Callable
 
 from minik8s.kit.time.clock import Clock
 from minik8s.store.state.lease import Lease
+
+_LONG_COMMAND_S = 0.25
+_GRACE_S = 1.5  # after a long command
+_OVERDUE_MAX_S = 10.0  # Leases expire even if long commands keep coming.
 
 
 class LeaseTimers:
@@ -23,6 +29,7 @@ class LeaseTimers:
         self._deadlines: dict[int, float] = {}
         # At least one entry for each lease, which may be too early. It is corrected when its time comes.
         self._queue: list[tuple[float, int]] = []
+        self._command_begun_s = self._grace_until_s = -math.inf
 
     def remaining_s(self, lease_id: int) -> float:
         """The remaining time of an existing lease; negative if it has expired, but is not revoked yet."""
@@ -31,6 +38,8 @@ class LeaseTimers:
     def expired_leases(self, count_max: int) -> list[int]:
         """Return up to `count_max` expired leases. They are returned again until they are revoked."""
         now_s = self._clock.monotonic_s()
+        if now_s < self._grace_until_s:
+            now_s -= _OVERDUE_MAX_S
         expired: dict[int, None] = {}
         while self._queue and self._queue[0][0] <= now_s and len(expired) < count_max:
             _, lease_id = heapq.heappop(self._queue)
@@ -44,6 +53,14 @@ class LeaseTimers:
         for lease_id in expired:
             heapq.heappush(self._queue, (self._deadlines[lease_id], lease_id))
         return list(expired)
+
+    def command_continues(self, is_first_step: bool) -> None:
+        """Record that a command needs a further step."""
+        now_s = self._clock.monotonic_s()
+        if is_first_step:
+            self._command_begun_s = now_s
+        elif now_s - self._command_begun_s > _LONG_COMMAND_S:
+            self._grace_until_s = now_s + _GRACE_S
 
     def revision_committed(self, revision: int) -> None:
         """Does nothing: leases do not depend on revisions."""

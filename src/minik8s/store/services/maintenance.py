@@ -9,6 +9,8 @@ from minik8s.store.backups import backup
 from minik8s.store.errors import BAD_TRANSFEREE, NO_LEADER, NOT_LEADER, EtcdError
 from minik8s.store.services.service import VERSION, KvWatchLeaseService
 from minik8s.store.state import commands, long_reads
+from minik8s.store.state.lease import Lease
+from minik8s.store.steps import Steps, in_parts, pause_after, sort_steps
 from minik8s.wire.etcd import rpc_pb2
 
 _SNAPSHOT_DUTY = 0.25  # the share of time that a backup may keep the event loop busy
@@ -72,10 +74,7 @@ class MaintenanceService:
         leases = list(self._service.machine.space.leases)
         keys = await self.hash_kv(rpc_pb2.HashKVRequest())
         crc = zlib.crc32(protobuf_encoding.integer_field(1, keys.compact_revision), keys.hash)
-        for lease in sorted(leases, key=lambda lease: lease.id):
-            crc = zlib.crc32(
-                protobuf_encoding.integer_field(1, lease.id) + protobuf_encoding.integer_field(2, lease.ttl_s), crc
-            )
+        crc = await self._service.run_steps(_hash_leases(leases, crc))
         return rpc_pb2.HashResponse(header=keys.header, hash=crc)
 
     async def hash_kv(self, request: rpc_pb2.HashKVRequest) -> rpc_pb2.HashKVResponse:
@@ -122,3 +121,11 @@ class MaintenanceService:
             raise EtcdError(BAD_TRANSFEREE)
         await service.transfer_leadership(name)
         return rpc_pb2.MoveLeaderResponse()
+
+
+def _hash_leases(leases: list[Lease], crc: int) -> Steps[int]:
+    field = protobuf_encoding.integer_field
+    for part in in_parts((yield from sort_steps((lease.id, lease.ttl_s) for lease in leases))):
+        crc = zlib.crc32(b"".join([field(1, lease_id) + field(2, ttl_s) for lease_id, ttl_s in part]), crc)
+        yield from pause_after(part)
+    return crc

@@ -6,7 +6,8 @@ Only ranges that are neither one key nor a whole prefix can be visited in vain.
 
 from bisect import bisect_left
 
-from minik8s.store.state.mvcc import FROM_KEY, in_range
+from minik8s.store.state.key_versions import FROM_KEY
+from minik8s.store.state.mvcc import in_range
 
 KeyRange = tuple[bytes, bytes]
 """The key and the range end of a request."""
@@ -38,10 +39,10 @@ class RangeIndex:
         if not by_prefix:
             del self._by_length[len(prefix)]
 
-    def containing_any(self, keys: list[bytes]) -> list[KeyRange]:
+    def containing_any(self, keys: list[bytes], *, is_sorted: bool = False) -> list[KeyRange]:
         """Return each range that contains at least one of the keys, once."""
         if len(keys) > len(self._ranges):
-            keys = sorted(keys)
+            keys = keys if is_sorted else sorted(keys)
             return [key_range for key_range in self._ranges if _contains_any(keys, *key_range)]
         ranges: dict[KeyRange, None] = {}
         for key in keys:

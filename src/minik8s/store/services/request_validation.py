@@ -45,24 +45,27 @@ def check_txn(request: rpc_pb2.TxnRequest, operations_max: int) -> None:
     """Validate a transaction. All nested transactions together may have `operations_max` operations in their longest
     lists."""
     if _check_txn_and_count_writes(request, operations_max) > 1:  # A single change repeats no key.
-        _put_keys_and_deleted_ranges(request.success)
-        _put_keys_and_deleted_ranges(request.failure)
+        _put_keys_and_deleted_ranges(request.success[:])
+        _put_keys_and_deleted_ranges(request.failure[:])
 
 
 def _check_txn_and_count_writes(request: rpc_pb2.TxnRequest, operations_max: int) -> int:
-    """Returns the number of puts and deletions in all branches."""
-    compares, success, failure = request.compare, request.success, request.failure
+    """Returns the most puts and deletions that one execution can have."""
+    # A loop over a slice is faster than one over a repeated field, which ends with an exception.
+    compares, success, failure = request.compare[:], request.success[:], request.failure[:]
     longest = max(len(compares), len(success), len(failure))
     if longest > operations_max:
         raise EtcdError(TOO_MANY_OPERATIONS)
     for compare in compares:
         if not compare.key:
             raise EtcdError(EMPTY_KEY)
-    changes = 0
+    most_changes = 0
     for operations in (success, failure):
+        changes = 0
         for operation in operations:
             changes += _check_operation(operation, operations_max - longest)
-    return changes
+        most_changes = max(most_changes, changes)
+    return most_changes
 
 
 def _check_operation(operation: rpc_pb2.RequestOp, operations_max: int) -> int:

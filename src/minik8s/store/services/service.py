@@ -54,6 +54,7 @@ from minik8s.store.state import alarms, commands, key_permissions, long_reads, s
 from minik8s.store.state import range as ranges
 from minik8s.store.state.auth_store import READ
 from minik8s.store.state.state_machine import ApplyResult, StoreStateMachine
+from minik8s.store.steps import Steps, in_parts, is_large, join_steps, pause_after, sort_steps
 from minik8s.wire.etcd import rpc_pb2
 
 log = get_logger(__name__)
@@ -63,6 +64,7 @@ VERSION = "3.6.4"
 
 _T = TypeVar("_T")
 _LEASE_TTL_MAX_S = 9_000_000_000
+_UNPINNED_TXN_S = 0.02
 _STEP_PAUSE_S = 0.002  # A write takes several passes of the event loop, which must not wait for a step each.
 _ETCD_ERRORS: dict[type[raft.RaftError], EtcdErrorKind] = {
     raft.NoLeader: NO_LEADER,
@@ -141,6 +143,7 @@ class KvWatchLeaseService:
         self._header_revision: int | None = None
         self._ids = self._term = self._last_header = b""
         machine.observers += [self.hub, self.expiry]
+        machine.step_observers.append(self.expiry.command_continues)
         machine.token_observers.append(self.callers.token_issued)
         self.life.listeners.append(self._end_refused_streams)
 
@@ -158,7 +161,7 @@ class KvWatchLeaseService:
             await self.check_read(caller, parsed.key, parsed.range_end)
         self.machine.alarms.check_read()
         header = self._encode_header(self.mvcc.revision)
-        if long_reads.is_long(self.mvcc, parsed):
+        if parsed.range_end:
             return await self.run_steps(long_reads.range_steps(self.mvcc, parsed, header))
         return header + ranges.execute_range(self.mvcc, parsed)
 
@@ -168,19 +171,32 @@ class KvWatchLeaseService:
 
     async def delete_range(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
         request_validation.check_delete_range(protobuf_encoding.decode(rpc_pb2.DeleteRangeRequest, request))
-        return self._encode_response(await self.propose(commands.DELETE_RANGE + request, caller))
+        return await self._encode_large_response(await self.propose(commands.DELETE_RANGE + request, caller))
 
     async def txn(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
         parsed = protobuf_encoding.decode(rpc_pb2.TxnRequest, request)
         request_validation.check_txn(parsed, self.config.operations_max)
         if not txn.is_read_only(parsed):
-            return self._encode_response(await self.propose(commands.TXN + request, caller))
+            return await self._encode_large_response(await self.propose(commands.TXN + request, caller))
         await (self.admit(CallKind.LOCAL_READ) if txn.is_serializable(parsed) else self.read_index())
         if self.auth.is_enabled:
             user = await self.callers.user_of(caller)
             key_permissions.check_txn(self.auth, self.machine.space.leases, user, parsed)
         self.machine.alarms.check_read()
-        return self._encode_header(self.mvcc.revision) + txn.txn(self.machine.space, parsed)
+        revision = self.mvcc.revision
+        body = await self._read_txn(parsed)
+        return await self._encode_large_response(ApplyResult(revision, body))
+
+    async def _read_txn(self, request: rpc_pb2.TxnRequest) -> bytes:
+        """Try a read-only transaction without a pause first, as pinning all keys takes longer than most do."""
+        deadline_s = self.clock.monotonic_s() + _UNPINNED_TXN_S
+        with closing(txn.txn_steps(self.machine.space, self.mvcc, request)) as steps:
+            try:
+                while self.clock.monotonic_s() < deadline_s:
+                    next(steps)
+            except StopIteration as end:
+                return cast(bytes, end.value)
+        return await self.run_steps(txn.read_only_txn_steps(self.machine.space, request))
 
     async def compact(self, request: rpc_pb2.CompactionRequest) -> rpc_pb2.CompactionResponse:
         applied = await self.propose(commands.COMPACT + request.SerializeToString())
@@ -192,7 +208,7 @@ class KvWatchLeaseService:
         while self.mvcc.purge_compacted():  # noqa: ASYNC110  It works, and waits for nothing.
             await sleep(_STEP_PAUSE_S)
 
-    async def run_steps(self, steps: long_reads.Steps[_T]) -> _T:
+    async def run_steps(self, steps: Steps[_T]) -> _T:
         """Run the first step at once, and serve other requests before each further one."""
         with closing(steps):
             while True:
@@ -200,14 +216,24 @@ class KvWatchLeaseService:
                     next(steps)
                 except StopIteration as end:
                     return cast(_T, end.value)
-                async with self._step_turn:  # Several long reads take turns, or they would fill each other's pauses.
-                    await sleep(_STEP_PAUSE_S)
+                await self._pause_between_steps()
+
+    async def _pause_between_steps(self) -> None:
+        async with self._step_turn:  # Several long reads take turns, or they would fill each other's pauses.
+            await sleep(_STEP_PAUSE_S)
+
+    async def _wait_for_keys_of_leases(self) -> None:
+        """Wait for the end of a long command. The lists of a lease's keys have no versions that could hide it."""
+        while self.mvcc.hides_pending:  # noqa: ASYNC110  The state is pure, and has no events.
+            await sleep(_STEP_PAUSE_S)
 
     # Watch
 
     def open_watch_stream(self) -> WatchStream:
         """Open a stream, which must be closed with `close_watch_stream`."""
-        stream = WatchStream(self.hub, self._encode_header, fragment_bytes=self.config.request_bytes_max)
+        stream = WatchStream(
+            self.hub, self._encode_header, fragment_bytes=self.config.request_bytes_max, pause=self._pause_between_steps
+        )
         self.streams.add(stream)
         self._end_refused_streams()
         return stream
@@ -257,7 +283,10 @@ class KvWatchLeaseService:
         self, request: rpc_pb2.LeaseTimeToLiveRequest, caller: Caller = ANONYMOUS
     ) -> rpc_pb2.LeaseTimeToLiveResponse:
         await self.read_index()
-        user, leases = await self.callers.user_of(caller), self.machine.space.leases
+        user = await self.callers.user_of(caller)
+        if request.keys:
+            await self._wait_for_keys_of_leases()
+        leases = self.machine.space.leases
         self.auth.check_authenticated(user)
         if request.keys and self.auth.is_enabled:
             key_permissions.check_lease(self.auth, leases, user, READ, request.ID)
@@ -270,7 +299,7 @@ class KvWatchLeaseService:
             # -1 means gone. A lease whose timer has run out lives on if it is renewed, or the leader changes.
             response.TTL, response.grantedTTL = max(int(remaining_s), 0), lease.ttl_s
             if request.keys:
-                response.keys.extend(sorted(lease.keys))
+                await self.run_steps(_add_keys(response, list(lease.keys)))
         return response
 
     async def lease_leases(
@@ -279,11 +308,13 @@ class KvWatchLeaseService:
         await self.read_index()
         if self.auth.is_enabled:
             user = await self.callers.user_of(caller)
+            await self._wait_for_keys_of_leases()
             self.auth.check_authenticated(user)
             for lease in self.machine.space.leases:
                 key_permissions.check_lease(self.auth, self.machine.space.leases, user, READ, lease.id)
-        leases = [rpc_pb2.LeaseStatus(ID=lease.id) for lease in self.machine.space.leases]
-        return rpc_pb2.LeaseLeasesResponse(header=self.response_header(self.mvcc.revision), leases=leases)
+        response = rpc_pb2.LeaseLeasesResponse(header=self.response_header(self.mvcc.revision))
+        await self.run_steps(_add_leases(response, [lease.id for lease in self.machine.space.leases]))
+        return response
 
     # Auth
 
@@ -463,8 +494,25 @@ class KvWatchLeaseService:
     def _encode_response(self, applied: ApplyResult) -> bytes:
         return self._encode_header(applied.revision) + applied.body
 
+    async def _encode_large_response(self, applied: ApplyResult) -> bytes:
+        if not is_large(len(applied.body)):
+            return self._encode_response(applied)
+        return await self.run_steps(join_steps([self._encode_header(applied.revision), applied.body]))
+
     def _new_lease_id(self) -> int:
         return self.rng.getrandbits(62) + 1
+
+
+def _add_keys(response: rpc_pb2.LeaseTimeToLiveResponse, keys: list[bytes]) -> Steps[None]:
+    for part in in_parts((yield from sort_steps(keys))):
+        response.keys.extend(part)
+        yield from pause_after(part)
+
+
+def _add_leases(response: rpc_pb2.LeaseLeasesResponse, lease_ids: list[int]) -> Steps[None]:
+    for part in in_parts(lease_ids):
+        response.leases.extend([rpc_pb2.LeaseStatus(ID=lease_id) for lease_id in part])
+        yield from pause_after(part)
 
 
 @contextmanager

@@ -9,14 +9,17 @@ compact revision, as in etcd.
 
 from array import array
 from bisect import bisect_left
-from dataclasses import dataclass
+from collections.abc import Hashable, Sequence
+from dataclasses import dataclass, field
 from itertools import chain
 from typing import Protocol
 
 from minik8s.kit.data.bounded_cache import BoundedCache, SizeLimitedCache
 from minik8s.store import protobuf_encoding
 from minik8s.store.services.range_index import KeyRange, RangeIndex
-from minik8s.store.state.mvcc import FROM_KEY, KeyVersion, Mvcc, in_range
+from minik8s.store.state.key_versions import FROM_KEY, KeyVersion
+from minik8s.store.state.mvcc import Mvcc, in_range
+from minik8s.store.steps import Steps, in_parts
 
 _CACHED_EVENTS_BYTES = 4 << 20
 _CACHE_ENTRY_BYTES = 1024  # for the entry itself, and the version that it keeps in memory
@@ -42,6 +45,14 @@ class Watcher:
     fragment: bool = False
     is_behind: bool = False
     is_idle: bool = False  # nothing was sent since the last progress interval
+    encoded_id: bytes = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.encoded_id = protobuf_encoding.integer_field(2, self.id)
+
+    def query(self) -> Hashable:
+        """Watchers with equal queries get the same events next."""
+        return self.next_revision, self.key, self.end, self.puts, self.deletes, self.prev_kv, self.fragment
 
     def matches(self, record: KeyVersion) -> bool:
         return (self.puts if record.version else self.deletes) and in_range(record.key, self.key, self.end)
@@ -68,7 +79,7 @@ class WatchHub:
         # Most watchers are at the newest revision, so each event is encoded once for all of them.
         self._encoded = _new_event_cache()
         # For large revisions, the positions of their changes in the order of the keys.
-        self._key_orders: BoundedCache[int, array[int]] = BoundedCache(_SORTED_REVISIONS_MAX)
+        self._key_orders: BoundedCache[int, Sequence[int]] = BoundedCache(_SORTED_REVISIONS_MAX)
         self.watcher_count = 0
 
     def add_watcher(self, watcher: Watcher, stream: RevisionListener) -> None:
@@ -130,30 +141,56 @@ class WatchHub:
         for stream in waiting:
             stream.revision_committed(current)
 
-    def matching_changes(self, watcher: Watcher, revision: int) -> list[KeyVersion]:
-        """Return the changes of an available revision that the watcher asks for, in their order."""
+    def candidate_positions(self, watcher: Watcher, revision: int) -> Sequence[int]:
+        """Return the positions of those changes in an available revision that may match the watcher, without order."""
         changes = self.mvcc.changes_at(revision)
         if len(changes) <= _SCANNED_CHANGES_MAX:
-            return [record for record in changes if watcher.matches(record)]
+            return range(len(changes))
 
         def key_at(position: int) -> bytes:
             return changes[position].key
 
         order = self._key_orders.get(revision)
         if order is None:
-            order = self._key_orders.put(revision, array("I", sorted(range(len(changes)), key=key_at)))
+            keys = [record.key for record in changes]
+            order = range(len(keys))
+            if keys != sorted(keys):  # The largest revisions are deletions, which are in order.
+                order = array("I", sorted(order, key=keys.__getitem__))
+            self._key_orders.put(revision, order)
         end = watcher.end or watcher.key + b"\0"
         first = bisect_left(order, watcher.key, key=key_at)
         last = len(order) if end == FROM_KEY else bisect_left(order, end, key=key_at)
-        return [changes[position] for position in sorted(order[first:last]) if watcher.matches(changes[position])]
+        return order[first:last]
 
     def encoded_event(self, record: KeyVersion, *, prev_kv: bool) -> bytes:
         """Encode the Event of a change as field 11 of WatchResponse (events)."""
         encoded = self._encoded.get((record, prev_kv))
         return encoded or self._encoded.put((record, prev_kv), self._encode_event(record, prev_kv))
 
+    def encode_steps(self, watcher: Watcher) -> Steps[list[bytes]]:
+        """Encode the events of the watcher's next revision, as they are in the first step. They are too many for the
+        cache. Unless the watcher wants fragments, those of one step are joined."""
+        revision, encoded = watcher.next_revision, []
+        changes = self.mvcc.changes_at(revision)
+        has_previous = watcher.prev_kv and revision > self.mvcc.compact_revision
+        positions = self.candidate_positions(watcher, revision)
+        with self.mvcc.pin_range(b"", b"") as pin:  # Any pin keeps the versions of all keys.
+            yield
+            for part in in_parts(sorted(positions)):
+                events = [
+                    _event_field(record, pin.version_at(record.key, revision - 1) if has_previous else None)
+                    for position in part
+                    if watcher.matches(record := changes[position])
+                ]
+                encoded += events if watcher.fragment or not events else [b"".join(events)]
+                yield
+        return encoded
+
     def _mark_matching_unsynced(self, keys: list[bytes], revision: int, *, is_deletion: bool) -> None:
-        for key_range in self._ranges.containing_any(keys):
+        is_sorted = len(keys) > _SCANNED_CHANGES_MAX and keys == sorted(keys)
+        if is_sorted and len(keys) == len(self.mvcc.changes_at(revision)):
+            self._key_orders.put(revision, range(len(keys)))
+        for key_range in self._ranges.containing_any(keys, is_sorted=is_sorted):
             for watcher, stream in self._watchers[key_range].items():
                 is_wanted = watcher.deletes if is_deletion else watcher.puts
                 if is_wanted and not watcher.is_behind and watcher.next_revision <= revision:
@@ -166,11 +203,16 @@ class WatchHub:
         stream.mark_unsynced(watcher)
 
     def _encode_event(self, record: KeyVersion, prev_kv: bool) -> bytes:
-        event = protobuf_encoding.integer_field(1, not record.version) + record.framed
         before = record.mod_revision - 1
-        if prev_kv and before >= self.mvcc.compact_revision and (old := self.mvcc.get(record.key, before)):
-            event += protobuf_encoding.renumber_field(3, old.framed)
-        return protobuf_encoding.message_field(11, event)
+        has_previous = prev_kv and before >= self.mvcc.compact_revision
+        return _event_field(record, self.mvcc.get(record.key, before) if has_previous else None)
+
+
+def _event_field(record: KeyVersion, previous: KeyVersion | None) -> bytes:
+    event = protobuf_encoding.integer_field(1, not record.version) + record.framed
+    if previous:
+        event += protobuf_encoding.renumber_field(3, previous.framed)
+    return protobuf_encoding.message_field(11, event)
 
 
 def _new_event_cache() -> SizeLimitedCache[tuple[KeyVersion, bool], bytes]:

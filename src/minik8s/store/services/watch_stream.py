@@ -10,17 +10,20 @@ Only requests fill the queue of replies. `is_full` tells the reader of requests 
 
 from asyncio import Event, sleep
 from collections import deque
-from collections.abc import Callable, Hashable
+from collections.abc import Awaitable, Callable, Hashable, Iterator
+from functools import partial
 
 from minik8s.store import protobuf_encoding
 from minik8s.store.errors import COMPACTED, EtcdError
 from minik8s.store.services.watch import Watcher, WatchHub
-from minik8s.store.state.mvcc import FROM_KEY
+from minik8s.store.state.key_versions import FROM_KEY
+from minik8s.store.steps import Steps, finish, in_parts, join_steps, pause_after
 from minik8s.wire.etcd import rpc_pb2
 
 _REPLIES_MAX = 128
 _REVISIONS_PER_RESPONSE = 1000
 _REVISIONS_PER_TURN = 10_000  # looked through before others get their turn; milliseconds
+_EVENTS_AT_ONCE_MAX = 10_000  # of one revision; more are encoded in steps
 _RESPONSE_BYTES = 1 << 20
 _TAKE_BYTES = 4 << 20
 _ALL_WATCHERS = -1
@@ -30,17 +33,27 @@ _HistoryRead = tuple[list[bytes], int, int]  # the events for one response, thei
 class WatchStream:
     """The watchers of one client's stream, and the encoded responses to send to it.
 
-    `header(revision)` encodes the headers of responses.
+    `header(revision)` encodes the headers of responses. `pause` waits between two steps of a long read.
     """
 
-    def __init__(self, hub: WatchHub, header: Callable[[int], bytes], *, fragment_bytes: int) -> None:
+    def __init__(
+        self,
+        hub: WatchHub,
+        header: Callable[[int], bytes],
+        *,
+        fragment_bytes: int,
+        pause: Callable[[], Awaitable[None]] = partial(sleep, 0),
+    ) -> None:
         self.requires_leader = False  # `fail` ends it if there is no leader for some time
         self._hub = hub
         self._header = header
+        self._pause = pause
         self._fragment_bytes = fragment_bytes
         self._watchers: dict[int, Watcher] = {}
         self._next_id = 0
         self._behind: dict[Watcher, None] = {}  # in order of turn
+        self._long_read: Iterator[list[bytes] | None] | None = None  # one at a time, which limits the memory
+        self._long_readers: dict[Watcher, None] = {}  # those that wait for it
         self._replies: deque[bytes] = deque()
         self._outgoing: deque[bytes] = deque()
         self._progress_wanted = False
@@ -106,7 +119,7 @@ class WatchStream:
             if not watcher.progress_notify or watcher.is_behind or watcher.next_revision > current + 1:
                 continue
             if watcher.is_idle and not self.is_full:
-                self._queue_reply(protobuf_encoding.integer_field(2, watcher.id))
+                self._queue_reply(watcher.encoded_id)
             watcher.is_idle = True
 
     def fail(self, error: EtcdError) -> None:
@@ -149,12 +162,19 @@ class WatchStream:
             if self._outgoing:
                 break
             if self._behind:
-                # A long part of the history has no events for these watchers: let other tasks run.
-                await sleep(0)
+                # A revision has many events, or a long part of the history has none: let other tasks run.
+                await self._pause()
                 continue
             self._ready.clear()
             await self._ready.wait()
         return self._outgoing.popleft()
+
+    def take_following(self, room_bytes: int) -> list[bytes]:
+        """Return the next responses, as far as they are already encoded and fit into `room_bytes`."""
+        following, outgoing = [], self._outgoing
+        while outgoing and (room_bytes := room_bytes - len(outgoing[0])) >= 0:
+            following.append(outgoing.popleft())
+        return following
 
     def take_responses(self) -> list[bytes]:
         """Return the responses to send now: replies first, then one for each watcher that is behind, then progress."""
@@ -163,12 +183,17 @@ class WatchStream:
         self._drained.set()
         size_bytes = 0
         reads: dict[Hashable, _HistoryRead] = {}  # Watchers that ask for the same share one read.
+        header = self._header(self._hub.mvcc.revision)
         for watcher in list(self._behind):
-            sent = self._sync_watcher(watcher, reads)
+            if watcher in self._long_readers:
+                continue
+            sent = self._sync_watcher(watcher, reads, header)
             responses += sent
             size_bytes += sum(map(len, sent))
             if size_bytes > _TAKE_BYTES:
                 break
+        if self._long_read and (finished := next(self._long_read)):
+            responses += finished
         if self._progress_wanted and not self._behind:
             revision = self._hub.mvcc.revision
             if all(watcher.next_revision <= revision + 1 for watcher in self._watchers.values()):
@@ -181,13 +206,14 @@ class WatchStream:
         return responses
 
     def mark_unsynced(self, watcher: Watcher) -> None:
+        if not self._behind:  # Otherwise the reader does not wait.
+            self._ready.set()
         self._behind[watcher] = None
-        self._ready.set()
 
     def revision_committed(self, revision: int) -> None:
         self._ready.set()
 
-    def _sync_watcher(self, watcher: Watcher, reads: dict[Hashable, _HistoryRead]) -> list[bytes]:
+    def _sync_watcher(self, watcher: Watcher, reads: dict[Hashable, _HistoryRead], header: bytes) -> list[bytes]:
         """Read the history for one watcher. It is no longer behind when it has reached the current revision."""
         mvcc = self._hub.mvcc
         if watcher.next_revision < mvcc.compact_revision:
@@ -195,30 +221,44 @@ class WatchStream:
             fields = protobuf_encoding.integer_field(4, True) + protobuf_encoding.integer_field(
                 5, mvcc.compact_revision
             )
-            return [self._encode_response(protobuf_encoding.integer_field(2, watcher.id) + fields)]
-        query = (watcher.next_revision, watcher.key, watcher.end, watcher.puts, watcher.deletes, watcher.prev_kv)
+            return [self._encode_response(watcher.encoded_id + fields)]
+        query = watcher.query()
         events, size_bytes, revision = reads.get(query) or reads.setdefault(query, self._read_history(watcher))
-        watcher.next_revision = revision
-        del self._behind[watcher]
-        if revision <= mvcc.revision:
-            self._behind[watcher] = None
-        else:
-            watcher.is_behind = False
+        if revision == watcher.next_revision and not self._long_read:
+            self._long_readers = {other: None for other in self._behind if other.query() == query}
+            self._long_read = self._read_large_revision(list(self._long_readers))
+        self._move_watcher(watcher, revision)
         if not events:
             return []
         watcher.is_idle = False
-        return self._event_responses(watcher, events, size_bytes)
+        if watcher.fragment and size_bytes > self._fragment_bytes:
+            return finish(self._encode_fragments(watcher, events))
+        return [b"".join([header, watcher.encoded_id, *events])]
+
+    def _move_watcher(self, watcher: Watcher, next_revision: int) -> None:
+        """End the turn of a watcher."""
+        watcher.next_revision = next_revision
+        del self._behind[watcher]
+        if next_revision <= self._hub.mvcc.revision:
+            self._behind[watcher] = None
+        else:
+            watcher.is_behind = False
 
     def _read_history(self, watcher: Watcher) -> _HistoryRead:
+        """Read the events for one response. Stops before a revision that has too many for one step."""
         mvcc = self._hub.mvcc
         events: list[bytes] = []
         revisions, size_bytes = 0, 0
         revision = watcher.next_revision
         stop = min(mvcc.revision, revision + _REVISIONS_PER_TURN - 1)
         while revision <= stop and revisions < _REVISIONS_PER_RESPONSE and size_bytes < _RESPONSE_BYTES:
+            changes, positions = mvcc.changes_at(revision), self._hub.candidate_positions(watcher, revision)
+            if len(positions) > _EVENTS_AT_ONCE_MAX:
+                break
             encoded = [
-                self._hub.encoded_event(record, prev_kv=watcher.prev_kv)
-                for record in self._hub.matching_changes(watcher, revision)
+                self._hub.encoded_event(changes[position], prev_kv=watcher.prev_kv)
+                for position in sorted(positions)
+                if watcher.matches(changes[position])
             ]
             if encoded:
                 encoded_bytes = sum(map(len, encoded))
@@ -231,24 +271,40 @@ class WatchStream:
             revision += 1
         return events, size_bytes, revision
 
-    def _event_responses(self, watcher: Watcher, events: list[bytes], size_bytes: int) -> list[bytes]:
-        watch_id = protobuf_encoding.integer_field(2, watcher.id)
-        if not watcher.fragment or size_bytes <= self._fragment_bytes:
-            return [self._encode_response(watch_id + b"".join(events))]
-        parts: list[list[bytes]] = [[]]
+    def _read_large_revision(self, watchers: list[Watcher]) -> Iterator[list[bytes] | None]:
+        """Yield the responses of each watcher for its next revision, and None between the steps that make them."""
+        events = yield from self._hub.encode_steps(watchers[0])
+        for watcher in watchers:
+            responses = []
+            if events and watcher.fragment:
+                responses = yield from self._encode_fragments(watcher, events)
+            elif events:
+                responses = [(yield from join_steps([self._encode_response(watcher.encoded_id), *events]))]
+            if watcher in self._long_readers:  # Otherwise it was cancelled meanwhile.
+                watcher.is_idle &= not events
+                self._move_watcher(watcher, watcher.next_revision + 1)
+                self._leave_long_read(watcher)
+                yield responses
+
+    def _leave_long_read(self, watcher: Watcher) -> None:
+        self._long_readers.pop(watcher, None)
+        if not self._long_readers:
+            self._long_read = None
+
+    def _encode_fragments(self, watcher: Watcher, events: list[bytes]) -> Steps[list[bytes]]:
+        start = self._encode_response(watcher.encoded_id)
+        responses: list[bytes] = []
+        fragment: list[bytes] = []
         room = self._fragment_bytes
-        for event in events:
-            if parts[-1] and len(event) > room:
-                parts.append([])
-                room = self._fragment_bytes
-            parts[-1].append(event)
-            room -= len(event)
-        *firsts, last = parts
-        more = protobuf_encoding.integer_field(7, True)
-        return [
-            *(self._encode_response(watch_id + more + b"".join(part)) for part in firsts),
-            self._encode_response(watch_id + b"".join(last)),
-        ]
+        for part in in_parts(events):
+            for event in part:
+                if fragment and len(event) > room:
+                    responses.append(b"".join([start, protobuf_encoding.integer_field(7, True), *fragment]))
+                    fragment, room = [], self._fragment_bytes
+                fragment.append(event)
+                room -= len(event)
+            yield from pause_after(part)
+        return [*responses, b"".join([start, *fragment])]
 
     def _refuse_watch(self, reason: str) -> None:
         fields = (
@@ -267,5 +323,6 @@ class WatchStream:
 
     def _remove_watcher(self, watcher: Watcher) -> None:
         del self._watchers[watcher.id]
+        self._leave_long_read(watcher)
         self._behind.pop(watcher, None)
         self._hub.remove_watcher(watcher)

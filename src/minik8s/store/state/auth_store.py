@@ -12,7 +12,7 @@ import msgspec
 
 from minik8s.store import errors
 from minik8s.store.errors import EtcdError
-from minik8s.store.state.mvcc import FROM_KEY
+from minik8s.store.state.key_versions import FROM_KEY
 from minik8s.wire.etcd import auth_pb2, rpc_pb2
 
 ROOT = "root"

@@ -10,7 +10,7 @@ from itertools import chain
 
 import msgspec
 
-from minik8s.store.state.mvcc import MvccSnapshot
+from minik8s.store.state.key_versions import MvccSnapshot
 from minik8s.store.state.snapshot import SnapshotContents
 
 METHOD = 1

@@ -1,97 +1,117 @@
-"""Reads and hashes many keys in steps of a few milliseconds. Pure; the services run the steps.
+"""Reads and hashes many keys in steps. Pure.
 
 The first step pins the keys (`Mvcc.pin_range`). So the result is that of `execute_range` or `Mvcc.hash_kv` at that
-moment, whatever is written, compacted or restored between the steps. Close a generator that you do not finish.
+moment, whatever is written, compacted or restored between the steps.
 """
 
 import heapq
 import zlib
-from collections.abc import Generator, Iterable, Iterator
-from io import BytesIO
+from collections.abc import Generator, Iterator
+from contextlib import closing, nullcontext
 from itertools import chain, islice
-from typing import TypeVar
 
-from minik8s.store import protobuf_encoding
 from minik8s.store.state import range as ranges
-from minik8s.store.state.mvcc import FROM_KEY, KeyVersion, Mvcc
+from minik8s.store.state.key_versions import FROM_KEY, KeyVersion, PinnedRange
+from minik8s.store.state.mvcc import Mvcc
+from minik8s.store.steps import Steps, in_parts, is_large, join_steps
 from minik8s.wire.etcd import rpc_pb2
 
-_T = TypeVar("_T")
-Steps = Generator[None, None, _T]
-"""Work that yields where other work may run, and returns its result."""
+Keys = Mvcc | PinnedRange
+"""What a request reads: the current keys, or those that a long transaction has pinned for all its operations."""
 
 _KEYS_AT_ONCE_MAX = 10_000  # the largest page that kube-apiserver asks for
-_KEYS_PER_STEP = 1000
-_BYTES_PER_STEP = 2 << 20
 
 
 def is_long(mvcc: Mvcc, request: rpc_pb2.RangeRequest) -> bool:
-    """Whether a request reads so many keys that it needs `range_steps`."""
-    if not request.range_end or request.count_only:
+    """Whether a request visits too many keys for one step. Raises EtcdError if the revision is not available."""
+    if not request.range_end:
         return False
-    if 0 < request.limit <= _KEYS_AT_ONCE_MAX and ranges.can_limit_during_scan(request):
+    where = (request.key, request.range_end, mvcc.resolve_revision(request.revision))
+    if (candidates := mvcc.count_candidates(*where)) <= _KEYS_AT_ONCE_MAX:
         return False
-    return mvcc.count_candidates(request.key, request.range_end, request.revision) > _KEYS_AT_ONCE_MAX
+    wanted, visits_max = _wanted_count(request), 2 * _KEYS_AT_ONCE_MAX
+    if wanted is None or wanted > _KEYS_AT_ONCE_MAX + 1:
+        return True
+    if (count := mvcc.try_count(*where, visits_max=visits_max)) is None:
+        return True
+    # A page at a past revision also visits the keys that did not exist then.
+    return candidates - count > _KEYS_AT_ONCE_MAX and not mvcc.can_fill_page(*where, wanted, visits_max)
 
 
-def range_steps(mvcc: Mvcc, request: rpc_pb2.RangeRequest, header: bytes) -> Steps[bytes]:
-    """Return the RangeResponse to a request that `is_long`. Raises EtcdError if the revision is not available."""
-    runs, count = yield from _read_sorted_runs(mvcc, request)
+def range_steps(keys: Keys, request: rpc_pb2.RangeRequest, header: bytes) -> Steps[bytes]:
+    """Return the RangeResponse with this header. Raises EtcdError if the revision is not available."""
     records: Iterator[KeyVersion]
-    is_descending = request.sort_order == request.DESCEND
-    if request.sort_target == request.KEY:
-        records = chain.from_iterable(reversed(runs) if is_descending else runs)
+    if isinstance(keys, Mvcc) and not is_long(keys, request):
+        selected, ending = ranges.select_records(keys, request)
+        if not is_large(sum([len(record.framed) for record in selected])):
+            return b"".join([header, *ranges.encode_each(selected, request), ending])
+        records = iter(selected)
     else:
-        records = heapq.merge(*runs, key=ranges.SORT_KEYS[request.sort_target], reverse=is_descending)
-    response = BytesIO()  # Joining the parts at the end would be one long step.
-    response.write(header)
-    for part in _split_into_steps(islice(records, max(request.limit, 0) or None)):
-        response.write(ranges.encode_records(part, request))
-        yield
-    more = 0 < request.limit < sum(map(len, runs))
-    response.write(protobuf_encoding.integer_field(3, more) + protobuf_encoding.integer_field(4, count))
-    return response.getvalue()
+        runs, count = yield from _read_sorted_runs(keys, request)
+        is_descending = request.sort_order == request.DESCEND
+        if request.sort_target == request.KEY:
+            records = chain.from_iterable(reversed(runs) if is_descending else runs)
+        else:
+            records = heapq.merge(*runs, key=ranges.SORT_KEYS[request.sort_target], reverse=is_descending)
+        records = islice(records, max(request.limit, 0) or None)
+        ending = ranges.encode_ending(more=0 < request.limit < sum(map(len, runs)), count=count)
+    return (yield from join_steps(chain([header], ranges.encode_each(records, request), [ending])))
+
+
+def records_steps(keys: Keys, key: bytes, end: bytes) -> Steps[list[KeyVersion]]:
+    """Return the records of a range, in the order of their keys."""
+    if isinstance(keys, Mvcc) and (not end or keys.count_candidates(key, end, 0) <= _KEYS_AT_ONCE_MAX):
+        return keys.range(key, end)[0]
+    records: list[KeyVersion] = []
+    with closing(_scan(keys, key, end, keys.read_revision)) as parts:
+        for part in parts:
+            records += part
+            yield
+    return records
 
 
 def hash_steps(mvcc: Mvcc, revision: int) -> Steps[int]:
     """Return the CRC32 of all versions up to `revision`, which must be available."""
-    crc = 0
+    crc = size_bytes = 0
     with mvcc.pin_range(b"", FROM_KEY) as pin:
-        for start in range(0, len(pin.keys), _KEYS_PER_STEP):
-            versions = chain.from_iterable(map(pin.uncompacted_versions, pin.keys[start : start + _KEYS_PER_STEP]))
-            for part in _split_into_steps(versions):
-                crc = zlib.crc32(b"".join([record.framed for record in part if record.mod_revision <= revision]), crc)
-                yield
+        for part in in_parts(pin.keys):
+            for record in chain.from_iterable(map(pin.uncompacted_versions, part)):
+                if record.mod_revision <= revision:
+                    crc = zlib.crc32(record.framed, crc)
+                if is_large(size_bytes := size_bytes + len(record.framed)):
+                    size_bytes = 0
+                    yield
+            yield
     return crc
 
 
-def _read_sorted_runs(mvcc: Mvcc, request: rpc_pb2.RangeRequest) -> Steps[tuple[list[list[KeyVersion]], int]]:
+def _wanted_count(request: rpc_pb2.RangeRequest) -> int | None:
+    """Return how many records from the start of the range decide the response; None if all do."""
+    if request.count_only:
+        return 0
+    return request.limit + 1 if request.limit > 0 and ranges.can_limit_during_scan(request) else None
+
+
+def _read_sorted_runs(keys: Keys, request: rpc_pb2.RangeRequest) -> Steps[tuple[list[list[KeyVersion]], int]]:
     """Return the records that pass the filters, in lists that are each sorted, and the number of keys in the range."""
-    revision = mvcc.resolve_revision(request.revision)
-    is_page = request.limit > 0 and ranges.can_limit_during_scan(request)
-    count = mvcc.count(request.key, request.range_end, revision=revision) if is_page else 0
-    runs, read_count = [], 0
-    with mvcc.pin_range(request.key, request.range_end) as pin:
-        wanted_count = request.limit + 1 if is_page else len(pin.keys)
-        for start in range(0, len(pin.keys), _KEYS_PER_STEP):
+    where = (request.key, request.range_end, keys.resolve_revision(request.revision))
+    wanted = _wanted_count(request)
+    known_count = keys.try_count(*where, visits_max=2 * _KEYS_AT_ONCE_MAX) if isinstance(keys, Mvcc) else None
+    runs, count = [], 0
+    with closing(_scan(keys, *where)) as parts:
+        for part in parts:
+            runs.append(ranges.filter_and_sort(part if wanted is None else part[: max(wanted - count, 0)], request))
+            count += len(part)
+            if known_count is not None and wanted is not None and count >= wanted:
+                return runs, known_count
             yield
-            records = [record for key in pin.keys[start : start + _KEYS_PER_STEP] if (record := pin.get(key, revision))]
-            del records[wanted_count - read_count :]
-            read_count += len(records)
-            runs.append(ranges.filter_and_sort(records, request))
-            if read_count == wanted_count:
-                break
-    return runs, count if is_page else read_count
+    if isinstance(keys, Mvcc) and known_count is None:
+        keys.remember_count(*where, count)
+    return runs, count
 
 
-def _split_into_steps(records: Iterable[KeyVersion]) -> Iterator[list[KeyVersion]]:
-    """Yield at least one part, as finding no records takes time, too."""
-    part: list[KeyVersion] = []
-    size_bytes = 0
-    for record in records:
-        if len(part) >= _KEYS_PER_STEP or size_bytes >= _BYTES_PER_STEP:
-            yield part
-            part, size_bytes = [], 0
-        part.append(record)
-        size_bytes += len(record.framed)
-    yield part
+def _scan(keys: Keys, key: bytes, end: bytes, revision: int) -> Generator[list[KeyVersion], None, None]:
+    """Yield the records of a range, in parts that each take one step."""
+    with keys.pin_range(key, end) if isinstance(keys, Mvcc) else nullcontext(keys) as pin:
+        for part in in_parts(pin.keys_in(key, end)):
+            yield [record for candidate in part if (record := pin.version_at(candidate, revision))]

@@ -9,119 +9,41 @@ Revisions have no gaps. Revision 1 is the empty store, and each later one is one
 
 A compaction takes effect for readers at once. Deleting the versions of many revisions would block the event loop, so
 `purge_compacted` does that in steps. Until then, only `size_bytes` shows them.
+
+A long command changes the keys in steps. Between them, `hides_pending` hides its changes: reads get the last revision.
 """
 
+import math
 import zlib
-from bisect import bisect_right
 from collections import deque
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from itertools import chain, islice
-from typing import NamedTuple
 
 from sortedcontainers import SortedList
 
 from minik8s.kit.data.bounded_cache import BoundedCache
 from minik8s.store import protobuf_encoding
 from minik8s.store.errors import COMPACTED, FUTURE_REVISION, EtcdError
+from minik8s.store.state.key_versions import (
+    FROM_KEY,
+    KeyVersion,
+    MvccSnapshot,
+    PinnedRange,
+    available_revision,
+    count_compactable_versions,
+    find_version,
+)
+from minik8s.store.steps import Steps, finish, in_parts, pause_after, sort_steps
 from minik8s.wire.etcd import kv_pb2
 
-FROM_KEY = b"\0"
-"""As a range_end: all keys from `key` on."""
 _SWEPT_AT_ONCE = 2000  # versions; a few milliseconds
 _COUNTS_MAX = 64
 _VERSION_OVERHEAD_BYTES = 400  # the objects of a version that has a key and a revision to itself
 
 
-class KeyVersion(NamedTuple):
-    """One version of a key in the store, with its value in encoded form."""
-
-    key: bytes
-    create_revision: int
-    mod_revision: int
-    version: int  # 0 marks a tombstone
-    lease: int
-    framed: bytes  # the whole as mvccpb.KeyValue, as field 2: of RangeResponse (kvs), Event (kv), PutResponse (prev_kv)
-
-    @property
-    def value(self) -> bytes:
-        """The value, decoded at each access: most readers need only the encoded record."""
-        return self.key_value().value
-
-    def key_value(self) -> kv_pb2.KeyValue:
-        """Decode the record to a message."""
-        return kv_pb2.Event.FromString(self.framed).kv
-
-
-def _mod_revision(record: KeyVersion) -> int:
-    return record.mod_revision
-
-
-def _version_at(versions: list[KeyVersion], revision: int) -> KeyVersion | None:
-    record = versions[-1]
-    if revision and record.mod_revision > revision:
-        index = bisect_right(versions, revision, key=_mod_revision)
-        if not index:
-            return None
-        record = versions[index - 1]
-    return record if record.version else None
-
-
-def _count_compactable_versions(versions: list[KeyVersion], revision: int) -> int:
-    """Return how many of the oldest versions of a key a compaction at `revision` deletes."""
-    newest = bisect_right(versions, revision, key=_mod_revision) - 1
-    if newest < 0:
-        return 0
-    record = versions[newest]
-    return newest if record.version or record.mod_revision == revision else newest + 1
-
-
-class MvccSnapshot(NamedTuple):
-    """The keys and their history at one moment. References only: what they refer to never changes."""
-
-    revision: int
-    compact_revision: int
-    first_batch: int
-    versions: list[list[KeyVersion]]  # of each key; versions after `revision` may have been appended since
-    batches: list[tuple[KeyVersion, ...]]
-
-    def older_versions(self) -> Iterator[KeyVersion]:
-        """Yield the versions older than the first batch. Only the oldest version of a key that is not compacted can be
-        one."""
-        for versions in self.versions:
-            if versions[0].mod_revision >= self.first_batch:
-                continue
-            is_plain = len(versions) == 1 and versions[0].version
-            oldest = 0 if is_plain else _count_compactable_versions(versions, self.compact_revision)
-            if oldest < len(versions) and versions[oldest].mod_revision < self.first_batch:
-                yield versions[oldest]
-
-
-class PinnedRange:
-    """The keys of a range at one moment. The versions that they had stay readable, also if they are compacted."""
-
-    def __init__(self, keys: list[bytes], versions: dict[bytes, list[KeyVersion]], compact_revision: int) -> None:
-        self.keys = keys  # in order, including deleted ones
-        self._versions = versions  # shared with Mvcc, which appends later versions
-        self._kept: dict[bytes, list[KeyVersion]] = {}
-        self._compact_revision = compact_revision
-
-    def keep(self, key: bytes) -> None:
-        """Keep the versions of a key, before a compaction replaces their list."""
-        self._kept.setdefault(key, self._versions[key])
-
-    def get(self, key: bytes, revision: int) -> KeyVersion | None:
-        """Return the version of one of `keys` at `revision`, or None if it did not exist then."""
-        return _version_at(self._kept.get(key) or self._versions[key], revision)
-
-    def uncompacted_versions(self, key: bytes) -> list[KeyVersion]:
-        """Return the versions of one of `keys` that were not compacted at that moment, and perhaps later ones."""
-        versions = self._kept.get(key) or self._versions[key]
-        return versions[_count_compactable_versions(versions, self._compact_revision) :]
-
-
 class Mvcc:
-    """All keys with their versions. Changes are collected under revision + 1 until `commit`; reads see them."""
+    """All keys with their versions. Changes are collected under revision + 1 until `commit`."""
 
     def __init__(self) -> None:
         self.revision = 1
@@ -134,16 +56,17 @@ class Mvcc:
         self._batches: list[tuple[KeyVersion, ...]] = []
         self._first_batch = 2  # the revision of _batches[0]
         self._pending: list[KeyVersion] = []
+        self.hides_pending = False
         self._pins: list[PinnedRange] = []
-        # Compacted batches whose keys may have versions to delete.
-        self._unswept: deque[tuple[KeyVersion, ...]] = deque()
+        # For each compaction, the changes whose keys may have versions to delete.
+        self._unswept: deque[Iterator[KeyVersion]] = deque()
         # The last count of a range at a past revision, for its next page: (end, revision) → (key, count).
         self._counts: BoundedCache[tuple[bytes, int], tuple[bytes, int]] = BoundedCache(_COUNTS_MAX)
 
     @property
     def read_revision(self) -> int:
         """The revision that a read sees: in a transaction that has written, the one that it will create."""
-        return self.revision + 1 if self._pending else self.revision
+        return self.revision + 1 if self._pending and not self.hides_pending else self.revision
 
     @property
     def key_count(self) -> int:
@@ -160,7 +83,9 @@ class Mvcc:
         """Return the version of `key` at `revision` (0: now), or None if it did not exist then. The revision must be
         available."""
         versions = self._versions.get(key)
-        return _version_at(versions, revision) if versions else None
+        if self.hides_pending:
+            revision = revision or self.revision
+        return find_version(versions, revision) if versions else None
 
     def range(self, key: bytes, end: bytes, *, revision: int = 0, limit: int = 0) -> tuple[list[KeyVersion], int]:
         """Return the first `limit` (0: all) records of [key, end) in the order of keys, and the number of all matching
@@ -172,20 +97,59 @@ class Mvcc:
         if not end:
             record = self.get(key, at)
             return ([record], 1) if record else ([], 0)
-        if at == self.read_revision:
+        if self._is_newest(at):
             first, last = self._range_bounds(self._live, key, end)
             stop = min(last, first + limit) if limit else last
             return [self._versions[k][-1] for k in self._live[first:stop]], max(last - first, 0)
         records = list(islice(self._records_at(key, end, at), min(limit, len(self._keys)) or None))
-        return records, self._count_keys_at_revision(key, end, at) if limit and len(records) == limit else len(records)
+        return records, self.count(key, end, revision=at) if limit and len(records) == limit else len(records)
 
     def count(self, key: bytes, end: bytes, *, revision: int = 0) -> int:
         """Return the number of keys in [key, end) at `revision`. Raises the same errors as `range`."""
-        return self.range(key, end, revision=revision, limit=1)[1]
+        return self.try_count(key, end, self.resolve_revision(revision), visits_max=math.inf) or 0
+
+    def try_count(self, key: bytes, end: bytes, revision: int, *, visits_max: float) -> int | None:
+        """Count the keys of a range at an available revision. Returns None if that would visit too many keys.
+
+        For a past revision, it takes the cheapest of three ways: from the count for an earlier page, from today's count
+        and the changes since, or key by key.
+        """
+        if not end:
+            return int(self.get(key, revision) is not None)
+        if self._is_newest(revision):
+            return self.count_candidates(key, end, revision)
+        first, last = self._range_bounds(self._keys, key, end)
+        visits_max = min(visits_max, max(last - first, 0))
+        earlier_key, count = self._counts.get((end, revision), (key, None))
+        passed = first - self._keys.bisect_left(earlier_key)
+        changes = self._count_changes_since(revision, visits_max) if passed or count is None else math.inf
+        if count is not None and earlier_key <= key and passed <= min(changes, visits_max):
+            count -= sum(1 for _ in self._records_at(earlier_key, key, revision)) if passed else 0
+        elif changes < visits_max:
+            later = chain(*self._batches_since(revision), self._pending)
+            # Version 1 creates a key, and version 0 deletes it.
+            count = self.count(key, end) + sum(
+                -1 if record.version else 1 for record in later if record.version < 2 and in_range(record.key, key, end)
+            )
+        elif last - first <= visits_max:
+            count = sum(1 for _ in self._records_at(key, end, revision))
+        else:
+            return None
+        self.remember_count(key, end, revision, count)
+        return count
+
+    def remember_count(self, key: bytes, end: bytes, revision: int, count: int) -> None:
+        """Keep the number of keys in a range at a committed revision, for the next page of a list."""
+        if end == FROM_KEY or key < end:
+            self._counts.put((end, revision), (key, count))
+
+    def can_fill_page(self, key: bytes, end: bytes, revision: int, count: int, visits_max: int) -> bool:
+        """Whether `count` of the first `visits_max` keys of a range existed at `revision`."""
+        return sum(1 for _ in islice(self._records_at(key, end, revision, visits_max), count)) == count
 
     def count_candidates(self, key: bytes, end: bytes, revision: int) -> int:
         """Return how many keys `range` visits without a limit. Raises the same errors."""
-        keys = self._live if self.resolve_revision(revision) == self.read_revision else self._keys
+        keys = self._live if self._is_newest(self.resolve_revision(revision)) else self._keys
         first, last = self._range_bounds(keys, key, end)
         return max(last - first, 0)
 
@@ -193,7 +157,7 @@ class Mvcc:
     def pin_range(self, key: bytes, end: bytes) -> Iterator[PinnedRange]:
         """Keep the present keys of [key, end) readable while the state changes."""
         first, last = self._range_bounds(self._keys, key, end)
-        pin = PinnedRange(self._keys[first:last], self._versions, self.compact_revision)
+        pin = PinnedRange(self._keys[first:last], self._versions, self.compact_revision, self.read_revision)
         pins = self._pins  # After `replace_state`, the pin has the old versions to itself.
         pins.append(pin)
         try:
@@ -203,13 +167,7 @@ class Mvcc:
 
     def resolve_revision(self, revision: int) -> int:
         """Return the revision to read at; 0 or less means now. Raises EtcdError if it is compacted or in the future."""
-        if revision <= 0:
-            return self.read_revision
-        if revision > self.read_revision:
-            raise EtcdError(FUTURE_REVISION)
-        if revision < self.compact_revision:
-            raise EtcdError(COMPACTED)
-        return revision
+        return available_revision(revision, self.compact_revision, self.read_revision)
 
     def changes_at(self, revision: int) -> tuple[KeyVersion, ...]:
         """Return the changes of `revision`, which must be between the compact revision and the current one."""
@@ -229,19 +187,22 @@ class Mvcc:
 
     def delete(self, key: bytes) -> None:
         """Delete `key`, which must exist, by writing a tombstone."""
-        self.delete_keys([key])
+        finish(self.delete_steps([key]))
 
-    def delete_keys(self, keys: list[bytes]) -> None:
+    def delete_steps(self, keys: list[bytes]) -> Steps[None]:
         """Delete keys, which must exist, in the given order."""
         revision = self.revision + 1
         field, mod_revision = protobuf_encoding.message_field, protobuf_encoding.integer_field(3, revision)
-        for key in keys:
-            self._append_record(KeyVersion(key, 0, revision, 0, 0, field(2, field(1, key) + mod_revision)))
-        if len(keys) * 4 > len(self._live):  # Then a new list takes less time.
-            self._live = SortedList(key for key in self._live if self._versions[key][-1].version)
-        else:
-            for key in keys:
-                self._live.remove(key)
+        rebuilds_index = len(keys) * 4 > len(self._live)  # Then a new list takes less time.
+        for part in in_parts(keys):
+            for key in part:
+                self._append_record(KeyVersion(key, 0, revision, 0, 0, field(2, field(1, key) + mod_revision)))
+                if not rebuilds_index:
+                    self._live.remove(key)
+            yield from pause_after(part)
+        if rebuilds_index:
+            yield from self._index_live_keys(self._live)
+        yield from pause_after(keys)
 
     def commit(self) -> bool:
         """Make all changes since the last commit one revision. Returns False if there are none."""
@@ -266,7 +227,7 @@ class Mvcc:
             raise EtcdError(COMPACTED)
         if revision > self.revision:
             raise EtcdError(FUTURE_REVISION)
-        self._unswept.extend(self._batches[: max(revision - self._first_batch + 1, 0)])
+        self._unswept.append(_drain(deque(self._batches[: max(revision - self._first_batch + 1, 0)])))
         self.compact_revision = revision
         forgotten = max(revision - self._first_batch, 0)
         del self._batches[:forgotten]
@@ -277,12 +238,10 @@ class Mvcc:
         """Delete some of the versions that are compacted. Returns whether more are left."""
         room = _SWEPT_AT_ONCE
         while self._unswept and room:
-            batch = self._unswept.popleft()
-            if len(batch) > room:
-                self._unswept.appendleft(batch[room:])
-                batch = batch[:room]
-            room -= len(batch)
-            for record in batch:
+            records = list(islice(self._unswept[0], room))
+            if room := room - len(records):
+                self._unswept.popleft()
+            for record in records:
                 self._drop_compacted_versions(record.key, self.compact_revision)
         return bool(self._unswept)
 
@@ -316,7 +275,7 @@ class Mvcc:
 
     def snapshot(self) -> MvccSnapshot:
         """Return the current state, which can be read while it changes."""
-        assert not self._pending
+        assert self.hides_pending or not self._pending
         return MvccSnapshot(
             self.revision, self.compact_revision, self._first_batch, list(self._versions.values()), self._batches[:]
         )
@@ -325,30 +284,37 @@ class Mvcc:
     def from_snapshot(cls, pin: MvccSnapshot, old: Iterable[KeyVersion]) -> "Mvcc":
         """Create the state from the numbers and batches of a pin and its `old` versions. Raises ValueError if they do
         not match."""
+        return finish(cls.load_steps(pin, old))
+
+    @classmethod
+    def load_steps(cls, pin: MvccSnapshot, old: Iterable[KeyVersion]) -> Steps["Mvcc"]:
+        """Do `from_snapshot` in steps."""
         mvcc = cls()
         mvcc.revision, mvcc.compact_revision, mvcc._first_batch = pin.revision, pin.compact_revision, pin.first_batch
         mvcc._batches = pin.batches
         if pin.first_batch + len(pin.batches) != pin.revision + 1:
             raise ValueError(f"{len(pin.batches)} batches from {pin.first_batch} on do not end at {pin.revision}")
         versions = mvcc._versions
-        for record in old:
-            if record.mod_revision >= pin.first_batch or record.key in versions:
-                raise ValueError(f"a version of revision {record.mod_revision} among the old ones")
-            versions[record.key] = [record]
-            mvcc.size_bytes += len(record.framed)
-        for revision, batch in enumerate(pin.batches, pin.first_batch):
-            for record in batch:
-                if record.mod_revision != revision:
-                    raise ValueError(f"a version of revision {record.mod_revision} in the batch of {revision}")
-                held = versions.setdefault(record.key, [])
-                if held and revision == pin.compact_revision:
+        for part in in_parts(old):
+            for record in part:
+                if record.mod_revision >= pin.first_batch or record.key in versions:
+                    raise ValueError(f"a version of revision {record.mod_revision} among the old ones")
+                versions[record.key] = [record]
+            mvcc._add_sizes(part)
+            yield
+        for part in in_parts(_checked_changes(pin)):
+            for record in part:
+                if (held := versions.get(record.key)) is None:
+                    versions[record.key] = [record]
+                    continue
+                if record.mod_revision == pin.compact_revision:
                     # The key was put and deleted in one revision, and compaction kept only the deletion.
-                    mvcc.size_bytes -= len(held.pop().framed)
+                    mvcc._add_sizes([held.pop()], sign=-1)
                 held.append(record)
-                mvcc.size_bytes += len(record.framed)
-        mvcc.index_bytes = sum(_index_bytes(key) * len(held) for key, held in versions.items())
-        mvcc._keys = SortedList(versions)
-        mvcc._live = SortedList(record.key for record in mvcc.live_records())
+            mvcc._add_sizes(part)
+            yield
+        mvcc._keys = SortedList((yield from sort_steps(versions)))
+        yield from mvcc._index_live_keys(mvcc._keys)
         return mvcc
 
     def replace_state(self, other: "Mvcc") -> None:
@@ -359,29 +325,34 @@ class Mvcc:
         """Yield the newest version of every key that exists now, without order."""
         return (versions[-1] for versions in self._versions.values() if versions[-1].version)
 
-    def _records_at(self, key: bytes, end: bytes, revision: int) -> Iterator[KeyVersion]:
-        keys = self._keys.irange(key, None if end == FROM_KEY else end, inclusive=(True, False))
-        return (record for candidate in keys if (record := self.get(candidate, revision)))
+    def _is_newest(self, revision: int) -> bool:
+        """Whether `_live` and the last version of each key show this revision."""
+        return revision == self.revision + bool(self._pending)
 
-    def _count_keys_at_revision(self, key: bytes, end: bytes, revision: int) -> int:
-        """Count the keys of a range at a past revision, in the cheapest of three ways: from the count for an earlier
-        page, from today's count and the changes since, or key by key."""
-        first, last = self._range_bounds(self._keys, key, end)
-        changes = self.read_revision - revision
-        earlier_key, count = self._counts.pop((end, revision), (key, None))
-        passed = first - self._keys.bisect_left(earlier_key)
-        if count is not None and earlier_key <= key and passed <= min(changes, last - first):
-            count -= sum(1 for _ in self._records_at(earlier_key, key, revision)) if passed else 0
-        elif changes < last - first:
-            later = chain(*self._batches[max(revision + 1 - self._first_batch, 0) :], self._pending)
-            # Version 1 creates a key, and version 0 deletes it.
-            count = self.count(key, end) + sum(
-                -1 if record.version else 1 for record in later if record.version < 2 and in_range(record.key, key, end)
-            )
-        else:
-            count = sum(1 for _ in self._records_at(key, end, revision))
-        self._counts.put((end, revision), (key, count))
-        return count
+    def _records_at(self, key: bytes, end: bytes, revision: int, visits_max: int | None = None) -> Iterator[KeyVersion]:
+        keys = self._keys.irange(key, None if end == FROM_KEY else end, inclusive=(True, False))
+        return (record for candidate in islice(keys, visits_max) if (record := self.get(candidate, revision)))
+
+    def _batches_since(self, revision: int) -> list[tuple[KeyVersion, ...]]:
+        return self._batches[max(revision + 1 - self._first_batch, 0) :]
+
+    def _count_changes_since(self, revision: int, count_max: float) -> float:
+        """Count the changes after a revision. Infinity means too many, or that `_live` is half changed."""
+        if self.revision - revision > count_max or (self.hides_pending and self._pending):
+            return math.inf
+        return sum(map(len, self._batches_since(revision))) + len(self._pending)
+
+    def _index_live_keys(self, sorted_keys: Iterable[bytes]) -> Steps[None]:
+        live: list[bytes] = []
+        for part in in_parts(sorted_keys):
+            live += [key for key in part if self._versions[key][-1].version]
+            yield from pause_after(part)
+        self._live = SortedList(live)
+        yield from pause_after(live)
+
+    def _add_sizes(self, records: list[KeyVersion], sign: int = 1) -> None:
+        self.size_bytes += sign * sum([len(record.framed) for record in records])
+        self.index_bytes += sign * sum([_index_bytes(record.key) for record in records])
 
     def _purge_all_compacted(self) -> None:
         while self.purge_compacted():
@@ -402,13 +373,12 @@ class Mvcc:
         versions = self._versions.get(key)
         if versions is None:
             return
-        keep = _count_compactable_versions(versions, revision)
+        keep = count_compactable_versions(versions, revision)
         if not keep:
             return
         for pin in self._pins:
             pin.keep(key)
-        self.size_bytes -= sum(len(record.framed) for record in versions[:keep])
-        self.index_bytes -= _index_bytes(key) * keep
+        self._add_sizes(versions[:keep], sign=-1)
         if keep == len(versions):
             del self._versions[key]
             self._keys.remove(key)
@@ -419,6 +389,20 @@ class Mvcc:
     @staticmethod
     def _range_bounds(keys: SortedList, key: bytes, end: bytes) -> tuple[int, int]:
         return keys.bisect_left(key), len(keys) if end == FROM_KEY else keys.bisect_left(end)
+
+
+def _drain(batches: deque[tuple[KeyVersion, ...]]) -> Iterator[KeyVersion]:
+    """Yield the changes, and free each batch when it is done. Freeing all at the end would be one long step."""
+    while batches:
+        yield from batches.popleft()
+
+
+def _checked_changes(pin: MvccSnapshot) -> Iterator[KeyVersion]:
+    for revision, batch in enumerate(pin.batches, pin.first_batch):
+        for record in batch:
+            if record.mod_revision != revision:
+                raise ValueError(f"a version of revision {record.mod_revision} in the batch of {revision}")
+            yield record
 
 
 def _index_bytes(key: bytes) -> int:

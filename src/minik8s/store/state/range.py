@@ -1,12 +1,15 @@
 """Executes Range requests on the keys of the store. Returns encoded responses without their header. Pure."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
+from operator import attrgetter
 from typing import Any
 
 from minik8s.store import protobuf_encoding
-from minik8s.store.state.mvcc import KeyVersion, Mvcc
+from minik8s.store.state.key_versions import KeyVersion
+from minik8s.store.state.mvcc import Mvcc
 from minik8s.wire.etcd import rpc_pb2
 
+_FRAMED = attrgetter("framed")
 SORT_KEYS: dict[int, Callable[[KeyVersion], Any]] = {
     rpc_pb2.RangeRequest.KEY: lambda record: record.key,
     rpc_pb2.RangeRequest.VERSION: lambda record: record.version,
@@ -21,8 +24,16 @@ def execute_range(mvcc: Mvcc, request: rpc_pb2.RangeRequest) -> bytes:
 
     `count` ignores limit and filters. `more` is True if the limit removed keys that passed the filters.
     """
+    records, ending = select_records(mvcc, request)
+    return b"".join([*encode_each(records, request), ending])
+
+
+def select_records(mvcc: Mvcc, request: rpc_pb2.RangeRequest) -> tuple[list[KeyVersion], bytes]:
+    """Return the records for `execute_range`, and the encoded fields that follow them."""
     if request.count_only:
-        return protobuf_encoding.integer_field(4, mvcc.count(request.key, request.range_end, revision=request.revision))
+        return [], encode_ending(
+            more=False, count=mvcc.count(request.key, request.range_end, revision=request.revision)
+        )
     limit = max(request.limit, 0)
     plain = can_limit_during_scan(request)
     records, count = mvcc.range(
@@ -33,8 +44,12 @@ def execute_range(mvcc: Mvcc, request: rpc_pb2.RangeRequest) -> bytes:
     more = bool(limit) and len(records) > limit
     if more:
         del records[limit:]
-    kvs = encode_records(records, request)
-    return kvs + protobuf_encoding.integer_field(3, more) + protobuf_encoding.integer_field(4, count)
+    return records, encode_ending(more=more, count=count)
+
+
+def encode_ending(*, more: bool, count: int) -> bytes:
+    """Encode the last two fields of RangeResponse."""
+    return protobuf_encoding.integer_field(3, more) + protobuf_encoding.integer_field(4, count)
 
 
 def filter_and_sort(records: list[KeyVersion], request: rpc_pb2.RangeRequest) -> list[KeyVersion]:
@@ -44,9 +59,9 @@ def filter_and_sort(records: list[KeyVersion], request: rpc_pb2.RangeRequest) ->
     return _sort_records(records, request) if request.sort_order or request.sort_target else records
 
 
-def encode_records(records: list[KeyVersion], request: rpc_pb2.RangeRequest) -> bytes:
-    """Encode the field `kvs` of RangeResponse."""
-    return b"".join(map(_encode_without_value, records) if request.keys_only else [record.framed for record in records])
+def encode_each(records: Iterable[KeyVersion], request: rpc_pb2.RangeRequest) -> Iterator[bytes]:
+    """Encode the items of the field `kvs` of RangeResponse."""
+    return map(_encode_without_value if request.keys_only else _FRAMED, records)
 
 
 def can_limit_during_scan(request: rpc_pb2.RangeRequest) -> bool:

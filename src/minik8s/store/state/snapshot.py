@@ -22,12 +22,15 @@ from google.protobuf.message import DecodeError
 
 from minik8s.kit.process import format_versions
 from minik8s.store.state.auth_store import AuthRecords, AuthStore
-from minik8s.store.state.mvcc import KeyVersion, Mvcc, MvccSnapshot
+from minik8s.store.state.key_versions import KeyVersion, MvccSnapshot
+from minik8s.store.state.mvcc import Mvcc
 from minik8s.store.state.txn import Keyspace
+from minik8s.store.steps import Steps, finish, in_parts
 from minik8s.wire.etcd import rpc_pb2
 
 _RECORDS_PER_CHUNK = 500
 _CHUNK_BYTES = 256 << 10
+_KEYS_PER_SEARCH = 20_000
 FORMAT = 2
 
 
@@ -154,20 +157,31 @@ def decode_state(stream: Iterable[bytes]) -> LoadedSnapshot:
     collects = gc.isenabled()
     gc.disable()
     try:
-        return _decode_chunks(iter(stream))
-    except (msgspec.MsgspecError, UnicodeDecodeError) as error:
-        raise SnapshotUnreadable(f"the snapshot cannot be read: {error}") from error
+        return finish(decode_steps(stream))
     finally:
         if collects:
             gc.enable()
 
 
+def decode_steps(stream: Iterable[bytes]) -> Steps[LoadedSnapshot]:
+    """Do `decode_state` in steps."""
+    try:
+        return (yield from _decode_chunks(iter(stream)))
+    except (msgspec.MsgspecError, UnicodeDecodeError) as error:
+        raise SnapshotUnreadable(f"the snapshot cannot be read: {error}") from error
+
+
 def _encode_chunks(head: _SnapshotMetadataChunk, additions: list[bytes], pin: MvccSnapshot) -> Iterator[bytes]:
     yield _encode(head)
     yield from additions
-    for records in _split_by_size(pin.older_versions(), _record_size):
-        yield _encode(_OldVersionsChunk(records))
-    for batches in _split_by_size(pin.batches, lambda batch: sum(map(_record_size, batch))):
+    for start in range(0, len(pin.versions), _KEYS_PER_SEARCH):
+        if start:
+            yield _encode(_OldVersionsChunk([]))  # The reader can pause only after a chunk.
+        part = pin._replace(versions=pin.versions[start : start + _KEYS_PER_SEARCH])
+        for records in _split_by_size(part.older_versions(), _record_size):
+            yield _encode(_OldVersionsChunk(records))
+    # A revision cannot be split. Its first records show whether it fills a chunk.
+    for batches in _split_by_size(pin.batches, lambda batch: sum(map(_record_size, batch[:_KEYS_PER_SEARCH]))):
         yield _encode(_RevisionsChunk(batches))
 
 
@@ -191,7 +205,7 @@ def _record_size(record: KeyVersion) -> int:
     return len(record.framed)
 
 
-def _decode_chunks(stream: Iterator[bytes]) -> LoadedSnapshot:
+def _decode_chunks(stream: Iterator[bytes]) -> Steps[LoadedSnapshot]:
     first = next(stream, None)
     if first is None:
         raise SnapshotUnreadable("the snapshot is empty")
@@ -210,8 +224,9 @@ def _decode_chunks(stream: Iterator[bytes]) -> LoadedSnapshot:
                 image.auth.restore(auth_records)
             case _LeaseCheckpointsChunk() as decoded:
                 checkpoints = decoded
+        yield
     try:
-        image.space.mvcc = Mvcc.from_snapshot(
+        image.space.mvcc = yield from Mvcc.load_steps(
             MvccSnapshot(head.revision, head.compact_revision, head.first_batch, [], batches), old
         )
     except ValueError as error:
@@ -219,11 +234,15 @@ def _decode_chunks(stream: Iterator[bytes]) -> LoadedSnapshot:
     leases = image.space.leases
     leases.term = head.lease_term
     leases.checkpoints = checkpoints.checkpoints
-    for lease in head.leases:
-        leases.restore(lease.id, lease.ttl_s, lease.renewals)
-        leases.get(lease.id).renewed_at_checkpoint = checkpoints.renewed_at_checkpoint.get(lease.id, 0)
-    for record in image.space.mvcc.live_records():
-        leases.move_key(record.key, old=0, new=record.lease)
+    for part in in_parts(head.leases):
+        for lease in part:
+            leases.restore(lease.id, lease.ttl_s, lease.renewals)
+            leases.get(lease.id).renewed_at_checkpoint = checkpoints.renewed_at_checkpoint.get(lease.id, 0)
+        yield
+    for records in in_parts(image.space.mvcc.live_records() if head.leases else ()):
+        for record in records:
+            leases.move_key(record.key, old=0, new=record.lease)
+        yield
     for data in head.members:
         member = _decode_member(data)
         image.members[member.ID] = member

@@ -4,12 +4,15 @@ Consensus calls `apply` once for each command, in order. `apply` never raises fo
 EtcdError, and it depends on no clock and no chance. Observers are notified of changes. They act only on this member,
 and do not change the state: the watch hub wakes watchers, and the expiry restarts timers.
 
+A command that touches many keys is applied in `steps`. Between them, readers of keys see the state before the command.
+
 While authentication is enabled, the permissions of a command's user are checked when the command is applied. So a write
 is refused if it follows the loss of its permission in the log, whichever member has received it.
 """
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import NamedTuple, Protocol
+from functools import partial
+from typing import NamedTuple, Protocol, cast
 
 from google.protobuf.message import Message
 
@@ -18,7 +21,9 @@ from minik8s.store.state import commands, key_permissions, snapshot, txn
 from minik8s.store.state.alarms import Alarms
 from minik8s.store.state.auth_store import AuthStore
 from minik8s.store.state.lease import Lease
+from minik8s.store.state.snapshot import LoadedSnapshot
 from minik8s.store.state.txn import Keyspace
+from minik8s.store.steps import Steps, finish, in_parts, pause_after
 from minik8s.wire.etcd import rpc_pb2
 
 
@@ -60,7 +65,9 @@ class StoreStateMachine:
         self.token_observers: list[Callable[[commands.IssuedToken], None]] = []
         self.comparison_observers: list[Callable[[rpc_pb2.StateComparison], None]] = []
         self.member_observers: list[Callable[[], None]] = []
-        self._handlers: dict[bytes, Callable[[bytes], bytes]] = {
+        self.step_observers: list[Callable[[bool], None]] = []
+        """Are called between two steps of a command, with True after the first one."""
+        self._handlers: dict[bytes, Callable[[bytes], bytes | Steps[bytes]]] = {
             commands.PUT: self._apply_put,
             commands.DELETE_RANGE: self._apply_delete_range,
             commands.TXN: self._apply_txn,
@@ -80,6 +87,10 @@ class StoreStateMachine:
 
     def apply(self, command: bytes) -> ApplyResult | EtcdError:
         """Apply a command. An unknown kind of command is a bug, and must stop the member."""
+        return finish(self.apply_steps(command))
+
+    def apply_steps(self, command: bytes) -> Steps[ApplyResult | EtcdError]:
+        """Do `apply` in steps. Run all of them, unless a snapshot replaces the state."""
         kind, payload, user = command[:1], command[1:], ""
         if kind == commands.AS_USER:
             user, command = commands.split_name(payload)
@@ -89,6 +100,8 @@ class StoreStateMachine:
             if self.auth.is_enabled:
                 key_permissions.check_command(self.auth, self.space.leases, user, kind, payload)
             body = self._handlers[kind](payload)
+            if not isinstance(body, bytes):
+                body = yield from self._hide_between_steps(body)
         except EtcdError as error:
             return error
         mvcc = self.space.mvcc
@@ -107,7 +120,27 @@ class StoreStateMachine:
 
     def restore(self, stream: Iterable[bytes]) -> None:
         """Replace the state by a later one. Raises SnapshotUnreadable, and then changes nothing."""
-        image = snapshot.decode_state(stream)
+        self._replace_state(snapshot.decode_state(stream))
+
+    def load_steps(self, stream: Iterable[bytes]) -> Steps[Callable[[], None]]:
+        """Prepare `restore` in steps, which change nothing. Returns the function that completes it."""
+        return partial(self._replace_state, (yield from snapshot.decode_steps(stream)))
+
+    def _hide_between_steps(self, steps: Steps[bytes]) -> Steps[bytes]:
+        is_first = True
+        while True:
+            try:
+                next(steps)
+            except StopIteration as end:
+                return cast(bytes, end.value)
+            for observer in self.step_observers:
+                observer(is_first)
+            is_first = False
+            self.space.mvcc.hides_pending = True
+            yield
+            self.space.mvcc.hides_pending = False
+
+    def _replace_state(self, image: LoadedSnapshot) -> None:
         before = self.space.mvcc.revision
         ended = [lease.id for lease in self.space.leases if not image.space.leases.find(lease.id)]
         # Change the state in place, as watchers and services refer to it.
@@ -127,11 +160,11 @@ class StoreStateMachine:
     def _apply_put(self, payload: bytes) -> bytes:
         return txn.put(self.space, rpc_pb2.PutRequest.FromString(payload))
 
-    def _apply_delete_range(self, payload: bytes) -> bytes:
-        return txn.delete_range(self.space, rpc_pb2.DeleteRangeRequest.FromString(payload))
+    def _apply_delete_range(self, payload: bytes) -> Steps[bytes]:
+        return txn.delete_range_steps(self.space, rpc_pb2.DeleteRangeRequest.FromString(payload))
 
-    def _apply_txn(self, payload: bytes) -> bytes:
-        return txn.txn(self.space, rpc_pb2.TxnRequest.FromString(payload))
+    def _apply_txn(self, payload: bytes) -> Steps[bytes]:
+        return txn.txn_steps(self.space, self.space.mvcc, rpc_pb2.TxnRequest.FromString(payload))
 
     def _apply_compact(self, payload: bytes) -> bytes:
         self.space.mvcc.compact(rpc_pb2.CompactionRequest.FromString(payload).revision)
@@ -142,8 +175,8 @@ class StoreStateMachine:
         self._notify_lease_renewed(self.space.leases.grant(request.ID, request.TTL))
         return _serialize_message(rpc_pb2.LeaseGrantResponse(ID=request.ID, TTL=request.TTL))
 
-    def _apply_lease_revoke(self, payload: bytes) -> bytes:
-        self._end_lease(rpc_pb2.LeaseRevokeRequest.FromString(payload).ID)
+    def _apply_lease_revoke(self, payload: bytes) -> Steps[bytes]:
+        yield from self._end_lease(rpc_pb2.LeaseRevokeRequest.FromString(payload).ID)
         return b""
 
     def _apply_lease_renew(self, payload: bytes) -> bytes:
@@ -155,18 +188,20 @@ class StoreStateMachine:
         # A TTL of 0 tells the client that the lease does not exist any more.
         return _serialize_message(rpc_pb2.LeaseKeepAliveResponse(ID=lease_id, TTL=lease.ttl_s if lease else 0))
 
-    def _apply_lease_expire(self, payload: bytes) -> bytes:
+    def _apply_lease_expire(self, payload: bytes) -> Steps[bytes]:
         term, lease_id, renewals = commands.decode_lease_expiration(payload)
         lease = self.space.leases.find(lease_id)
         if lease and term == self.space.leases.term and renewals == lease.renewals:
-            self._end_lease(lease_id)
+            yield from self._end_lease(lease_id)
         return b""
 
-    def _apply_lease_timer_restart(self, payload: bytes) -> bytes:
+    def _apply_lease_timer_restart(self, payload: bytes) -> Steps[bytes]:
         leases = self.space.leases
+        for part in in_parts(list(leases)):
+            for lease in part:
+                self._notify_lease_renewed(lease)
+            yield from pause_after(part)
         leases.term = max(leases.term, commands.decode_term(payload))
-        for lease in leases:
-            self._notify_lease_renewed(lease)
         return b""
 
     def _apply_lease_checkpoint(self, payload: bytes) -> bytes:
@@ -221,8 +256,8 @@ class StoreStateMachine:
         for observer in self.observers:
             observer.lease_renewed(lease)
 
-    def _end_lease(self, lease_id: int) -> None:
-        txn.revoke_lease(self.space, lease_id)
+    def _end_lease(self, lease_id: int) -> Steps[None]:
+        yield from txn.revoke_lease_steps(self.space, lease_id)
         for observer in self.observers:
             observer.lease_ended(lease_id)
 

@@ -2,17 +2,20 @@
 
 A transaction is executed completely or not at all. Before the first write, the branches of all nested transactions are
 chosen, and everything that can fail is checked. The functions return the fields of the response after the header. The
-caller commits.
+caller commits. Requests that can touch many keys run in `steps`.
 """
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from itertools import chain
 
 from minik8s.store import protobuf_encoding
 from minik8s.store.errors import KEY_NOT_FOUND, EtcdError
-from minik8s.store.state import range as ranges
+from minik8s.store.state import long_reads
+from minik8s.store.state.key_versions import FROM_KEY, KeyVersion
 from minik8s.store.state.lease import LeaseTable
-from minik8s.store.state.mvcc import KeyVersion, Mvcc
+from minik8s.store.state.mvcc import Mvcc
+from minik8s.store.steps import Steps, finish, in_parts, is_large, join_steps, pause_after, sort_steps
 from minik8s.wire.etcd import rpc_pb2
 
 _Request = rpc_pb2.RangeRequest | rpc_pb2.PutRequest | rpc_pb2.DeleteRangeRequest
@@ -45,34 +48,61 @@ def put(space: Keyspace, request: rpc_pb2.PutRequest) -> bytes:
 
 def delete_range(space: Keyspace, request: rpc_pb2.DeleteRangeRequest) -> bytes:
     """Delete keys. If there are none, this succeeds and creates no revision."""
-    records, count = space.mvcc.range(request.key, request.range_end)
-    for record in records:
-        if record.lease:
-            space.leases.move_key(record.key, old=record.lease, new=0)
-    space.mvcc.delete_keys([record.key for record in records])
-    body = protobuf_encoding.integer_field(2, count)
-    if request.prev_kv:
-        body += b"".join([protobuf_encoding.renumber_field(3, record.framed) for record in records])
-    return body
+    return finish(delete_range_steps(space, request))
 
 
 def txn(space: Keyspace, request: rpc_pb2.TxnRequest) -> bytes:
     """Execute a transaction. Raises EtcdError before any write."""
+    return finish(txn_steps(space, space.mvcc, request))
+
+
+def revoke_lease(space: Keyspace, lease_id: int) -> None:
+    """End a lease and delete its keys, in their order. Raises EtcdError if the lease does not exist."""
+    finish(revoke_lease_steps(space, lease_id))
+
+
+def delete_range_steps(space: Keyspace, request: rpc_pb2.DeleteRangeRequest) -> Steps[bytes]:
+    """Do `delete_range` in steps."""
+    records = yield from long_reads.records_steps(space.mvcc, request.key, request.range_end)
+    keys: list[bytes] = []
+    for part in in_parts(records):
+        for record in part:
+            keys.append(record.key)
+            if record.lease:
+                space.leases.move_key(record.key, old=record.lease, new=0)
+        yield from pause_after(part)
+    yield from space.mvcc.delete_steps(keys)
+    body = protobuf_encoding.integer_field(2, len(records))
+    if not request.prev_kv:
+        return body
+    return (yield from join_steps(chain([body], (protobuf_encoding.renumber_field(3, old.framed) for old in records))))
+
+
+def txn_steps(space: Keyspace, keys: long_reads.Keys, request: rpc_pb2.TxnRequest) -> Steps[bytes]:
+    """Do `txn` in steps. It reads `keys`, which nobody else may change between the steps."""
     selected: list[_Request] = []
-    path = _choose_branches(space.mvcc, request, selected)
+    path = yield from _choose_branches(keys, request, selected)
     for operation in selected:
         if isinstance(operation, rpc_pb2.PutRequest):
             _check_put(space, operation)
     for operation in selected:
         if isinstance(operation, rpc_pb2.RangeRequest):
-            space.mvcc.resolve_revision(operation.revision)
-    return _execute_branch(space, path)
+            keys.resolve_revision(operation.revision)
+    return (yield from _execute_branch(space, keys, path))
 
 
-def revoke_lease(space: Keyspace, lease_id: int) -> None:
-    """End a lease and delete its keys, in their order. Raises EtcdError if the lease does not exist."""
+def read_only_txn_steps(space: Keyspace, request: rpc_pb2.TxnRequest) -> Steps[bytes]:
+    """Execute a transaction that `is_read_only` on the state of the first step. Others may write between the steps."""
+    with space.mvcc.pin_range(b"", FROM_KEY) as pin:
+        return (yield from txn_steps(space, pin, request))
+
+
+def revoke_lease_steps(space: Keyspace, lease_id: int) -> Steps[None]:
+    """Do `revoke_lease` in steps."""
     lease = space.leases.get(lease_id)
-    space.mvcc.delete_keys(sorted(lease.keys))
+    keys = yield from sort_steps(lease.keys)
+    lease.keys.clear()  # Freeing them would add to the last step, which is the longest.
+    yield from space.mvcc.delete_steps(keys)
     space.leases.remove(lease_id)
 
 
@@ -98,41 +128,49 @@ def _all_operations(request: rpc_pb2.TxnRequest) -> Iterator[rpc_pb2.RequestOp]:
                 yield operation
 
 
-def _choose_branches(mvcc: Mvcc, request: rpc_pb2.TxnRequest, selected: list[_Request]) -> _ChosenBranch:
+def _choose_branches(
+    keys: long_reads.Keys, request: rpc_pb2.TxnRequest, selected: list[_Request]
+) -> Steps[_ChosenBranch]:
     """Choose the branches of a transaction and its nested ones. Adds their requests to `selected`, in order."""
     path = _ChosenBranch(True, [])
     for compare in request.compare:
-        if not _compare_holds(mvcc, compare):
-            path.succeeded = False
+        if compare.range_end:
+            path.succeeded = yield from _range_matches(keys, compare)
+        else:
+            path.succeeded = _record_matches(keys.get(compare.key), compare)
+        if not path.succeeded:
             break
     for operation in request.success if path.succeeded else request.failure:
         chosen = getattr(operation, operation.WhichOneof("request") or "request_txn")
         if isinstance(chosen, rpc_pb2.TxnRequest):
-            path.operations.append(_choose_branches(mvcc, chosen, selected))
+            path.operations.append((yield from _choose_branches(keys, chosen, selected)))
         else:
             path.operations.append(chosen)
             selected.append(chosen)
     return path
 
 
-def _execute_branch(space: Keyspace, path: _ChosenBranch) -> bytes:
+def _execute_branch(space: Keyspace, keys: long_reads.Keys, path: _ChosenBranch) -> Steps[bytes]:
     answers = [protobuf_encoding.integer_field(2, path.succeeded)]
     for operation in path.operations:
         if isinstance(operation, rpc_pb2.PutRequest):
             field, body = 2, _execute_put(space, operation)
         elif isinstance(operation, rpc_pb2.RangeRequest):
-            field, body = 1, ranges.execute_range(space.mvcc, operation)
+            field, body = 1, (yield from long_reads.range_steps(keys, operation, b""))
         elif isinstance(operation, rpc_pb2.DeleteRangeRequest):
-            field, body = 3, delete_range(space, operation)
+            field, body = 3, (yield from delete_range_steps(space, operation))
         else:
-            field, body = 4, _execute_branch(space, operation)
+            field, body = 4, (yield from _execute_branch(space, keys, operation))
         # As in etcd, headers of nested responses contain only the revision at that point; that of a transaction is
         # empty.
         header = protobuf_encoding.message_field(
-            1, protobuf_encoding.integer_field(3, space.mvcc.read_revision) if field != 4 else b""
+            1, protobuf_encoding.integer_field(3, keys.read_revision) if field != 4 else b""
         )
-        answers.append(protobuf_encoding.message_field(3, protobuf_encoding.message_field(field, header + body)))
-    return b"".join(answers)
+        start = protobuf_encoding.field_prefix(field, len(header) + len(body)) + header
+        answers += (protobuf_encoding.field_prefix(3, len(start) + len(body)), start, body)
+        if operation is not path.operations[-1]:
+            yield  # Many short operations are long together.
+    return (yield from join_steps(answers)) if is_large(sum(map(len, answers))) else b"".join(answers)
 
 
 def _check_put(space: Keyspace, request: rpc_pb2.PutRequest) -> None:
@@ -156,13 +194,15 @@ def _execute_put(space: Keyspace, request: rpc_pb2.PutRequest) -> bytes:
     return old.framed if request.prev_kv and old else b""
 
 
-def _compare_holds(mvcc: Mvcc, compare: rpc_pb2.Compare) -> bool:
-    if not compare.range_end:
-        return _record_matches(mvcc.get(compare.key), compare)
-    records, count = mvcc.range(compare.key, compare.range_end)
-    if not count:
+def _range_matches(keys: long_reads.Keys, compare: rpc_pb2.Compare) -> Steps[bool]:
+    records = yield from long_reads.records_steps(keys, compare.key, compare.range_end)
+    if not records:
         return _record_matches(None, compare)
-    return all(_record_matches(record, compare) for record in records)
+    for part in in_parts(records):
+        if not all(_record_matches(record, compare) for record in part):
+            return False
+        yield
+    return True
 
 
 def _record_matches(record: KeyVersion | None, compare: rpc_pb2.Compare) -> bool:

@@ -1,0 +1,125 @@
+"""The versions of a key, and views of many keys that stay readable while `mvcc` changes. Pure."""
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from minik8s.store.errors import COMPACTED, FUTURE_REVISION, EtcdError
+from minik8s.wire.etcd import kv_pb2
+
+FROM_KEY = b"\0"
+"""As a range_end: all keys from `key` on."""
+
+
+class KeyVersion(NamedTuple):
+    """One version of a key in the store, with its value in encoded form."""
+
+    key: bytes
+    create_revision: int
+    mod_revision: int
+    version: int  # 0 marks a tombstone
+    lease: int
+    framed: bytes  # the whole as mvccpb.KeyValue, as field 2: of RangeResponse (kvs), Event (kv), PutResponse (prev_kv)
+
+    @property
+    def value(self) -> bytes:
+        """The value, decoded at each access: most readers need only the encoded record."""
+        return self.key_value().value
+
+    def key_value(self) -> kv_pb2.KeyValue:
+        """Decode the record to a message."""
+        return kv_pb2.Event.FromString(self.framed).kv
+
+
+def _mod_revision(record: KeyVersion) -> int:
+    return record.mod_revision
+
+
+def find_version(versions: list[KeyVersion], revision: int) -> KeyVersion | None:
+    record = versions[-1]
+    if revision and record.mod_revision > revision:
+        index = bisect_right(versions, revision, key=_mod_revision)
+        if not index:
+            return None
+        record = versions[index - 1]
+    return record if record.version else None
+
+
+def count_compactable_versions(versions: list[KeyVersion], revision: int) -> int:
+    """Return how many of the oldest versions of a key a compaction at `revision` deletes."""
+    newest = bisect_right(versions, revision, key=_mod_revision) - 1
+    if newest < 0:
+        return 0
+    record = versions[newest]
+    return newest if record.version or record.mod_revision == revision else newest + 1
+
+
+def available_revision(revision: int, oldest: int, newest: int) -> int:
+    """Return the revision to read at; 0 or less means the newest. Raises EtcdError if it is not available."""
+    if revision <= 0:
+        return newest
+    if revision > newest:
+        raise EtcdError(FUTURE_REVISION)
+    if revision < oldest:
+        raise EtcdError(COMPACTED)
+    return revision
+
+
+class MvccSnapshot(NamedTuple):
+    """The keys and their history at one moment. References only: what they refer to never changes."""
+
+    revision: int
+    compact_revision: int
+    first_batch: int
+    versions: list[list[KeyVersion]]  # of each key; versions after `revision` may have been appended since
+    batches: list[tuple[KeyVersion, ...]]
+
+    def older_versions(self) -> Iterator[KeyVersion]:
+        """Yield the versions older than the first batch. Only the oldest version of a key that is not compacted can be
+        one."""
+        for versions in self.versions:
+            if versions[0].mod_revision >= self.first_batch:
+                continue
+            is_plain = len(versions) == 1 and versions[0].version
+            oldest = 0 if is_plain else count_compactable_versions(versions, self.compact_revision)
+            if oldest < len(versions) and versions[oldest].mod_revision < self.first_batch:
+                yield versions[oldest]
+
+
+class PinnedRange:
+    """The keys of a range at one moment. The versions that they had stay readable, also if they are compacted."""
+
+    def __init__(
+        self, keys: list[bytes], versions: dict[bytes, list[KeyVersion]], compact_revision: int, revision: int
+    ) -> None:
+        self.read_revision = revision
+        self.keys = keys  # in order, including deleted ones
+        self._versions = versions  # shared with Mvcc, which appends later versions
+        self._kept: dict[bytes, list[KeyVersion]] = {}
+        self._compact_revision = compact_revision
+
+    def keep(self, key: bytes) -> None:
+        """Keep the versions of a key, before a compaction replaces their list."""
+        self._kept.setdefault(key, self._versions[key])
+
+    def resolve_revision(self, revision: int) -> int:
+        """As `Mvcc.resolve_revision` at that moment."""
+        return available_revision(revision, self._compact_revision, self.read_revision)
+
+    def keys_in(self, key: bytes, end: bytes) -> Iterator[bytes]:
+        """Yield those of `keys` that are in the range of a request."""
+        last = len(self.keys) if end == FROM_KEY else bisect_left(self.keys, end or key + b"\0")
+        return map(self.keys.__getitem__, range(bisect_left(self.keys, key), last))
+
+    def get(self, key: bytes) -> KeyVersion | None:
+        """Return the version that any key of the range had at that moment."""
+        return self.version_at(key, self.read_revision) if key in self.keys_in(key, b"") else None
+
+    def version_at(self, key: bytes, revision: int) -> KeyVersion | None:
+        """Return the version of one of `keys` at `revision`, or None if it did not exist then."""
+        return find_version(self._kept.get(key) or self._versions[key], revision)
+
+    def uncompacted_versions(self, key: bytes) -> list[KeyVersion]:
+        """Return the versions of one of `keys` that were not compacted at that moment, and perhaps later ones."""
+        versions = self._kept.get(key) or self._versions[key]
+        return versions[count_compactable_versions(versions, self._compact_revision) :]

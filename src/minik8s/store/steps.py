@@ -1,0 +1,84 @@
+"""Long work as a generator of short steps, between which a member sends heartbeats and serves other clients. Pure.
+
+Whoever runs the steps decides when to pause. Close a generator that you do not finish.
+"""
+
+import heapq
+from collections.abc import Generator, Iterable, Iterator
+from io import BytesIO
+from itertools import islice
+from typing import TypeVar, cast
+
+_T = TypeVar("_T")
+_Sortable = TypeVar("_Sortable", bytes, tuple[int, int])
+Steps = Generator[None, None, _T]
+"""Work that yields where other work may run, and returns its result."""
+
+_ITEMS_PER_STEP = 1000
+_SORTED_PER_STEP = 20_000
+_BYTES_PER_STEP = 2 << 20
+
+
+def finish(steps: Steps[_T]) -> _T:
+    """Run all steps without a pause."""
+    try:
+        while True:
+            next(steps)
+    except StopIteration as end:
+        return cast(_T, end.value)
+
+
+def in_parts(items: Iterable[_T]) -> Iterator[list[_T]]:
+    """Yield the items in lists that each take one step."""
+    rest = iter(items)
+    while part := list(islice(rest, _ITEMS_PER_STEP)):
+        yield part
+
+
+def collect_steps(items: Iterable[_T]) -> Steps[list[_T]]:
+    """Return the items as a list."""
+    collected: list[_T] = []
+    for part in in_parts(items):
+        collected += part
+        yield from pause_after(part)
+    return collected
+
+
+def pause_after(part: list[_T]) -> tuple[None, ...]:
+    """For `yield from`: ends the step, if `part` had enough items for one."""
+    return (None,) if len(part) >= _ITEMS_PER_STEP else ()
+
+
+def sort_steps(items: Iterable[_Sortable]) -> Steps[list[_Sortable]]:
+    """Return the items in their order. They must not change meanwhile."""
+    rest, runs = iter(items), list[list[_Sortable]]()
+    while run := sorted(islice(rest, _SORTED_PER_STEP)):
+        if runs:
+            yield
+        if runs and runs[-1][-1] <= run[0]:
+            runs[-1] += run
+        else:
+            runs.append(run)
+    return runs[0] if len(runs) == 1 else (yield from collect_steps(heapq.merge(*runs)))
+
+
+def join_steps(parts: Iterable[bytes]) -> Steps[bytes]:
+    """Return the joined parts. One copy of a large response would take longer than a heartbeat may be late."""
+    joined, count, paused_at = BytesIO(), 0, 0
+    for part in parts:
+        for piece in (part,) if len(part) <= _BYTES_PER_STEP else _split_bytes(part):
+            if count >= _ITEMS_PER_STEP or joined.tell() - paused_at >= _BYTES_PER_STEP:
+                count, paused_at = 0, joined.tell()
+                yield
+            joined.write(piece)
+            count += 1
+    return joined.getvalue()
+
+
+def is_large(size_bytes: int) -> bool:
+    """Whether a copy of so many bytes needs `join_steps`."""
+    return size_bytes > _BYTES_PER_STEP
+
+
+def _split_bytes(data: bytes) -> Iterator[bytes]:
+    return (data[start : start + _BYTES_PER_STEP] for start in range(0, len(data), _BYTES_PER_STEP))

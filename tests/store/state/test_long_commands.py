@@ -1,0 +1,164 @@
+"""A command in steps has the result of one in a single step, and no reader sees a part of it."""
+
+import asyncio
+import random
+
+import pytest
+
+from minik8s.store import steps
+from minik8s.store.state import commands, long_reads, txn
+from minik8s.store.state.key_versions import FROM_KEY
+from minik8s.store.state.state_machine import StoreStateMachine
+from minik8s.wire.etcd import rpc_pb2 as rpc
+from tests.factories import scenario
+from tests.store.serving import serving
+
+ALL = {"key": b"0", "range_end": FROM_KEY}
+EXIST = {**ALL, "target": "VERSION", "result": "GREATER"}
+DELETE_ALL = commands.DELETE_RANGE + rpc.DeleteRangeRequest(**ALL, prev_kv=True).SerializeToString()
+TRANSACTION = rpc.TxnRequest(
+    compare=[EXIST],
+    success=[
+        {"request_put": {"key": b"new"}},
+        {"request_txn": {"success": [{"request_delete_range": {"key": b"1", "range_end": b"4", "prev_kv": True}}]}},
+        {"request_range": ALL},
+        {"request_range": {**ALL, "revision": 40, "limit": 2}},
+    ],
+)
+COMMANDS = {
+    "all keys": DELETE_ALL,
+    "some keys": commands.DELETE_RANGE + rpc.DeleteRangeRequest(key=b"1", range_end=b"2").SerializeToString(),
+    "lease": commands.LEASE_REVOKE + rpc.LeaseRevokeRequest(ID=1).SerializeToString(),
+    "transaction": commands.TXN + TRANSACTION.SerializeToString(),
+}
+READS = [
+    rpc.RangeRequest(**ALL),
+    rpc.RangeRequest(**ALL, count_only=True),
+    rpc.RangeRequest(**ALL, limit=2, revision=59),
+    rpc.RangeRequest(key=b"10", range_end=b"12"),
+    rpc.RangeRequest(key=b"11"),
+    rpc.RangeRequest(key=b"new"),
+]
+
+
+def shorten_steps(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(long_reads, "_KEYS_AT_ONCE_MAX", 3)
+    monkeypatch.setattr("minik8s.store.services.watch_stream._EVENTS_AT_ONCE_MAX", 3)
+    for name, value in (("_ITEMS_PER_STEP", 3), ("_SORTED_PER_STEP", 7), ("_BYTES_PER_STEP", 100)):
+        monkeypatch.setattr(steps, name, value)
+
+
+def filled(machine: StoreStateMachine | None = None) -> StoreStateMachine:
+    machine = machine or StoreStateMachine()
+    machine.apply(commands.LEASE_GRANT + rpc.LeaseGrantRequest(ID=1, TTL=100).SerializeToString())
+    for number in random.Random(1).sample(range(60), 60):
+        machine.apply(commands.PUT + rpc.PutRequest(key=b"%02d" % number, lease=number % 2).SerializeToString())
+    return machine
+
+
+def observe(machine: StoreStateMachine) -> list[object]:
+    mvcc = machine.space.mvcc
+    responses = [steps.finish(long_reads.range_steps(mvcc, read, b"")) for read in READS]
+    return [*responses, mvcc.get(b"11"), mvcc.hash_kv(), list(machine.snapshot())]
+
+
+@pytest.mark.parametrize("command", COMMANDS.values(), ids=COMMANDS)
+def test_readers_see_nothing_of_a_command_until_its_last_step(command, monkeypatch):
+    plain = filled()
+    before, result, after = observe(plain), plain.apply(command), observe(plain)
+    shorten_steps(monkeypatch)
+    machine = filled()
+    seen = [observe(machine) for _ in machine.apply_steps(command)]
+    assert len(seen) > 5
+    assert seen == [before] * len(seen)
+    assert observe(machine) == after != before
+    assert filled().apply(command) == result
+
+
+def test_snapshot_is_loaded_beside_the_state_and_replaces_an_unfinished_command(monkeypatch):
+    shorten_steps(monkeypatch)
+    machine, leader = filled(), filled()
+    before = observe(machine)
+    leader.apply(COMMANDS["transaction"])
+    unfinished = machine.apply_steps(COMMANDS["transaction"])
+    while machine.space.mvcc.key_count >= 60:
+        next(unfinished)
+    assert sum(1 for _ in machine.load_steps(leader.snapshot())) > 20
+    replace_state = steps.finish(machine.load_steps(leader.snapshot()))
+    assert observe(machine) == before
+    replace_state()
+    unfinished.close()
+    assert machine.apply(DELETE_ALL) == leader.apply(DELETE_ALL)
+
+
+def test_read_only_transaction_reads_one_moment(monkeypatch):
+    request = rpc.TxnRequest(
+        compare=[EXIST, {**EXIST, "key": b"11", "range_end": b""}, {"key": b"new"}],
+        success=[{"request_range": read} for read in READS],
+    )
+    expected = txn.txn(filled().space, request)
+    assert rpc.TxnResponse.FromString(expected).succeeded
+    shorten_steps(monkeypatch)
+    machine = filled()
+    reading = txn.read_only_txn_steps(machine.space, request)
+    next(reading)
+    machine.apply(COMMANDS["transaction"])
+    machine.space.mvcc.compact(machine.space.mvcc.revision)
+    assert steps.finish(reading) == expected
+
+
+@pytest.mark.parametrize("options", [{"count_only": True, "revision": 50}, {"limit": 1, "revision": 62}])
+def test_count_or_page_that_must_pass_many_deleted_keys_is_long(options, monkeypatch):
+    shorten_steps(monkeypatch)
+    machine = filled()
+    machine.apply(DELETE_ALL)
+    machine.apply(commands.PUT + rpc.PutRequest(key=b"new").SerializeToString())
+    assert long_reads.is_long(machine.space.mvcc, rpc.RangeRequest(**ALL, **options))
+
+
+@scenario
+async def test_keys_of_a_lease_are_not_listed_while_a_deletion_has_taken_some(monkeypatch):
+    shorten_steps(monkeypatch)
+    async with serving() as (service, _):
+        deletion = filled(service.machine).apply_steps(DELETE_ALL)
+        while len(service.machine.space.leases.get(1).keys) > 15:
+            next(deletion)
+        listing = asyncio.create_task(service.lease_time_to_live(rpc.LeaseTimeToLiveRequest(ID=1, keys=True)))
+        for _ in range(10):
+            await asyncio.sleep(0)
+        steps.finish(deletion)
+        assert not (await listing).keys
+
+
+@scenario
+async def test_large_revision_comes_whole_and_does_not_hold_up_another_watcher(monkeypatch):
+    shorten_steps(monkeypatch)
+    async with serving() as (service, _):
+        machine, stream = filled(service.machine), service.open_watch_stream()
+        for keys in (ALL, {"key": b"new"}):
+            stream.create_watcher(rpc.WatchCreateRequest(**keys))
+            await anext(stream)
+        machine.apply(DELETE_ALL)
+        machine.apply(commands.PUT + rpc.PutRequest(key=b"new").SerializeToString())
+        stream.request_progress()
+        responses = [rpc.WatchResponse.FromString(await anext(stream)) for _ in range(4)]
+        assert [(one.watch_id, len(one.events)) for one in responses] == [(1, 1), (0, 60), (0, 1), (-1, 0)]
+
+
+@scenario
+async def test_compaction_and_cancellation_do_not_spoil_a_large_revision_that_is_being_encoded(monkeypatch):
+    shorten_steps(monkeypatch)
+    async with serving() as (service, _):
+        machine, stream = filled(service.machine), service.open_watch_stream()
+        for keys in (ALL, ALL, ALL, {"key": b"11"}):
+            stream.create_watcher(rpc.WatchCreateRequest(**keys, prev_kv=True))
+        stream.take_responses()
+        machine.apply(DELETE_ALL)
+        assert [rpc.WatchResponse.FromString(one).watch_id for one in stream.take_responses()] == [3]
+        machine.apply(commands.PUT + rpc.PutRequest(key=b"!").SerializeToString())
+        service.mvcc.compact(service.mvcc.revision)
+        stream.cancel_watcher(0)
+        responses = [rpc.WatchResponse.FromString(await anext(stream)) for _ in range(3)]
+        counts = [(one.watch_id, sum(event.HasField("prev_kv") for event in one.events)) for one in responses]
+        assert counts == [(0, 0), (1, 60), (2, 60)]
+        assert not service.mvcc._pins
