@@ -15,6 +15,7 @@ DEPLOYMENT = {
     "spec": {"replicas": 1, "selector": {"matchLabels": {"app": "a"}}, "template": TEMPLATE},
 }
 GROUPS = {
+    "daemonsets": "apps",
     "deployments": "apps",
     "replicasets": "apps",
     "leases": "coordination.k8s.io",

@@ -45,6 +45,8 @@ SPEC_ALONE = frozenset(
     )
 )
 """Kinds whose validation depends only on the spec."""
+_COUNTED_ON_UPDATE = frozenset(("CSIDriver", "DaemonSet", "Deployment", "EndpointSlice"))
+"""Kinds whose `on_update` increments a generation."""
 
 
 def can_skip_validation(resource: Resource, document: Document, old: Document | None) -> bool:
@@ -56,6 +58,14 @@ def _complete_after_admission(resource: Resource, document: Document) -> Sequenc
     """Completes a new object after admission. Returns warnings for the client."""
     resource.prepare_create(document)  # Again: the QoS class depends on the changed spec.
     return resource.settle(document)
+
+
+def _count_again_after_admission(resource: Resource, document: Document, old: Document) -> None:
+    """Admission may undo a change, or add one. As upstream, only its result counts for a generation."""
+    document["metadata"].pop("generation", None)
+    if "generation" in old["metadata"]:
+        document["metadata"]["generation"] = old["metadata"]["generation"]
+    resource.on_update(document, old)
 
 
 def _validate_document(call: WriteCall, document: Document, old: Document | None, view: SubresourceView) -> list[Cause]:
@@ -155,6 +165,8 @@ class AdmissionPipeline:
                         resource, size_bytes, partial(_complete_after_admission, resource, document)
                     )
                 )
+            elif resource.kind in _COUNTED_ON_UPDATE and not (resource.custom or call.request.subresource):
+                _count_again_after_admission(resource, document, old)
             causes = await run_in_thread_if_large(
                 resource, size_bytes, partial(_validate_document, call, document, old, view)
             )

@@ -163,3 +163,16 @@ async def test_invalid_mutating_admission_policy_is_rejected_with_422(case):
         assert error.code == 422
         assert [cause.field for cause in error.causes] == [path]
         assert message in error.causes[0].message
+
+
+@pytest.mark.parametrize(
+    ("resource", "holder"), [("daemonsets", "/spec/template/metadata"), ("deployments", "/metadata")]
+)
+@scenario
+async def test_a_change_that_admission_undoes_counts_for_no_generation(resource, holder):
+    async with local_api() as api:
+        addition = f'[JSONPatch{{op: "add", path: "{holder}/annotations", value: {{"a": "b"}}}}]'
+        await install(api, policy(addition, rules=[DEPLOYMENTS | {"resources": [resource]}]))
+        client, removal = Client(api), [{"op": "remove", "path": f"{holder}/annotations"}]
+        made = await client.create(resource, DEPLOYMENT)
+        assert await client.patch(resource, "a", removal, "application/json-patch+json") == made
