@@ -49,7 +49,11 @@ async def change_while_away(actor: Client, machine: Machine) -> None:
     machine.kill()
     machine.down_until_s = world.loop.time() + 6
     for name in [name for name in _NAMES if name not in world.machines and are_all_sound(world)][:1]:
-        await _add(actor, name, is_learner=True)
+        if len(world.rules.configurations[-1].voters) == 3:  # Two of four voters would be no majority.
+            await asyncio.sleep(0.1)
+            await _add(actor, name, is_learner=False)
+        if name not in world.rules.configurations[-1].members:
+            await _add(actor, name, is_learner=True)
         await move_leader(actor, world.machines[name])
     machine.down_until_s = 0
 
