@@ -59,7 +59,7 @@ def filled(machine: StoreStateMachine | None = None) -> StoreStateMachine:
 def observe(machine: StoreStateMachine) -> list[object]:
     mvcc = machine.space.mvcc
     responses = [steps.finish(long_reads.range_steps(mvcc, read, b"")) for read in READS]
-    return [*responses, mvcc.get(b"11"), mvcc.hash_kv(), list(machine.snapshot())]
+    return [*responses, mvcc.get(b"11"), mvcc.key_count, mvcc.hash_kv(), list(machine.snapshot())]
 
 
 @pytest.mark.parametrize("command", COMMANDS.values(), ids=COMMANDS)
@@ -81,7 +81,7 @@ def test_snapshot_is_loaded_beside_the_state_and_replaces_an_unfinished_command(
     before = observe(machine)
     leader.apply(COMMANDS["transaction"])
     unfinished = machine.apply_steps(COMMANDS["transaction"])
-    while machine.space.mvcc.key_count >= 60:
+    while machine.space.mvcc.version_count < 75:
         next(unfinished)
     assert sum(1 for _ in machine.load_steps(leader.snapshot())) > 20
     replace_state = steps.finish(machine.load_steps(leader.snapshot()))

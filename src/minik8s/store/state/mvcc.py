@@ -57,6 +57,7 @@ class Mvcc:
         self._first_batch = 2  # the revision of _batches[0]
         self._pending: list[KeyVersion] = []
         self.hides_pending = False
+        self._committed_key_count = 0
         self._pins: list[PinnedRange] = []
         # For each compaction, the changes whose keys may have versions to delete.
         self._unswept: deque[Iterator[KeyVersion]] = deque()
@@ -71,7 +72,7 @@ class Mvcc:
     @property
     def key_count(self) -> int:
         """The number of keys that exist now."""
-        return len(self._live)
+        return self._committed_key_count if self.hides_pending else len(self._live)
 
     @property
     def version_count(self) -> int:
@@ -211,6 +212,7 @@ class Mvcc:
         self.revision += 1
         self._batches.append(tuple(self._pending))
         self._pending.clear()
+        self._committed_key_count = len(self._live)
         return True
 
     def compact(self, revision: int) -> None:
@@ -315,6 +317,7 @@ class Mvcc:
             yield
         mvcc._keys = SortedList((yield from sort_steps(versions)))
         yield from mvcc._index_live_keys(mvcc._keys)
+        mvcc._committed_key_count = len(mvcc._live)
         return mvcc
 
     def replace_state(self, other: "Mvcc") -> None:
