@@ -16,13 +16,15 @@ import grpc
 
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.bench import large
+from tests.bench.api import cpu_s
 from tests.chaos.cluster import Cluster
 from tests.waiting import until
 
 _ALL = {"key": b"large/", "range_end": b"large0"}
+# The list frees much memory. Seconds later, that can stall a virtual machine, which must not count against the hash.
 _REQUESTS = {
-    "list": ("KV/Range", rpc.RangeRequest(**_ALL)),
     "hash": ("Maintenance/HashKV", rpc.HashKVRequest()),
+    "list": ("KV/Range", rpc.RangeRequest(**_ALL)),
     "delete": ("KV/DeleteRange", rpc.DeleteRangeRequest(**_ALL)),
 }
 _TIMEOUT_S = 120
@@ -41,6 +43,8 @@ async def measure(kind: str, etcd_program: str, keys: int) -> dict[str, float]:
             figures["catch_up_s"] = await _start_s(cluster, away)
             await cluster.end(away)
             figures["restart_s"] = await _start_s(cluster, away)
+            figures["put_after_restart_ms"] = statistics.median(await _puts_ms(cluster, asyncio.sleep(1)))
+            await until(lambda: _is_idle(cluster), "the end of the comparison of states", within_s=_TIMEOUT_S)
             figures["put_ms"] = statistics.median(await _puts_ms(cluster, asyncio.sleep(1)))
             term = await _term(cluster)
             figures |= await _measure_requests(cluster)
@@ -89,6 +93,14 @@ async def _put(cluster: Cluster, name: str) -> bool:
     except grpc.aio.AioRpcError:
         return False
     return True
+
+
+async def _is_idle(cluster: Cluster) -> bool:
+    """Whether all members together use less than a tenth of a core."""
+    pids = [process.pid for process in cluster.processes.values()]
+    before_s = sum(map(cpu_s, pids))
+    await asyncio.sleep(0.5)
+    return sum(map(cpu_s, pids)) - before_s < 0.05
 
 
 async def _start_s(cluster: Cluster, name: str) -> float:
