@@ -123,7 +123,7 @@ class Watcher:
         self._newest = newest
         self._delivered = after  # revision up to which the queue is complete
         self._queue: deque[WatchEvent] = deque()
-        self._wake = asyncio.Event()
+        self._waiter: asyncio.Future[None] | None = None  # An Event would make a system call for each wait.
         self._ended = False
         self._error: StatusError | None = None
         self._timer: asyncio.TimerHandle | None = None
@@ -147,7 +147,7 @@ class Watcher:
         if not self._ended:
             self._ended, self._error = True, error
             self._index.discard(self)
-            self._wake.set()
+            self._wake_reader()
 
     def end_after_timeout(self, timeout_s: float) -> None:
         """Ends the watch after `timeout_s` seconds, with a last bookmark and without an error."""
@@ -177,7 +177,8 @@ class Watcher:
                 yield event
 
     async def batches(self, size: int = 256) -> AsyncIterator[list[WatchEvent]]:
-        """Yields the available events, up to `size` at a time."""
+        """Yields the available events, up to `size` at a time. A watch has one reader."""
+        loop = asyncio.get_running_loop()
         try:
             while events := list(itertools.islice(self._backlog, size)):
                 yield events
@@ -186,8 +187,8 @@ class Watcher:
                     yield [self._queue.popleft() for _ in range(min(size, len(self._queue)))]
                 if self._ended:
                     break
-                self._wake.clear()
-                await self._wake.wait()
+                self._waiter = loop.create_future()
+                await self._waiter
             if self._error:
                 raise self._error
         finally:
@@ -200,7 +201,11 @@ class Watcher:
             self.end()
             return
         self._queue.append(event)
-        self._wake.set()
+        self._wake_reader()
+
+    def _wake_reader(self) -> None:
+        if self._waiter and not self._waiter.done():
+            self._waiter.set_result(None)
 
 
 class RevisionSource(Protocol):
