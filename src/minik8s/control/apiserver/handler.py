@@ -215,6 +215,8 @@ class UserRequestHandler:
             case "patch", subresource:
                 return await pipeline.patch(call, _subresource_view(resource, subresource))
             case "delete", "":
+                if stored.undeletable and (why := stored.undeletable.get(request.name)):
+                    raise errors.forbidden(resource.plural, resource.group, request.name, why)
                 return version_conversion.convert_response(resource, await pipeline.delete(call))
             case "deletecollection", "":
                 return await self._delete_collection(resource, request)

@@ -134,6 +134,8 @@ class Resource:
     field_annotations: frozenset[str] = frozenset()
     custom: "CustomKindDetails | None" = None  # for kinds of CustomResourceDefinitions
     deprecated: str = ""  # the deprecation warning of a built-in version
+    # The objects that cannot be deleted by name, each with the reason. As upstream, their collection can be deleted.
+    undeletable: Mapping[str, str] | None = None
 
     # Copied from `of`, because every request reads them many times.
     group: str = field(init=False, compare=False, repr=False)  # "" is the core group

@@ -2,7 +2,10 @@
 
 import pytest
 
+from minik8s.api.errors import StatusError
+from minik8s.api.scheduling_v1 import PRIORITYCLASSES
 from tests.control.apiserver.resources.kinds import META, NAME, update_faults, validation_errors
+from tests.factories import in_process_cluster, scenario
 
 
 @pytest.mark.parametrize(
@@ -30,3 +33,12 @@ def test_errors_for_immutable_fields_match_upstream():
     assert update_faults("PriorityClass", {"value": 2} | META, {"value": 1} | META) == [
         "value: Forbidden: may not be changed in an update."
     ]
+
+
+@scenario
+async def test_only_system_classes_cannot_be_deleted():
+    async with in_process_cluster() as client:
+        await client.create(PRIORITYCLASSES, {"metadata": {"name": "mine"}})
+        await client.delete(PRIORITYCLASSES, "mine")
+        with pytest.raises(StatusError, match="is forbidden: this is a system priority class and cannot be deleted"):
+            await client.delete(PRIORITYCLASSES, "system-node-critical")

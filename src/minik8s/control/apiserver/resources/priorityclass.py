@@ -60,4 +60,5 @@ PRIORITYCLASSES = Resource(
     default=_set_defaults,
     validate=_validate,
     validate_update=_validate_update,
+    undeletable=dict.fromkeys(SYSTEM_CLASSES, "this is a system priority class and cannot be deleted"),
 )
