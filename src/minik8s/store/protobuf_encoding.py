@@ -4,7 +4,6 @@ KeyValues are stored encoded. A response with 500 keys takes 8 µs when their by
 Field numbers must be below 16, so that their tags have one byte.
 """
 
-from collections.abc import Iterator
 from typing import TypeVar
 
 from google.protobuf.message import DecodeError, Message
@@ -58,21 +57,28 @@ def renumber_field(field: int, framed: bytes) -> bytes:
     return _SMALL[field << 3 | 2] + framed[1:]
 
 
-def split_between_fields(message: bytes, size_bytes: int) -> Iterator[bytes]:
-    """Split one of our responses into messages of about this size, which give the whole when they are merged."""
+def merge_in_parts(message: Message, data: memoryview, size_bytes: int) -> None:
+    """Decode one of our responses in parts of about this size, between which other threads can run."""
     start = offset = 0
-    while len(message) - start > size_bytes:
-        tag, offset = _decode_varint(message, offset)
-        number, offset = _decode_varint(message, offset)
-        if tag & 7 == 2:  # The number is a length. etcd's API has no fields of a fixed size.
-            offset += number
-        if offset - start >= size_bytes:
-            yield message[start:offset]
+    while len(data) - start > size_bytes:
+        field_start = offset
+        tag, offset = _decode_varint(data, offset)
+        number, offset = _decode_varint(data, offset)
+        length = number if tag & 7 == 2 else 0  # etcd's API has no fields of a fixed size.
+        offset += length
+        if length > size_bytes and (field := message.DESCRIPTOR.fields_by_number[tag >> 3]).message_type:
+            message.MergeFromString(bytes(data[start:field_start]))
+            inner = getattr(message, field.name)
+            inner = inner if isinstance(inner, Message) else inner.add()
+            merge_in_parts(inner, data[offset - length : offset], size_bytes)
             start = offset
-    yield message[start:]
+        elif offset - start >= size_bytes:
+            message.MergeFromString(bytes(data[start:offset]))
+            start = offset
+    message.MergeFromString(bytes(data[start:]))
 
 
-def _decode_varint(data: bytes, offset: int) -> tuple[int, int]:
+def _decode_varint(data: memoryview, offset: int) -> tuple[int, int]:
     """Return the number at `offset`, and the offset after it."""
     number = shift = 0
     while (byte := data[offset]) > 127:

@@ -5,10 +5,13 @@ import random
 
 import pytest
 
-from minik8s.store import steps
-from minik8s.store.state import commands, long_reads, txn
+from minik8s.store import protobuf_encoding, steps
+from minik8s.store.errors import PERMISSION_DENIED
+from minik8s.store.services.concurrency import LockService
+from minik8s.store.state import auth_store, commands, long_reads, txn
 from minik8s.store.state.key_versions import FROM_KEY
 from minik8s.store.state.state_machine import StoreStateMachine
+from minik8s.wire.etcd import lock_pb2
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.factories import scenario
 from tests.store.serving import serving
@@ -162,3 +165,41 @@ async def test_compaction_and_cancellation_do_not_spoil_a_large_revision_that_is
         counts = [(one.watch_id, sum(event.HasField("prev_kv") for event in one.events)) for one in responses]
         assert counts == [(0, 0), (1, 60), (2, 60)]
         assert not service.mvcc._pins
+
+
+@pytest.mark.parametrize("permitted_end", [b"6", b"59"])
+def test_permissions_for_the_keys_of_a_lease_are_checked_in_steps(permitted_end, monkeypatch):
+    monkeypatch.setattr(auth_store, "_CHECKS_PER_STEP", 3)
+    machine, users = filled(), {"alice": auth_store.StoreUser(None, 1, {"writer"})}
+    roles = {"writer": [auth_store.KeyPermission(auth_store.WRITE, b"0", permitted_end)]}
+    machine.auth.restore(auth_store.AuthRecords(is_enabled=True, users=users, roles=roles))
+    nested = rpc.TxnRequest(success=[{"request_txn": {"success": [{"request_put": {"key": b"1", "lease": 1}}]}}])
+    command = commands.as_user("alice", commands.TXN + nested.SerializeToString())
+    if permitted_end == b"6":
+        assert [machine.space.mvcc.get(b"1") for _ in machine.apply_steps(command)][:10] == [None] * 10
+        assert machine.space.mvcc.get(b"1")
+    else:
+        assert machine.apply(command).kind == PERMISSION_DENIED
+
+
+@scenario
+async def test_lock_reads_a_long_queue_in_steps_and_notices_who_has_left_meanwhile(monkeypatch):
+    shorten_steps(monkeypatch)
+    async with serving() as (service, _):
+        for number in range(20):
+            await service.put(rpc.PutRequest(key=b"queue/z%d" % number).SerializeToString())
+
+        async def let_others_leave() -> None:
+            others = rpc.DeleteRangeRequest(key=b"queue/z", range_end=b"queue0")
+            service.machine.apply(commands.DELETE_RANGE + others.SerializeToString())
+
+        monkeypatch.setattr(service, "_pause_between_steps", let_others_leave)
+        locked = await LockService(service).lock(lock_pb2.LockRequest(name=b"queue"))
+        assert [record.key for record in service.mvcc.range(b"queue/", b"queue0")[0]] == [locked.key]
+
+
+@pytest.mark.parametrize("size_bytes", [1, 10, 100, 10_000])
+def test_nested_response_is_decoded_in_parts_to_the_same_message(size_bytes):
+    data, response = txn.txn(filled().space, TRANSACTION), rpc.TxnResponse()
+    protobuf_encoding.merge_in_parts(response, memoryview(data), size_bytes)
+    assert response == rpc.TxnResponse.FromString(data)

@@ -248,8 +248,7 @@ async def _json_pieces(kind: type[Message], message: bytes) -> list[bytes]:
 def _protobuf_to_json(kind: type[Message], message: bytes) -> list[bytes]:
     """Return the JSON in pieces. One call of `FromString` or `json.dumps` would keep the GIL until its end."""
     parsed = kind()
-    for part in protobuf_encoding.split_between_fields(message, _INLINE_BYTES_MAX):
-        parsed.MergeFromString(part)
+    protobuf_encoding.merge_in_parts(parsed, memoryview(message), _INLINE_BYTES_MAX)
     document = json_format.MessageToDict(parsed, preserving_proto_field_name=True)
     tokens = json.JSONEncoder(separators=(",", ":")).iterencode(document)
     return list(iter(lambda: "".join(islice(tokens, _TOKENS_PER_PIECE)).encode(), b""))

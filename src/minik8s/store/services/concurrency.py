@@ -20,8 +20,9 @@ from minik8s.store.errors import (
 )
 from minik8s.store.services.callers import ANONYMOUS, Caller
 from minik8s.store.services.service import KvWatchLeaseService
+from minik8s.store.state import long_reads
 from minik8s.store.state.key_versions import KeyVersion
-from minik8s.wire.etcd import election_pb2, lock_pb2, rpc_pb2
+from minik8s.wire.etcd import election_pb2, kv_pb2, lock_pb2, rpc_pb2
 
 _SESSION_TTL_S = 60  # the TTL of the lease for clients without one, as in etcd
 
@@ -58,7 +59,7 @@ class LockQueues:
         key = b"%s/%x" % (name, lease & (1 << 64) - 1)
         place = await self._join_queue(key, lease, value, user or caller)
         try:
-            await self._wait_until_first(name + b"/", place)
+            await self._wait_until_first(name, place)
         except CancelledError:
             await self.leave_queue(place, user or caller)
             raise
@@ -88,8 +89,15 @@ class LockQueues:
         return response.header.revision if response.succeeded else None
 
     def first_in_queue(self, name: bytes) -> KeyVersion | None:
+        """For programs written against earlier releases: the server calls `read_leader`, which lets others run."""
+        records, _ = self._service.mvcc.range(name + b"/", name + b"0")
+        return min(records, key=lambda record: record.create_revision, default=None)
+
+    async def read_leader(self, name: bytes) -> election_pb2.LeaderResponse | None:
         """Return the key that is first in a queue, as far as this member knows; None if the queue is empty."""
-        return min(self._queued_records(name + b"/"), key=lambda record: record.create_revision, default=None)
+        header = self._service.response_header(self._service.mvcc.revision)
+        first = await self._read_one(name, rpc_pb2.RangeRequest(sort_order="ASCEND"))
+        return election_pb2.LeaderResponse(header=header, kv=first) if first else None
 
     async def _join_queue(self, key: bytes, lease: int, value: bytes, caller: Caller) -> QueuePosition:
         request = rpc_pb2.TxnRequest(
@@ -106,21 +114,22 @@ class LockQueues:
             await self.put_value_at_position(place, value, caller)
         return place
 
-    async def _wait_until_first(self, prefix: bytes, place: QueuePosition) -> None:
-        while True:
-            waiting = self._queued_records(prefix)
-            mine = next((record for record in waiting if record.key == place.key), None)
-            if mine is None or mine.create_revision != place.create_revision:
-                raise EtcdError(SESSION_EXPIRED)
-            earlier = [record for record in waiting if record.create_revision < place.create_revision]
-            if not earlier:
+    async def _wait_until_first(self, name: bytes, place: QueuePosition) -> None:
+        earlier = rpc_pb2.RangeRequest(sort_order="DESCEND", max_create_revision=place.create_revision - 1)
+        while self._is_queued(place):
+            last = await self._read_one(name, earlier)
+            if last is None:
                 # A command that this member has not applied yet may have ended the session.
                 await self._service.read_index()
-                if self._service.mvcc.get(place.key) is mine:
+                if self._is_queued(place):
                     return
-                continue
-            last = max(earlier, key=lambda record: record.create_revision)
-            await self._wait_for_deletion(last.key, place.key)
+            elif self._is_queued(last) and self._is_queued(place):  # Either may have left during a long read.
+                await self._wait_for_deletion(last.key, place.key)
+        raise EtcdError(SESSION_EXPIRED)
+
+    def _is_queued(self, place: QueuePosition | kv_pb2.KeyValue) -> bool:
+        record = self._service.mvcc.get(place.key)
+        return record is not None and record.create_revision == place.create_revision
 
     async def _wait_for_deletion(self, *keys: bytes) -> None:
         """Wait until one of the keys is deleted, or a compaction hides whether it was."""
@@ -135,8 +144,12 @@ class LockQueues:
         finally:
             self._service.close_watch_stream(stream)
 
-    def _queued_records(self, prefix: bytes) -> list[KeyVersion]:
-        return self._service.mvcc.range(prefix, prefix[:-1] + b"0")[0]  # "0" comes after "/"
+    async def _read_one(self, name: bytes, selection: rpc_pb2.RangeRequest) -> kv_pb2.KeyValue | None:
+        """Return the first key of a queue by create revision, with the order and the filter of `selection`."""
+        request = rpc_pb2.RangeRequest(key=name + b"/", range_end=name + b"0", sort_target="CREATE", limit=1)
+        request.MergeFrom(selection)
+        response = await self._service.run_steps(long_reads.range_steps(self._service.mvcc, request, b""))
+        return next(iter(rpc_pb2.RangeResponse.FromString(response).kvs), None)
 
     async def _run_txn(self, request: rpc_pb2.TxnRequest, caller: Caller) -> rpc_pb2.TxnResponse:
         return rpc_pb2.TxnResponse.FromString(await self._service.txn(request.SerializeToString(), caller))
@@ -200,10 +213,10 @@ class ElectionService:
     ) -> election_pb2.LeaderResponse:
         await self._service.read_index()
         await self._lines.check_queue_readable(request.name, caller)
-        first = self._lines.first_in_queue(request.name)
-        if first is None:
+        leader = await self._lines.read_leader(request.name)
+        if leader is None:
             raise EtcdError(ELECTION_NO_LEADER)
-        return self._leader_response(first)
+        return leader
 
     async def observe(
         self, request: election_pb2.LeaderRequest, caller: Caller = ANONYMOUS
@@ -216,14 +229,14 @@ class ElectionService:
         queue = rpc_pb2.WatchCreateRequest(key=request.name + b"/", range_end=request.name + b"0")
         try:
             stream.create_watcher(queue)
-            reported: KeyVersion | None = None
+            reported: kv_pb2.KeyValue | None = None
             async for encoded in stream:
                 if rpc_pb2.WatchResponse.FromString(encoded).canceled:  # by a compaction
                     stream.create_watcher(queue)
-                first = self._lines.first_in_queue(request.name)
-                if first and first != reported:
-                    reported = first
-                    yield self._leader_response(first)
+                leader = await self._lines.read_leader(request.name)
+                if leader and leader.kv != reported:
+                    reported = leader.kv
+                    yield leader
         finally:
             self._service.close_watch_stream(stream)
 
@@ -232,9 +245,6 @@ class ElectionService:
     ) -> election_pb2.ResignResponse:
         revision = await self._lines.leave_queue(_leader_position(request.leader), caller)
         return election_pb2.ResignResponse(header=self._service.response_header(revision))
-
-    def _leader_response(self, first: KeyVersion) -> election_pb2.LeaderResponse:
-        return election_pb2.LeaderResponse(header=self._response_header(), kv=first.key_value())
 
     def _response_header(self) -> rpc_pb2.ResponseHeader:
         return self._service.response_header(self._service.mvcc.revision)

@@ -181,7 +181,7 @@ class KvWatchLeaseService:
         await (self.admit(CallKind.LOCAL_READ) if txn.is_serializable(parsed) else self.read_index())
         if self.auth.is_enabled:
             user = await self.callers.user_of(caller)
-            key_permissions.check_txn(self.auth, self.machine.space.leases, user, parsed)
+            key_permissions.check_txn(self.auth, user, parsed)
         self.machine.alarms.check_read()
         revision = self.mvcc.revision
         body = await self._read_txn(parsed)
@@ -288,8 +288,6 @@ class KvWatchLeaseService:
             await self._wait_for_keys_of_leases()
         leases = self.machine.space.leases
         self.auth.check_authenticated(user)
-        if request.keys and self.auth.is_enabled:
-            key_permissions.check_lease(self.auth, leases, user, READ, request.ID)
         response = rpc_pb2.LeaseTimeToLiveResponse(
             header=self.response_header(self.mvcc.revision), ID=request.ID, TTL=-1
         )
@@ -299,21 +297,24 @@ class KvWatchLeaseService:
             # -1 means gone. A lease whose timer has run out lives on if it is renewed, or the leader changes.
             response.TTL, response.grantedTTL = max(int(remaining_s), 0), lease.ttl_s
             if request.keys:
-                await self.run_steps(_add_keys(response, list(lease.keys)))
+                keys = list(lease.keys)
+                await self.run_steps(self.auth.check_keys_steps(user, READ, keys))
+                await self.run_steps(_add_keys(response, keys))
         return response
 
     async def lease_leases(
         self, request: rpc_pb2.LeaseLeasesRequest, caller: Caller = ANONYMOUS
     ) -> rpc_pb2.LeaseLeasesResponse:
         await self.read_index()
+        user, keys = "", []
         if self.auth.is_enabled:
             user = await self.callers.user_of(caller)
             await self._wait_for_keys_of_leases()
-            self.auth.check_authenticated(user)
-            for lease in self.machine.space.leases:
-                key_permissions.check_lease(self.auth, self.machine.space.leases, user, READ, lease.id)
+            keys = [key for lease in self.machine.space.leases for key in lease.keys]
         response = rpc_pb2.LeaseLeasesResponse(header=self.response_header(self.mvcc.revision))
-        await self.run_steps(_add_leases(response, [lease.id for lease in self.machine.space.leases]))
+        lease_ids = [lease.id for lease in self.machine.space.leases]
+        await self.run_steps(self.auth.check_keys_steps(user, READ, keys))
+        await self.run_steps(_add_leases(response, lease_ids))
         return response
 
     # Auth

@@ -13,11 +13,13 @@ import msgspec
 from minik8s.store import errors
 from minik8s.store.errors import EtcdError
 from minik8s.store.state.key_versions import FROM_KEY
+from minik8s.store.steps import Steps
 from minik8s.wire.etcd import auth_pb2, rpc_pb2
 
 ROOT = "root"
 """The name of the role that permits everything, and of the user that has it while authentication is enabled."""
 READ, WRITE, READWRITE = auth_pb2.Permission.READ, auth_pb2.Permission.WRITE, auth_pb2.Permission.READWRITE
+_CHECKS_PER_STEP = 2000
 
 
 class KeyPermission(msgspec.Struct, frozen=True, array_like=True):
@@ -99,6 +101,18 @@ class AuthStore:
             return
         if user not in self.records.users or not self._permitted_keys(user, access).contains(key, range_end):
             raise EtcdError(errors.PERMISSION_DENIED)
+
+    def check_keys_steps(self, user: str, access: int, keys: Iterable[bytes]) -> Steps[None]:
+        """Check that a user may READ or WRITE each key, with the permissions that the user has at the first step."""
+        self.check_authenticated(user)
+        if not self.is_enabled or self.has_role(user, ROOT):
+            return
+        permitted = self._permitted_keys(user, access) if user in self.records.users else _KeySet(())
+        for count, key in enumerate(keys, 1):
+            if not permitted.contains(key, b""):
+                raise EtcdError(errors.PERMISSION_DENIED)
+            if count % _CHECKS_PER_STEP == 0:
+                yield
 
     def apply_change(self, call: str, request: bytes) -> None:
         """Apply a call of the Auth service, such as "UserAdd". A call that fails changes nothing."""

@@ -7,30 +7,40 @@ EtcdError. Whoever can end or renew a lease affects its keys, and so needs the p
 from minik8s.store.state import commands
 from minik8s.store.state.auth_store import READ, ROOT, WRITE, AuthStore
 from minik8s.store.state.lease import LeaseTable
+from minik8s.store.steps import Steps
 from minik8s.wire.etcd import rpc_pb2
 
 
-def check_command(auth: AuthStore, leases: LeaseTable, user: str, kind: bytes, payload: bytes) -> None:
+def check_command_steps(auth: AuthStore, leases: LeaseTable, user: str, kind: bytes, payload: bytes) -> Steps[None]:
     """Check a command. Members also propose the other kinds themselves, so the server checks those for clients."""
+    lease_ids: set[int] = set()
     match kind:
         case commands.PUT:
-            _check_put(auth, leases, user, rpc_pb2.PutRequest.FromString(payload))
+            _check_put(auth, user, put := rpc_pb2.PutRequest.FromString(payload))
+            lease_ids = {put.lease}
         case commands.DELETE_RANGE:
             _check_delete_range(auth, user, rpc_pb2.DeleteRangeRequest.FromString(payload))
         case commands.TXN:
-            check_txn(auth, leases, user, rpc_pb2.TxnRequest.FromString(payload))
+            lease_ids = check_txn(auth, user, rpc_pb2.TxnRequest.FromString(payload))
         case commands.LEASE_REVOKE:
-            check_lease(auth, leases, user, WRITE, rpc_pb2.LeaseRevokeRequest.FromString(payload).ID)
+            lease_ids = {rpc_pb2.LeaseRevokeRequest.FromString(payload).ID}
         case commands.LEASE_RENEW:
-            check_lease(auth, leases, user, WRITE, rpc_pb2.LeaseKeepAliveRequest.FromString(payload).ID)
+            lease_ids = {rpc_pb2.LeaseKeepAliveRequest.FromString(payload).ID}
         case commands.AUTH:
             auth.check_root(user)
+    if lease_ids:
+        keys = (key for lease in map(leases.find, lease_ids) if lease for key in lease.keys)
+        yield from auth.check_keys_steps(user, WRITE, keys)
 
 
-def check_txn(auth: AuthStore, leases: LeaseTable, user: str, request: rpc_pb2.TxnRequest) -> None:
-    """Check the comparisons and both branches of a transaction, whichever is executed, and its nested transactions."""
+def check_txn(auth: AuthStore, user: str, request: rpc_pb2.TxnRequest) -> set[int]:
+    """Check the comparisons and both branches of a transaction, whichever is executed, and its nested transactions.
+
+    Returns the IDs of the leases whose keys remain to be checked.
+    """
+    lease_ids: set[int] = set()
     if auth.has_role(user, ROOT):
-        return
+        return lease_ids
     for compare in request.compare:
         auth.check_access(user, READ, compare.key, compare.range_end)
     for operation in (*request.success, *request.failure):
@@ -38,25 +48,17 @@ def check_txn(auth: AuthStore, leases: LeaseTable, user: str, request: rpc_pb2.T
             case "request_range":
                 auth.check_access(user, READ, operation.request_range.key, operation.request_range.range_end)
             case "request_put":
-                _check_put(auth, leases, user, operation.request_put)
+                _check_put(auth, user, operation.request_put)
+                lease_ids.add(operation.request_put.lease)
             case "request_delete_range":
                 _check_delete_range(auth, user, operation.request_delete_range)
             case "request_txn":
-                check_txn(auth, leases, user, operation.request_txn)
+                lease_ids |= check_txn(auth, user, operation.request_txn)
+    return lease_ids
 
 
-def check_lease(auth: AuthStore, leases: LeaseTable, user: str, access: int, lease_id: int) -> None:
-    """Check that a user may READ or WRITE all keys of a lease. An unknown lease has none."""
-    auth.check_authenticated(user)
-    lease = leases.find(lease_id)
-    if lease and not auth.has_role(user, ROOT):
-        for key in lease.keys:
-            auth.check_access(user, access, key)
-
-
-def _check_put(auth: AuthStore, leases: LeaseTable, user: str, request: rpc_pb2.PutRequest) -> None:
+def _check_put(auth: AuthStore, user: str, request: rpc_pb2.PutRequest) -> None:
     auth.check_access(user, WRITE, request.key)
-    check_lease(auth, leases, user, WRITE, request.lease)
     if request.prev_kv:
         auth.check_access(user, READ, request.key)
 

@@ -98,8 +98,9 @@ class StoreStateMachine:
         try:
             self.alarms.check_command(kind, payload)
             if self.auth.is_enabled:
-                key_permissions.check_command(self.auth, self.space.leases, user, kind, payload)
-            body = self._handlers[kind](payload)
+                body: bytes | Steps[bytes] = self._apply_as_user(user, kind, payload)
+            else:
+                body = self._handlers[kind](payload)
             if not isinstance(body, bytes):
                 body = yield from self._hide_between_steps(body)
         except EtcdError as error:
@@ -125,6 +126,11 @@ class StoreStateMachine:
     def load_steps(self, stream: Iterable[bytes]) -> Steps[Callable[[], None]]:
         """Prepare `restore` in steps, which change nothing. Returns the function that completes it."""
         return partial(self._replace_state, (yield from snapshot.decode_steps(stream)))
+
+    def _apply_as_user(self, user: str, kind: bytes, payload: bytes) -> Steps[bytes]:
+        yield from key_permissions.check_command_steps(self.auth, self.space.leases, user, kind, payload)
+        body = self._handlers[kind](payload)
+        return body if isinstance(body, bytes) else (yield from body)
 
     def _hide_between_steps(self, steps: Steps[bytes]) -> Steps[bytes]:
         is_first = True
