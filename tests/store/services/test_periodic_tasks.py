@@ -160,3 +160,19 @@ async def test_lease_waits_for_a_renewal_that_a_long_command_holds_up(command_s,
         assert bool(world.keys()) == survives
         await world.pass_s(1)
         assert not world.keys()
+
+
+@scenario
+async def test_lease_waits_for_a_renewal_behind_many_short_commands(monkeypatch):
+    async with World() as world:
+        await world.grant(7, 3)
+        await world.put(b"lock", 7)
+        await world.pass_s(0)
+        with monkeypatch.context() as backlog:
+            backlog.setattr(type(world.consensus), "last_index", 1000)
+            for _ in range(6):
+                await world.pass_s(1)
+            assert world.keys()
+        world.consensus.applied_index = 1000
+        await world.pass_s(2)
+        assert not world.keys()

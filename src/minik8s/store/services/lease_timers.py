@@ -5,7 +5,7 @@ applies the grant or the renewal. Only the leader ends expired leases (`periodic
 timers through the log, with the time that is left according to the checkpoints (`state.lease`). So a change of the
 leader may lengthen a lease, but never shortens it.
 
-Renewals wait behind a long command. So expiries wait, too, until those renewals have had time to arrive.
+Renewals wait behind a long command, or many short ones. So expiries wait, too, until renewals can arrive.
 """
 
 import heapq
@@ -60,7 +60,11 @@ class LeaseTimers:
         if is_first_step:
             self._command_begun_s = now_s
         elif now_s - self._command_begun_s > _LONG_COMMAND_S:
-            self._grace_until_s = now_s + _GRACE_S
+            self.wait_for_renewals()
+
+    def wait_for_renewals(self) -> None:
+        """Delay expiries, because renewals may be held up."""
+        self._grace_until_s = self._clock.monotonic_s() + _GRACE_S
 
     def revision_committed(self, revision: int) -> None:
         """Does nothing: leases do not depend on revisions."""

@@ -49,6 +49,7 @@ class PeriodicTasks:
         self._clock = clock
         self._led_at_s = 0.0
         self._progress_at_s = 0.0
+        self._index_at_last_beat = 0
         self._checkpoints: int | None = None  # the number of checkpoints of leases that this member saw last
         self._checkpoint_due_s = 0.0
         self._rollback_possible_until_s = -math.inf
@@ -78,6 +79,7 @@ class PeriodicTasks:
     async def _run_due_tasks(self) -> None:
         self._notify_progress()
         self._end_leaderless_streams()
+        self._delay_expiries_if_behind()
         self._note_older_releases()  # before this member replaces what its older release has published
         if self._service.consensus.leader and not self._service.life.facts.damage:
             await self._publish_client_urls()
@@ -102,6 +104,12 @@ class PeriodicTasks:
             for stream in self._service.streams:
                 if stream.requires_leader:
                     stream.fail(EtcdError(NO_LEADER))
+
+    def _delay_expiries_if_behind(self) -> None:
+        consensus = self._service.consensus
+        if consensus.applied_index < self._index_at_last_beat:
+            self._service.expiry.wait_for_renewals()
+        self._index_at_last_beat = consensus.last_index
 
     def _note_older_releases(self) -> None:
         service = self._service
