@@ -77,7 +77,7 @@ _CONSTANTS = {
     "services.watch_stream._EVENTS_AT_ONCE_MAX": (1, None),
     "services.watch_stream._REPLIES_MAX": (2, None),
     "services.watch_stream._REVISIONS_PER_RESPONSE": (1, 3, None),
-    "services.watch_stream._REVISIONS_PER_TURN": (2, None),
+    "services.watch_stream._VISITS_PER_TURN": (2, None),
     "services.watch_stream._RESPONSE_BYTES": (200, None),
     "services.watch_stream._TAKE_BYTES": (100, None),
     "state.digest._ITEMS_PER_STEP": (10, None),

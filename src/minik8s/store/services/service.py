@@ -65,6 +65,7 @@ VERSION = "3.6.4"
 _T = TypeVar("_T")
 _LEASE_TTL_MAX_S = 9_000_000_000
 _UNPINNED_TXN_S = 0.02
+_KEPT_BYTES_MAX = 64 << 20
 _STEP_PAUSE_S = 0.002  # A write takes several passes of the event loop, which must not wait for a step each.
 _ETCD_ERRORS: dict[type[raft.RaftError], EtcdErrorKind] = {
     raft.NoLeader: NO_LEADER,
@@ -138,6 +139,7 @@ class KvWatchLeaseService:
             accepts_certificates=config.accepts_certificate_users,
         )
         self._step_turn = Lock()
+        self._kept_bytes_in_flight = 0
         # The last header and its encoded parts, with the cluster id, term and revision that they contain.
         self._identity: tuple[int, int] | None = None
         self._header_revision: int | None = None
@@ -157,6 +159,8 @@ class KvWatchLeaseService:
         parsed = protobuf_encoding.decode(rpc_pb2.RangeRequest, request)
         request_validation.check_range(parsed)
         await (self.admit(CallKind.LOCAL_READ) if parsed.serializable else self.read_index())
+        if self._step_turn.locked() and long_reads.may_be_long(self.mvcc, parsed.key, parsed.range_end):
+            await self._wait_for_first_step()
         if self.auth.is_enabled:
             await self.check_read(caller, parsed.key, parsed.range_end)
         self.machine.alarms.check_read()
@@ -166,8 +170,10 @@ class KvWatchLeaseService:
         return header + ranges.execute_range(self.mvcc, parsed)
 
     async def put(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
-        request_validation.check_put(protobuf_encoding.decode(rpc_pb2.PutRequest, request))
-        return self._encode_response(await self.propose(commands.PUT + request, caller))
+        parsed = protobuf_encoding.decode(rpc_pb2.PutRequest, request)
+        request_validation.check_put(parsed)
+        kept_keys = [parsed.key] if parsed.ignore_value else []
+        return self._encode_response(await self._propose_puts(commands.PUT + request, caller, kept_keys))
 
     async def delete_range(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
         request_validation.check_delete_range(protobuf_encoding.decode(rpc_pb2.DeleteRangeRequest, request))
@@ -177,8 +183,11 @@ class KvWatchLeaseService:
         parsed = protobuf_encoding.decode(rpc_pb2.TxnRequest, request)
         request_validation.check_txn(parsed, self.config.operations_max)
         if not txn.is_read_only(parsed):
-            return await self._encode_large_response(await self.propose(commands.TXN + request, caller))
+            applied = await self._propose_puts(commands.TXN + request, caller, txn.kept_value_keys(parsed))
+            return await self._encode_large_response(applied)
         await (self.admit(CallKind.LOCAL_READ) if txn.is_serializable(parsed) else self.read_index())
+        if self._step_turn.locked() and long_reads.may_be_long(self.mvcc):
+            await self._wait_for_first_step()
         if self.auth.is_enabled:
             user = await self.callers.user_of(caller)
             key_permissions.check_txn(self.auth, user, parsed)
@@ -186,6 +195,19 @@ class KvWatchLeaseService:
         revision = self.mvcc.revision
         body = await self._read_txn(parsed)
         return await self._encode_large_response(ApplyResult(revision, body))
+
+    async def _propose_puts(self, command: bytes, caller: Caller, kept_keys: list[bytes]) -> ApplyResult:
+        """Limit the kept values in flight. Each is copied, so many tiny requests could overrun the quota by far."""
+        if not kept_keys:
+            return await self.propose(command, caller)
+        if self._kept_bytes_in_flight > _KEPT_BYTES_MAX:
+            raise EtcdError(TOO_MANY_REQUESTS)
+        size_bytes = sum(len(record.framed) for key in kept_keys if (record := self.mvcc.get(key)))
+        self._kept_bytes_in_flight += size_bytes
+        try:
+            return await self.propose(command, caller)
+        finally:
+            self._kept_bytes_in_flight -= size_bytes
 
     async def _read_txn(self, request: rpc_pb2.TxnRequest) -> bytes:
         """Try a read-only transaction without a pause first, as pinning all keys takes longer than most do."""
@@ -221,6 +243,11 @@ class KvWatchLeaseService:
     async def _pause_between_steps(self) -> None:
         async with self._step_turn:  # Several long reads take turns, or they would fill each other's pauses.
             await sleep(_STEP_PAUSE_S)
+
+    async def _wait_for_first_step(self) -> None:
+        """Wait for a turn. The first step of a read is its longest, so those of many must not run together."""
+        await self._pause_between_steps()
+        await self.admit(CallKind.LOCAL_READ)
 
     async def _wait_for_keys_of_leases(self) -> None:
         """Wait for the end of a long command. The lists of a lease's keys have no versions that could hide it."""

@@ -81,6 +81,8 @@ class WatchHub:
         # For large revisions, the positions of their changes in the order of the keys.
         self._key_orders: BoundedCache[int, Sequence[int]] = BoundedCache(_SORTED_REVISIONS_MAX)
         self.watcher_count = 0
+        self.changes_read = 0
+        """The changes of large revisions that all streams have read since the last commit, or the last pause of one."""
 
     def add_watcher(self, watcher: Watcher, stream: RevisionListener) -> None:
         self._watchers.setdefault((watcher.key, watcher.end), {})[watcher] = stream
@@ -106,6 +108,7 @@ class WatchHub:
         self._waiting.discard(stream)
 
     def revision_committed(self, revision: int) -> None:
+        self.changes_read = 0
         if self._watchers:
             changes = self.mvcc.changes_at(revision)
             written = [record.key for record in changes if record.version]
@@ -160,6 +163,7 @@ class WatchHub:
         end = watcher.end or watcher.key + b"\0"
         first = bisect_left(order, watcher.key, key=key_at)
         last = len(order) if end == FROM_KEY else bisect_left(order, end, key=key_at)
+        self.changes_read += last - first
         return order[first:last]
 
     def encoded_event(self, record: KeyVersion, *, prev_kv: bool) -> bytes:

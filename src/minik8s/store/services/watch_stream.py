@@ -22,7 +22,7 @@ from minik8s.wire.etcd import rpc_pb2
 
 _REPLIES_MAX = 128
 _REVISIONS_PER_RESPONSE = 1000
-_REVISIONS_PER_TURN = 10_000  # looked through before others get their turn; milliseconds
+_VISITS_PER_TURN = 10_000  # revisions or changes that are read before others get their turn; milliseconds
 _EVENTS_AT_ONCE_MAX = 10_000  # of one revision; more are encoded in steps
 _RESPONSE_BYTES = 1 << 20
 _TAKE_BYTES = 4 << 20
@@ -153,6 +153,9 @@ class WatchStream:
     async def __anext__(self) -> bytes:
         """Return the next response. Raises StopAsyncIteration after `close`, and EtcdError after `fail`."""
         while not self._outgoing:
+            if self._behind and self._hub.changes_read > _VISITS_PER_TURN:
+                await self._pause()
+                self._hub.changes_read = 0
             if self._error:
                 raise self._error
             if self._closed:
@@ -248,13 +251,14 @@ class WatchStream:
         """Read the events for one response. Stops before a revision that has too many for one step."""
         mvcc = self._hub.mvcc
         events: list[bytes] = []
-        revisions, size_bytes = 0, 0
+        revisions, size_bytes, visited = 0, 0, 0
         revision = watcher.next_revision
-        stop = min(mvcc.revision, revision + _REVISIONS_PER_TURN - 1)
+        stop = min(mvcc.revision, revision + _VISITS_PER_TURN - 1)
         while revision <= stop and revisions < _REVISIONS_PER_RESPONSE and size_bytes < _RESPONSE_BYTES:
             changes, positions = mvcc.changes_at(revision), self._hub.candidate_positions(watcher, revision)
-            if len(positions) > _EVENTS_AT_ONCE_MAX:
+            if len(positions) > _EVENTS_AT_ONCE_MAX or visited > _VISITS_PER_TURN:
                 break
+            visited += len(positions)
             encoded = [
                 self._hub.encoded_event(changes[position], prev_kv=watcher.prev_kv)
                 for position in sorted(positions)

@@ -38,6 +38,11 @@ def is_long(mvcc: Mvcc, request: rpc_pb2.RangeRequest) -> bool:
     return candidates - count > _KEYS_AT_ONCE_MAX and not mvcc.can_fill_page(*where, wanted, visits_max)
 
 
+def may_be_long(mvcc: Mvcc, key: bytes = b"", end: bytes = FROM_KEY) -> bool:
+    """Whether a range has too many keys for one step, whatever a request wants of them."""
+    return bool(end) and mvcc.count_candidates(key, end, 0) > _KEYS_AT_ONCE_MAX
+
+
 def range_steps(keys: Keys, request: rpc_pb2.RangeRequest, header: bytes) -> Steps[bytes]:
     """Return the RangeResponse with this header. Raises EtcdError if the revision is not available."""
     records: Iterator[KeyVersion]
@@ -60,7 +65,7 @@ def range_steps(keys: Keys, request: rpc_pb2.RangeRequest, header: bytes) -> Ste
 
 def records_steps(keys: Keys, key: bytes, end: bytes) -> Steps[list[KeyVersion]]:
     """Return the records of a range, in the order of their keys."""
-    if isinstance(keys, Mvcc) and (not end or keys.count_candidates(key, end, 0) <= _KEYS_AT_ONCE_MAX):
+    if isinstance(keys, Mvcc) and not may_be_long(keys, key, end):
         return keys.range(key, end)[0]
     records: list[KeyVersion] = []
     with closing(_scan(keys, key, end, keys.read_revision)) as parts:

@@ -91,6 +91,17 @@ def txn_steps(space: Keyspace, keys: long_reads.Keys, request: rpc_pb2.TxnReques
     return (yield from _execute_branch(space, keys, path))
 
 
+def kept_value_keys(request: rpc_pb2.TxnRequest) -> list[bytes]:
+    """Return the keys of the puts with `ignore_value`, in all branches."""
+    keys = []
+    for operation in request.success[:] + request.failure[:]:
+        if operation.request_put.ignore_value:
+            keys.append(operation.request_put.key)
+        elif operation.HasField("request_txn"):
+            keys += kept_value_keys(operation.request_txn)
+    return keys
+
+
 def read_only_txn_steps(space: Keyspace, request: rpc_pb2.TxnRequest) -> Steps[bytes]:
     """Execute a transaction that `is_read_only` on the state of the first step. Others may write between the steps."""
     with space.mvcc.pin_range(b"", FROM_KEY) as pin:
