@@ -131,6 +131,7 @@ MISTAKES = {
                      "bound to the claim lab/x", ""),
     "listens elsewhere": ([*service(), pod(container="args: [--port=3000], ports: [{containerPort: 80}]")],
                           "listens on the port 3000", "3000"),
+    "several ports": ([*service(), pod(container="args: [--port=3000, --port=4000]")], "ports 3000, 4000", ""),
     "listens on localhost": ([*service(), pod(container="args: [--bind, '127.0.0.1:80']")], "only listens on", ""),
     "headless port": ([*service(ports="port: 80, targetPort: 8080", spec="clusterIP: None"), pod()], "is headless", ""),
     "protocol": ([*service(), pod(container="ports: [{containerPort: 80, protocol: UDP}]")], "80/UDP", '"UDP"'),
@@ -160,6 +161,7 @@ def test_mistake_is_named_with_its_near_miss(name: str) -> None:
     "documents",
     [
         [ingress(), *WEB],
+        [*service(), pod(container="args: [--port=3000], ports: [{containerPort: 80}, {containerPort: 3000}]")],
         [ingress(path="/api(/|$)(.*)", rewrite_target="/$2"), *WEB],
         [*STATEFUL, *service("db", spec="clusterIP: None")],
         [*WEB, pod("client", "args: ['http://web']")],

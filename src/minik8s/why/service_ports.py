@@ -73,6 +73,13 @@ def _diagnose_listening(service: Document, at: int, pod: Document, objects: Clus
     others = [each for each in _listening(pod, objects) if each.port and each.port not in served]
     if own or not others or not all(per_container) or target in (each.port for each in _listening(pod, objects)):
         return None
+    declared = {port["containerPort"] for owner in owners for port in owner["ports"]}
+    numbers = {address.port for addresses in per_container for address in addresses if address.port}
+    if owners and (len(numbers) > 1 or numbers <= declared):
+        return None  # A program with several ports need not mention each of them.
+    if len(candidates := sorted({address.port for address in others})) > 1:
+        why = f"{subject}, but the program only mentions the ports {', '.join(map(str, candidates))}"
+        return Diagnosis(why, advice="Use the one that your clients need as targetPort.", is_unknown=True)
     why = f"{subject}, but the program listens on the port {others[0].port}, as {others[0].setting.origin} says"
     why += ". A containerPort does not change that" if owners else ""
     fix = replace_field_command("service", service, f"/spec/ports/{at}/targetPort", others[0].port)
