@@ -5,7 +5,7 @@ from queue import SimpleQueue
 import click
 import pytest
 
-from minik8s.cli.sweep_progress import SweepProgress, wrap_lines
+from minik8s.cli.sweep_progress import SweepProgress, wrap_lines, wrapped_errors
 
 
 def test_sentences_are_wrapped_but_commands_and_ids_are_not() -> None:
@@ -21,3 +21,11 @@ def test_a_silence_is_filled(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(click, "echo", lambda line, err: lines.put(line))
     with SweepProgress().never_silent(0.01):
         assert lines.get(timeout=60).startswith("still working")
+
+
+def test_an_error_is_wrapped_except_for_its_command() -> None:
+    command = "minik8s sweep" + " --given a.yaml" * 20
+    with pytest.raises(click.ClickException) as raised, wrapped_errors():
+        raise click.ClickException("no sample " * 30 + "\n" + command)
+    *lines, last = f"Error: {raised.value.message}".splitlines()
+    assert max(map(len, lines)) <= 120 and last == command

@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.harness.failure_words import mentions_error, mentions_refusal
+from minik8s.harness.failure_words import mentions_error
 
 
 @pytest.mark.parametrize(
@@ -25,8 +25,4 @@ def test_whole_words_report_an_error_also_within_names(text: str) -> None:
     ],
 )
 def test_other_words_and_denials_report_nothing(text: str) -> None:
-    assert not mentions_refusal(text)
-
-
-def test_a_refusal_is_no_error() -> None:
-    assert (mentions_refusal("QuotaExceeded"), mentions_error("QuotaExceeded")) == (True, False)
+    assert not mentions_error(text)

@@ -5,18 +5,26 @@ import sys
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace as replace_fields
 
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.install.manifest_rendering import render
+from minik8s.sweep.checks import catalog
 from minik8s.sweep.disturbances.catalog import parse_disturbance
+from minik8s.sweep.observation.check import Basis, Check
+from minik8s.sweep.observation.comparable_objects import ObjectId
+from minik8s.sweep.observation.differences import Difference
+from minik8s.sweep.observation.outcomes import RunOutcome
 from minik8s.sweep.reports.pages import record_timeline
+from minik8s.sweep.reports.text import format_report
 from minik8s.sweep.runs.settling import RunTimeouts
 from minik8s.sweep.setup.clusters import NewCluster, cluster_factory
 from minik8s.sweep.setup.scenario import Scenario, manifest_steps
 from minik8s.sweep.sweep import Sweep, SweepResult
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.verdict.proof import Doubt
 from minik8s.testing.exit_guard import kill_at_exit
 from minik8s.testing.fault_injection import FaultInjection
@@ -328,3 +336,19 @@ def test_a_difference_is_only_a_proof_if_it_outlasts_a_restart(
     new_cluster: NewCluster, name: str, doubt: Doubt | None
 ) -> None:
     assert [found.doubt for found in swept(new_cluster, name, "broken", CLASSES[name][0]).findings] == [doubt]
+
+
+def test_a_new_check_of_disturbed_runs_is_one_module_and_one_entry(
+    new_cluster: NewCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    check = Check("answered", "{object} gets a response", Basis.INTENT, since=2)
+
+    def find(run: RunOutcome, undisturbed: UndisturbedRuns) -> Iterator[Difference]:
+        for code in {request.code for request in run.requests} & {201, 500}:  # Undisturbed runs get 201, too.
+            yield Difference(check, 0, ObjectId(("Request", "", str(code))))
+
+    monkeypatch.setattr(catalog, "DISTURBED_RUN_CHECKS", (SimpleNamespace(CHECK=check, find=find),))
+    result = swept(new_cluster, "unrepaired", "fixed", "error:create:configmaps:default/home-page:1")
+    (found,) = result.findings
+    assert [difference.id for difference in found.differences] == ["answered:Request:500"]
+    assert found.doubt and "Request 500 gets a response" in format_report(result, ["minik8s", "sweep"])

@@ -59,6 +59,17 @@ def print_once(text: str) -> None:
         progress.print(text)
 
 
+@contextmanager
+def wrapped_errors() -> Iterator[None]:
+    """Break the long lines of an error that ends the command."""
+    try:
+        yield
+    except click.UsageError:
+        raise
+    except click.ClickException as error:
+        raise click.ClickException(wrap_lines(f"Error: {error.message}").removeprefix("Error:").lstrip()) from error
+
+
 def wrap_lines(text: str) -> str:
     """Break long lines between words. Commands and IDs stay whole, so that they can be copied. Pure."""
     lines = []

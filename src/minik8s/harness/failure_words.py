@@ -1,4 +1,4 @@
-"""The words by which a sweep recognizes that a text reports a failure. `docs/sweep-checks.md` lists them. Pure.
+"""The words by which a sweep chooses the lines of a log that it shows. `docs/sweep-checks.md` lists them. Pure.
 
 Only whole words count, also within names such as `ReconcileFailed`. So `failover` reports nothing.
 """
@@ -6,13 +6,8 @@ Only whole words count, also within names such as `ReconcileFailed`. So `failove
 import re
 
 _ERRORS = r"error(s|ed)?|fail(s|ed|ing|ures?)?|exceptions?|cannot|unable|panic(s|ked)?"
-_REFUSALS = (
-    r"invalid|degraded|stalled|refus\w+|reject\w*|forbid\w*|denied|not allowed|unsupported|not supported|immutable|"
-    r"duplicat\w+|exceed\w*|too long|already"
-)
 _ERROR = re.compile(rf"\b({_ERRORS})\b")
 _ERROR_ANYWHERE = re.compile(_ERRORS)
-_ERROR_OR_REFUSAL = re.compile(rf"\b({_ERRORS}|{_REFUSALS})\b")
 _DENIAL = re.compile(
     rf"""\b(0|no|without) ({_ERRORS})\b|\b({_ERRORS})["']? ?[=:] ?(0|<?nil>?|null|none|false|""|\[\])(?![\w.])"""
     r"|\bfailure (policy|threshold|domains?)\b|\bon failure\b"
@@ -25,11 +20,6 @@ def mentions_error(text: str) -> bool:
     """Whether a text, such as a line of a log, says that something has failed."""
     # Most lines of a log have none of the words, which is much faster to find out.
     return _ERROR_ANYWHERE.search(text.lower()) is not None and _ERROR.search(_affirmed_words(text)) is not None
-
-
-def mentions_refusal(text: str) -> bool:
-    """Whether a text, such as the reason of a condition, says that something has failed or is not allowed."""
-    return _ERROR_OR_REFUSAL.search(_affirmed_words(text)) is not None
 
 
 def separate_words(text: str) -> str:

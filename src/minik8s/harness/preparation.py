@@ -14,11 +14,11 @@ from math import inf
 from pathlib import Path
 from time import monotonic, sleep
 
+from minik8s.api.denied_permissions import denied_permission
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.harness.changes import ChangedObjects, RequestLogReader, watch_store
 from minik8s.harness.cluster_setup import ClusterSetup, namespace_flags
 from minik8s.harness.cpu_times import cpu_times, pids_with_descendants
-from minik8s.harness.denied_permissions import denied_permission
 from minik8s.harness.leases import ProgramLeases
 from minik8s.harness.program import READY_S
 from minik8s.install import apply_objects

@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import chain
 
 import msgspec
 
@@ -100,6 +101,17 @@ class UndisturbedRuns:
     def usual_documents(self) -> list[Document]:
         """All objects after the first step of one run, also if several have the same pattern of their names."""
         return max((run.phases[0] for run in self.runs), key=len)
+
+    @cached_property
+    def status_history(self) -> Mapping[str, list[Document]]:
+        """For each kind of the primary objects, every status that one of its objects has had in a run."""
+        history: dict[str, list[Document]] = {resource["kind"]: [] for resource in self.primary_objects}
+        for run in self.runs:
+            versions = (msgspec.json.decode(change.value) for change in run.changes if change.value)
+            for document in chain(versions, *run.phases):
+                if document.get("kind") in history and isinstance(document.get("status"), dict):
+                    history[document["kind"]].append(document["status"])
+        return history
 
     @cached_property
     def created_objects(self) -> Mapping[ObjectId, Document]:

@@ -4,17 +4,13 @@ import re
 
 import msgspec
 
+from minik8s.api.denied_permissions import FORBIDDEN_REQUEST
 from minik8s.why.cluster_objects import object_names
 from minik8s.why.container_settings import ContainerContext
 from minik8s.why.diagnosis import Diagnosis
 from minik8s.why.permissions import RBAC, UserAction, account_groups, diagnose_permission, is_allowed_by_roles
 from minik8s.why.spec_edits import FieldEdit
 
-_FORBIDDEN = re.compile(
-    r'(?:"(?P<name>[\w.:-]+)" is forbidden: )?User "(?P<user>[^"]+)" cannot (?P<verb>[a-z]+) resource '
-    r'"(?P<resource>[a-z]+)(?:/(?P<subresource>[a-z]+))?" in API group "(?P<group>[a-z0-9.-]*)"'
-    r'(?: in the namespace "(?P<namespace>[a-z0-9-]+)"| at the cluster scope)'
-)
 _NO_CREDENTIALS = r"secrets/kubernetes\.io|service token file|in-?cluster config|system:anonymous|localhost:8080"
 
 
@@ -22,10 +18,11 @@ def diagnose_api_access(container: ContainerContext) -> Diagnosis | None:
     """Returns the permission or the token that a container lacks for its requests to the API server."""
     account = container.pod["spec"].get("serviceAccountName") or "default"
     for line in container.failures:
-        match = _FORBIDDEN.search(re.sub(r'\\+(?=")', "", line))
+        match = FORBIDDEN_REQUEST.search(re.sub(r'\\+(?=")', "", line))
         # A log is not trusted: a program can print any text. So it only gets answers about its own account.
-        if match and match["user"] == _user_of(container, account):
-            fields = {name: value or "" for name, value in match.groupdict().items()}
+        if match and match["scope"] and match["user"] == _user_of(container, account):
+            fields = {name: match[name] or "" for name in ("user", "verb", "group", "namespace", "name")}
+            fields["resource"], _, fields["subresource"] = match["resource"].partition("/")
             action = UserAction(groups=account_groups(container.namespace), path="", **fields)
             if not is_allowed_by_roles(action, container.objects):
                 return _diagnose_action(action, account, container)

@@ -89,7 +89,14 @@ def test_a_refused_update_does_not_count_if_the_program_replaces_the_object() ->
 
 @pytest.mark.parametrize(
     ("change", "is_fixed"),
-    [('spec.region="a"', True), ("spec.seed=1", True), ('spec.storage.size="2Gi"', True), ("spec.ingress+={}", False)],
+    [
+        ('spec.region="a"', True),
+        ("spec.seed=1", True),
+        ('spec.storage.size="2Gi"', True),
+        ("spec.ingress+={}", False),
+        ('spec.image="storage:1"', False),
+        ('spec.db={"storage":1}', True),
+    ],
 )
 def test_storage_and_immutable_fields_are_not_updated(change: str, is_fixed: bool) -> None:
     assert is_fixed_at_creation(change, SCHEMA) == is_fixed

@@ -14,7 +14,6 @@ from minik8s.harness.changes import StoreChange
 from minik8s.sweep.checks.harm_classification import (
     is_derived_object_id,
     is_made_by_builtin_controller,
-    new_failure_status_or_warning,
 )
 from minik8s.sweep.checks.missed_updates import missed_spec_change_effects
 from minik8s.sweep.checks.renamed_resources import (
@@ -23,6 +22,7 @@ from minik8s.sweep.checks.renamed_resources import (
     namespace_deletion_blockers,
 )
 from minik8s.sweep.checks.replaced_objects import replaced_pods, rewritten_objects
+from minik8s.sweep.checks.reported_failures import new_failure_status_or_warning
 from minik8s.sweep.checks.spec_run import crash_differences
 from minik8s.sweep.checks.update_differences import classify_update_leftovers
 from minik8s.sweep.disturbances.admission_mutations import AdmissionMutationInjection
@@ -237,7 +237,10 @@ def event(kind: str, message: str) -> Document:
         ({"phase": "Failed"}, [], "phase: Failed"),
         ({}, [event("Website", "too big")], "Refused too big"),
         (condition("Degraded", "False", "NoErrors"), [], ""),
-        (condition("Ready", "False", "Starting"), [], ""),
+        (condition("Ready", "False", "NoRoom"), [], "Ready=False NoRoom"),
+        ({"phase": "Abgelehnt"}, [], "phase: Abgelehnt"),
+        ({"note": "size must be odd"}, [], "note: size must be odd"),
+        ({"url": "https://invalid.example"} | condition("Immutable", "True"), [], ""),
         ({"failed": 0, "conditions": "none"}, [event("Pod", "too big")], ""),
         ({}, [event("Website", "the object has been modified")], ""),
     ],
@@ -248,6 +251,15 @@ def test_rejection_reported_in_status_or_an_event_is_not_harmful(
     remarks = new_failure_status_or_warning(StateAfterStep(0, 1, [WEBSITE | {"status": status}]), undisturbed(), events)
     assert "".join(each.actual for each in remarks) == text
     assert not any(map(is_harmful, remarks))
+
+
+@pytest.mark.parametrize(("reason", "count"), [("FailedSoFar", 0), ("Odd", 1)])
+def test_a_state_through_which_undisturbed_runs_pass_reports_nothing(reason: str, count: int) -> None:
+    runs, earlier = undisturbed(), WEBSITE | {"status": condition("Served", "False", "FailedSoFar")}
+    runs.runs[0].phases[0][0] = WEBSITE | {"status": condition("Served", "True")}
+    runs.runs[0].changes.append(StoreChange("websites/web", json.dumps(earlier).encode(), False, 2, 0.0))
+    end = StateAfterStep(0, 1, [WEBSITE | {"status": condition("Served", "False", reason)}])
+    assert len(new_failure_status_or_warning(end, runs, [])) == count
 
 
 def test_warning_event_also_seen_in_undisturbed_runs_is_not_a_reported_rejection() -> None:
@@ -426,7 +438,7 @@ def test_disturbances_of_the_same_request_or_resource_are_similar(other: str, is
     assert are_similar(parse_disturbance("error:create:services:default/a:1"), parse_disturbance(other)) == is_similar
 
 
-@pytest.mark.parametrize(("phase", "kind"), [("Running", "unrepaired"), ("Stopped", "abandoned")])
+@pytest.mark.parametrize(("phase", "kind"), [("Running", "unrepaired"), ("", "abandoned"), ("Stopped", "reported")])
 def test_an_evicted_pod_may_stay_missing_unless_its_resource_stays_ready(phase: str, kind: str) -> None:
     run, website = Mock(undisturbed=undisturbed(), outcome=RunOutcome()), WEBSITE | {"status": {"phase": phase}}
     eviction = PodEvictionInjection(parse_disturbance("pod-evicted:Pod:default/web-0"), run)
@@ -602,10 +614,10 @@ def test_an_object_with_a_generated_name_is_the_programs_unless_a_workload_owns_
     assert len(UndisturbedRuns([run], NAMES).created_objects) == count
 
 
-def test_faults_of_the_writes_for_each_resource_come_before_all_other_kinds() -> None:
+def test_faults_of_all_writes_come_before_all_other_kinds() -> None:
     faults = [
-        f"{kind}:create:{resource}:default/web:1"
-        for resource in ("pods", "secrets")
+        f"{kind}:create:{write}"
+        for write in ("pods:default/web:1", "secrets:default/web:1", "pods:default/db:1", "pods:default/db:2")
         for kind in ("lost", "error", "killed")
     ]
     ordered = sort_likeliest_first(map(parse_disturbance, ["idle-restart", "pods-down", *faults]))

@@ -6,13 +6,16 @@ import pytest
 
 from minik8s.harness.stack_traces import StackTrace
 from minik8s.sweep.checks import unknown_fields
+from minik8s.sweep.checks.catalog import check_disturbed_run
 from minik8s.sweep.checks.spec_run import crash_differences
 from minik8s.sweep.disturbances.disturbance import Disturbance
+from minik8s.sweep.observation.comparable_objects import NamePatterns
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
 from minik8s.sweep.observation.stuck_workloads import explain_stuck_objects
 from minik8s.sweep.reports.text import format_finding, format_report
+from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.verdict.baseline_verdict import no_writes_finding, survived_panics
 from minik8s.sweep.verdict.causes import explain_finding, telling_errors
 from minik8s.sweep.verdict.findings import Finding, build_finding
@@ -83,9 +86,10 @@ def test_an_exception_that_follows_from_the_simulation_is_no_finding() -> None:
 
 def test_a_liveness_probe_counts_if_it_fails_only_after_a_disturbance() -> None:
     dead = run(failed_probe="its liveness probe /healthz gets the status 500")
+    dead.checked = [*check_disturbed_run(dead, UndisturbedRuns([run()], NamePatterns([])))]
     assert finding(dead, run()).id == "unhealthy"
-    assert not Baseline([dead]).differences(dead)
-    harmed = finding(run(has_page=False, failed_probe=dead.failed_probe), run())
+    assert not [*check_disturbed_run(dead, UndisturbedRuns([dead], NamePatterns([])))]
+    harmed = finding(run(has_page=False, failed_probe=dead.failed_probe, checked=dead.checked), run())
     assert (harmed.id, harmed.causes) == (
         "missing:ConfigMap:page",
         [f"The program is not healthy: {dead.failed_probe}"],

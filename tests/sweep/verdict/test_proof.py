@@ -67,7 +67,7 @@ def test_only_what_no_intent_explains_is_a_proof(
         (FailurePolicy(kinds=["requests"]), "lost", "missing", Doubt.SLOW_RETRY, False),
         (FailurePolicy(version=1), "deleted", "unrepaired", Doubt.INTENT, True),
         (FailurePolicy(version=1), "stripped", "panicked", None, False),
-        (FailurePolicy(version=1), "lost", "unhealthy", None, False),
+        (FailurePolicy(version=1), "lost", "unapplied", None, False),
     ],
 )
 def test_flags_and_the_version_decide_what_fails(

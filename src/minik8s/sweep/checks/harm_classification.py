@@ -1,20 +1,16 @@
-"""Tells harm from what follows from a disturbance itself, and from what a program refuses on purpose. Pure."""
+"""Tells harm from what follows from a disturbance itself. Pure."""
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Sequence
 
-from minik8s.harness.failure_words import mentions_refusal
-from minik8s.sweep.observation.comparable_objects import Document, ObjectId, object_id
+from minik8s.sweep.observation.comparable_objects import Document, ObjectId
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, is_harmful, is_health_field
-from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.observation.workloads import POD_OWNERS
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
-_STATE_FIELDS = ("phase", "state", "status", "reason", "message")
 _HASHED_NAME = re.compile(r"(.+)-[bcdfghjklmnpqrstvwxz2456789]{6,10}")
 """As Kubernetes encodes the hash of a template."""
-_ROUTINE = "the object has been modified"
 _INVALID_OBJECT = re.compile(r'" is invalid: |Unprocessable')
 
 
@@ -28,9 +24,10 @@ def affects_existence_or_health(difference: Difference) -> bool:
 
 
 def changes_overall_health(difference: Difference) -> bool:
-    """Whether a status has lost its usual state or count. What it says about single pods or failures does not count."""
-    is_detail = re.search(r"(?<!onditions)\[|\*|[fF]ail", difference.path)
-    return is_health_field(difference) and is_harmful(difference) and bool(difference.expected) and not is_detail
+    """Whether a status has lost its usual state or count. What it says about single pods does not count."""
+    is_detail = re.search(r"(?<!onditions)\[|\*", difference.path)
+    was_reached = difference.expected not in ("", "0", '"False"')
+    return is_health_field(difference) and is_harmful(difference) and was_reached and not is_detail
 
 
 def is_made_by_builtin_controller(kind: str, undisturbed: UndisturbedRuns) -> bool:
@@ -67,51 +64,6 @@ def without_rehashed_objects(differences: Sequence[Difference]) -> list[Differen
     return [each for each in differences if each not in paired]
 
 
-def is_unnoticed_deletion(difference: Difference, undisturbed: UndisturbedRuns) -> bool:
-    """Whether an object is missing whose deletion the programs cannot notice. `external_changes` judges that cause."""
-    return difference.kind == DifferenceKind.MISSING and not undisturbed.is_watched(difference.object.kind)
-
-
-def new_failure_status_or_warning(
-    end: StateAfterStep, undisturbed: UndisturbedRuns, events: Sequence[Document]
-) -> list[Difference]:
-    """Return a remark if a resource has a failure in its status, or a warning, that it does not have otherwise."""
-    kinds = {each["kind"] for each in undisturbed.primary_objects}
-    usual = {
-        text for each in undisturbed.usual_objects.values() if each["kind"] in kinds for text in status_failures(each)
-    }
-    events = [each for each in events if all(each.get("reason") not in run.warning_reasons for run in undisturbed.runs)]
-    for resource in (each for each in end.documents if each["kind"] in kinds):
-        for text in (*status_failures(resource), *_warning_events(resource, events)):
-            if text not in usual:
-                return [
-                    Difference(DifferenceKind.REPORTED, end.phase, object_id(resource, undisturbed.names), actual=text)
-                ]
-    return []
-
-
 def passes_on_refusal(report: str) -> bool:
     """Whether a report repeats the API server's response to an invalid object."""
     return _INVALID_OBJECT.search(report) is not None
-
-
-def status_failures(resource: Document) -> Iterator[str]:
-    """Yield the conditions and fields of a status that report a failure."""
-    status = resource["status"] if isinstance(resource.get("status"), dict) else {}
-    conditions = status["conditions"] if isinstance(status.get("conditions"), list) else []
-    for each in (each for each in conditions if isinstance(each, dict)):
-        name, why = str(each.get("type")), f"{each.get('reason', '')} {each.get('message', '')}".strip()
-        is_true = each.get("status") == "True"
-        if is_true if mentions_refusal(name) else not is_true and mentions_refusal(why):
-            yield f"{name}={each.get('status')} {why}".strip()
-    for name, value in status.items():
-        text = value if name in _STATE_FIELDS else name
-        if value and isinstance(value, str) and mentions_refusal(text):
-            yield f"{name}: {value}"
-
-
-def _warning_events(resource: Document, events: Iterable[Document]) -> Iterator[str]:
-    for each in events:
-        is_about = each.get("involvedObject", {}).get("uid") == resource["metadata"].get("uid")
-        if is_about and each.get("type") == "Warning" and _ROUTINE not in each.get("message", ""):
-            yield f"{each.get('reason', '')} {each.get('message', '')}".strip()

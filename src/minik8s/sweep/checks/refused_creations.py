@@ -3,10 +3,10 @@
 import json
 from collections.abc import Iterator, Sequence
 
-from minik8s.harness.failures import error_lines
-from minik8s.sweep.checks.harm_classification import new_failure_status_or_warning
+from minik8s.harness.failures import line_checksums
 from minik8s.sweep.checks.observed_run import ObservedRun
 from minik8s.sweep.checks.readiness_claims import claiming_words, dependents
+from minik8s.sweep.checks.reported_failures import reported_failures
 from minik8s.sweep.observation.comparable_objects import Document, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, is_harmful
@@ -39,7 +39,7 @@ def hidden_refusal(run: ObservedRun, end: StateAfterStep, resource: str, name: s
 def stale_failures(run: ObservedRun) -> list[Difference]:
     """Return a difference if a status still reports the refusal, although all objects are as usual by now."""
     end = run.state_after_step()
-    reports = new_failure_status_or_warning(end, run.undisturbed, ()) if run.undisturbed.is_finished else []
+    reports = [*reported_failures(end, run.undisturbed, ())] if run.undisturbed.is_finished else []
     for report in (report for report in reports if QUOTA in report.actual):
         harmful = filter(is_harmful, run.differences())
         if all(one.object == report.object and one.path.startswith("status.") for one in harmful):
@@ -68,5 +68,5 @@ def _claims_despite(missing: Document, undisturbed: UndisturbedRuns, end: StateA
 
 
 def _is_logged(run: ObservedRun) -> bool:
-    log, usual = run.log_lines(), [line for other in run.undisturbed.runs for line in other.error_log]
-    return any(QUOTA in line or "forbidden" in line for line in map(str.lower, log)) or bool(error_lines(log, usual))
+    """Whether the programs print a line that they print in no undisturbed run."""
+    return bool(line_checksums(run.log_lines()).difference(*(other.log_checksums for other in run.undisturbed.runs)))

@@ -8,12 +8,12 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
+from minik8s.api.denied_permissions import denied_permission
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.harness.denied_permissions import denied_permission
 from minik8s.harness.failures import error_lines, is_refused, message_of_json_log_line
 from minik8s.harness.finding_ids import error_signature
 from minik8s.install.sample_references import invented_inputs
-from minik8s.sweep.checks.harm_classification import new_failure_status_or_warning, status_failures
+from minik8s.sweep.checks.reported_failures import new_failure_status_or_warning
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, ObjectId, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
@@ -92,7 +92,8 @@ def is_fixed_at_creation(change: str, schema: Document) -> bool:
     schemas = [field_schema(schema, path[:length]) for length in range(2, len(path) + 1)]
     rules = (rule.get("rule", "") for each in schemas for rule in each.get("x-kubernetes-validations", ()))
     is_described = _FIXED_DESCRIPTION.search(field_schema(schema, path).get("description", ""))
-    return bool(_FIXED_NAME.search(change.lower().replace("ephemeral-storage", "")) or is_described) or any(
+    names = " ".join([*path, *re.findall(r'"([^"]+)":', change)])  # without the values
+    return bool(_FIXED_NAME.search(names.lower().replace("ephemeral-storage", "")) or is_described) or any(
         "oldSelf" in each for each in rules
     )
 
@@ -222,11 +223,8 @@ def rejections(end: StateAfterStep, undisturbed: UndisturbedRuns, events: Sequen
     resources = [each for each in end.documents if undisturbed.is_in_manifest(each)]
     is_confirmed = any(map(is_ready, resources))  # A warning on the way to this state does not matter.
     usual_lines = [line for run in undisturbed.runs for line in run.error_log]
-    usual_texts = [
-        *map(message_of_json_log_line, usual_lines),
-        *(text for each in undisturbed.usual_objects.values() for text in status_failures(each)),
-    ]
-    usual = {*map(error_signature, usual_texts)}  # Addresses, ports and generated names do not make an error new.
+    # Addresses, ports and generated names do not make an error new.
+    usual = {error_signature(message_of_json_log_line(line)) for line in usual_lines}
     reported = (each.actual for each in new_failure_status_or_warning(end, undisturbed, [] if is_confirmed else events))
     logged = map(message_of_json_log_line, error_lines(end.errors, usual_lines))
     for verb, texts in (("reports", reported), ("logs", logged)):

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from functools import cached_property
 from itertools import chain
 
-from minik8s.harness.failures import error_lines, message_of_json_log_line
+from minik8s.harness.failures import error_lines, has_error_level, message_of_json_log_line
 from minik8s.harness.stack_traces import is_crash
 from minik8s.sweep.checks.followed_values import reset_defaults, unused_values
 from minik8s.sweep.checks.harm_classification import is_derived_object_id
@@ -117,7 +117,7 @@ class SpecRun:
         """Return why the spec does not work here; "" if nothing shows that."""
         if not self.find_resource(self.run.changed_objects()):
             return "the program deletes the resource"
-        errors = error_lines(self.run.outcome.error_log, self._usual_errors)
+        errors = error_lines(filter(has_error_level, self.run.outcome.error_log), self._usual_errors)
         if errors and self.run.undisturbed.created_objects and not any(map(has_created_object, self.run.requests)):
             # A program that gives up for good logs its reason only once.
             return f"the program logs: {message_of_json_log_line(errors[0])}"

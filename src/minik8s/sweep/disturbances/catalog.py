@@ -113,7 +113,8 @@ FIRST_VERSIONS = dict.fromkeys(
     2,
 )
 """The first version of the checks that has a kind, unless that is 1."""
-PROVING_KINDS = ("lost", "error", "killed", "conflict", "long-name", "namespace-deleted", "foreground-deletion")
+_WRITE_FAULTS = ("lost", "error", "killed")
+PROVING_KINDS = (*_WRITE_FAULTS, "conflict", "long-name", "namespace-deleted", "foreground-deletion")
 """The kinds that prove bugs most often. With a budget, they come first."""
 _LIKELIEST = (
     *PROVING_KINDS,
@@ -161,7 +162,8 @@ def plan_all_disturbances(
 def sort_likeliest_first(planned: Iterable[Disturbance]) -> list[Disturbance]:
     """Return disturbances in the order in which they are likely to find something that the others before have not.
 
-    The `PROVING_KINDS` take turns at the first write for each resource. Then comes one disturbance of each other kind.
+    The `PROVING_KINDS` take turns at the first write for each resource. Then come the faults of all other writes,
+    and then one disturbance of each other kind.
     """
     kinds, counts, ranks = [*_LIKELIEST, *ALL_KINDS], Counter[str](), {}
     places, repetitions = Counter[tuple[str, str, str]](), {}
@@ -173,8 +175,10 @@ def sort_likeliest_first(planned: Iterable[Disturbance]) -> list[Disturbance]:
         turn = counts[each.kind] // _TURN + (each.kind not in _LIKELIEST)
         if each.kind in PROVING_KINDS and not repetitions[each]:
             ranks[each] = 0, counts[each.kind], kinds.index(each.kind)
+        elif each.kind in _WRITE_FAULTS:
+            ranks[each] = 1, counts[each.kind], kinds.index(each.kind)
         else:
-            ranks[each] = 1, repetitions[each] + turn if counts[each.kind] else -1, kinds.index(each.kind)
+            ranks[each] = 2, repetitions[each] + turn if counts[each.kind] else -1, kinds.index(each.kind)
         counts[each.kind] += 1
     return sorted(ranks, key=ranks.__getitem__)
 

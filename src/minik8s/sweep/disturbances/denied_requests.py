@@ -6,8 +6,8 @@ from typing import ClassVar
 from msgspec.structs import replace
 
 from minik8s.api.fault_injection.faults import Fault
-from minik8s.sweep.checks.harm_classification import new_failure_status_or_warning
 from minik8s.sweep.checks.refused_creations import stale_failures
+from minik8s.sweep.checks.reported_failures import new_failure_status_or_warning
 from minik8s.sweep.disturbances.api_faults import FaultyRequest
 from minik8s.sweep.disturbances.disturbance import (
     Disturbance,

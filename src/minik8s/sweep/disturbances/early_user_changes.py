@@ -6,14 +6,16 @@ from typing import ClassVar
 
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.cluster.faults.api_faults import ApiFault
-from minik8s.sweep.checks.harm_classification import is_unnoticed_deletion
 from minik8s.sweep.checks.missed_updates import missed_spec_change_effects
+from minik8s.sweep.checks.unrepaired_objects import (
+    unnoticed_garbage_collection,
+)
 from minik8s.sweep.disturbances.disturbance import Disturbance, first_step_writes
 from minik8s.sweep.disturbances.injection import DisturbedRun, ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
 from minik8s.sweep.observation.comparable_objects import State, comparable_state
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
-from minik8s.sweep.observation.differences import Difference, is_harmful
+from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import stuck_deletion
 from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.specs.schema_changes import (
@@ -127,12 +129,9 @@ class RecreationDuringReconcile(UserActionDuringWrite):
         return [stuck_deletion(document, end.phase, names) for document in stuck]
 
     def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        harmful, undisturbed = [*filter(is_harmful, differences)], self.run.undisturbed
         has_written = any(each.has_changed for each in self.run.requests[self._requests_before + 1 :])
-        if harmful and has_written and all(is_unnoticed_deletion(each, undisturbed) for each in harmful):
-            how = "after the garbage collector has deleted it, as the program does not watch its kind"
-            return [Difference(DifferenceKind.ABANDONED, end.phase, each.object, actual=how) for each in harmful]
-        return super().judge_step(end, differences)
+        remarks = unnoticed_garbage_collection(differences, self.run.undisturbed) if has_written else []
+        return remarks or super().judge_step(end, differences)
 
     def _is_gone(self, *, with_dependents: bool) -> bool:
         for each in self.run.changed_objects():

@@ -1,25 +1,24 @@
-"""Somebody else deletes or edits an object of the programs, or evicts a pod.
-
-Many programs leave some objects alone on purpose. So an object that is not repaired is only a remark, unless the next
-reconciliation repairs it.
-"""
+"""Somebody else deletes or edits an object of the programs, or evicts a pod."""
 
 from base64 import b64encode
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import ClassVar
 
-from msgspec.structs import replace
-
 from minik8s.harness.stack_traces import find_stack_traces
 from minik8s.sweep.checks.harm_classification import is_derived_object_id
+from minik8s.sweep.checks.unrepaired_objects import (
+    awaited_repair,
+    concealed_eviction,
+    late_repair,
+    with_missing_parts,
+)
 from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
 from minik8s.sweep.observation.comparable_objects import Document, ObjectId, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, is_harmful
-from minik8s.sweep.observation.end_state_problems import custom_resources, status_text
 from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.specs.field_values import MARK
 from minik8s.sweep.specs.object_parts import missing_parts, removable_parts, without_parts
@@ -30,9 +29,7 @@ from minik8s.sweep.specs.schema_changes import (
     value_at,
 )
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns
-from minik8s.why.conditions import overall_readiness
 
-_NOT_REPAIRED = (DifferenceKind.UNREPAIRED, DifferenceKind.ABANDONED)
 _PER_KIND = 3
 """Further objects of the same kind are usually made by the same code."""
 _IRREPLACEABLE = ("Namespace", "CustomResourceDefinition", "PersistentVolume", "PersistentVolumeClaim")
@@ -117,20 +114,17 @@ class ObjectDeletionInjection(ExternalChangeInjection):
     def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         is_own = not (end.phase or is_derived_object_id(self.target, self.run.undisturbed))
         if self.hit_count and is_own and self.is_damaged():
-            # The other differences follow from it.
-            return [Difference(DifferenceKind.UNREPAIRED, end.phase, self.target)]
+            return awaited_repair(self.target)
         return super().relevant_differences(end, differences)
 
     def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        if [each.kind for each in differences] != [DifferenceKind.UNREPAIRED]:
+        if differences != awaited_repair(self.target):
             return super().judge_step(end, differences)
         if refusal := self.new_failure_status_or_warning(end):
             return refusal
         occasion = self._provoke_reconciliation()
-        if not self.run.wait_for_recovery(lambda: not self.is_damaged()):
-            return [Difference(DifferenceKind.ABANDONED, 0, self.target, actual=f"even if {occasion}")]
-        kind = DifferenceKind.UNREPAIRED if self.is_managed_by_program() else DifferenceKind.ABANDONED
-        return [Difference(kind, end.phase, self.target, actual=f"until {occasion}")]
+        is_repaired = self.run.wait_for_recovery(lambda: not self.is_damaged())
+        return late_repair(self.target, occasion, is_repaired=is_repaired, is_managed=self.is_managed_by_program())
 
     def _provoke_reconciliation(self) -> str:
         """Make the programs reconcile all resources, and return a clause that says how."""
@@ -199,16 +193,13 @@ class PartsRemovalInjection(ObjectEditInjection):
     def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
         if end.phase or not self.hit_count:
             return super().judge_step(end, differences)
-        self.is_over, missing = True, ", ".join(dict.fromkeys(f"`{path[-1]}`" for path in self._missing_parts()))
+        self.is_over, missing = True, self._missing_parts()
         found = [] if self._has_crashed() else super().judge_step(end, differences)
         if not (self._has_crashed() or any(map(is_harmful, found))):
             self._remove_labels()
         if self._has_crashed():
             return []  # The comparison with the undisturbed runs reports the crash with its place.
-        return [
-            replace(each, actual=f"{each.actual}: it lacks {missing}") if each.kind in _NOT_REPAIRED else each
-            for each in found
-        ]
+        return with_missing_parts(found, missing)
 
     def _missing_parts(self) -> list[Path]:
         assert self._original
@@ -242,10 +233,6 @@ class PodEvictionInjection(ObjectDeletionInjection):
         self.run.wait_for_change("pods")
 
     def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        """Every cluster evicts pods. A program need not replace them, but must not pretend that they run."""
-        found, resources = super().judge_step(end, differences), custom_resources(self.run.changed_objects())
-        is_abandoned = [each.kind for each in found] == [DifferenceKind.ABANDONED] and self.is_damaged()
-        if is_abandoned and resources and all(overall_readiness(each).is_ready for each in resources):
-            how = f"although the status of its resource stays {status_text(resources[0])}"
-            return [Difference(DifferenceKind.UNREPAIRED, end.phase, self.target, actual=how)]
-        return found
+        found = super().judge_step(end, differences)
+        concealed = concealed_eviction(found, self.run.changed_objects())
+        return concealed if concealed and self.is_damaged() else found

@@ -3,7 +3,10 @@
 from collections.abc import Iterator
 from typing import ClassVar
 
-from minik8s.sweep.checks.harm_classification import changes_overall_health, is_unnoticed_deletion
+from minik8s.sweep.checks.harm_classification import changes_overall_health
+from minik8s.sweep.checks.unrepaired_objects import (
+    unnoticed_loss_of_pods,
+)
 from minik8s.sweep.disturbances.admission_mutations import (
     AdmissionMutationInjection,
     label_or_annotation_patch_cel,
@@ -13,7 +16,6 @@ from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
 from minik8s.sweep.observation.comparable_objects import Document
-from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import custom_resources, is_ready
 from minik8s.sweep.observation.outcomes import StateAfterStep
@@ -158,13 +160,4 @@ class LostNode(ExternalChangeInjection):
         return True
 
     def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        lost = [
-            each
-            for each in differences
-            if each.object.kind == "Pod" and is_unnoticed_deletion(each, self.run.undisturbed)
-        ]
-        remarks = [
-            Difference(DifferenceKind.ABANDONED, end.phase, each.object, actual="as the program watches no pods")
-            for each in lost
-        ]
-        return remarks or super().judge_step(end, differences)
+        return unnoticed_loss_of_pods(differences, self.run.undisturbed) or super().judge_step(end, differences)

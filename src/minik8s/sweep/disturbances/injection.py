@@ -15,10 +15,10 @@ from minik8s.harness.changes import StoreChange
 from minik8s.sweep.checks.harm_classification import (
     affects_existence_or_health,
     is_derived_object_id,
-    new_failure_status_or_warning,
     without_rehashed_objects,
 )
 from minik8s.sweep.checks.observed_run import ObservedRun
+from minik8s.sweep.checks.reported_failures import new_failure_status_or_warning
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.object_client import ObjectClient
 from minik8s.sweep.observation.differences import Difference, is_harmful

@@ -92,9 +92,6 @@ class DifferenceKind:
     CRASHED = Check("crashed", _exit, Basis.STANDSTILL, Trait.WHOLE_RUN)
     CRASHING = Check("crashing", _exit, Basis.FAILURE, Trait.STANDS_ALONE)
     INACTIVE = Check("inactive", "the program does not start its watches again{message}", Basis.STANDSTILL)
-    UNHEALTHY = Check(
-        "unhealthy", "the program does not recover: {message}", Basis.STANDSTILL, Trait.STANDS_ALONE, since=2
-    )
     UNTRUE = Check(
         "untrue",
         "the status of {object} says {expected} although {message}",

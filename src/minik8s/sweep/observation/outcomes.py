@@ -86,6 +86,8 @@ class RunOutcome:
     """For the ID of a difference, the change whose own update has led to it."""
     judged: dict[int, list[Difference]] = field(default_factory=dict)
     """The differences of the steps that the disturbance has judged itself, as it causes differences on its own."""
+    checked: list[Difference] = field(default_factory=list)
+    """What the `DISTURBED_RUN_CHECKS` find in this run, and in no undisturbed one."""
     forbidden: list[Difference] = field(default_factory=list)
     """The requests that the roles of the programs forbid, and that undisturbed runs do not make."""
     first_step_requests: int = 0
@@ -108,6 +110,8 @@ class RunOutcome:
     program_events: list[ProgramEvent] = field(default_factory=list)
     log: list[str] = field(default_factory=list)
     """The last lines that the programs have printed in this run."""
+    log_checksums: frozenset[int] = frozenset()
+    """The `line_checksums` of all that they have printed in an undisturbed run."""
     error_log: list[str] = field(default_factory=list)
     """The first line of each error that they have printed."""
     failure: str = ""
@@ -273,7 +277,7 @@ class Baseline:
         return self._with_failures_of_program(run, found)
 
     def _with_failures_of_program(self, run: RunOutcome, found: Sequence[Difference]) -> list[Difference]:
-        """Give each crash its place. If the objects show no harm, add a crash or a failed probe of only this run."""
+        """Give each crash its place. If the objects show no harm, add a new crash, or what other checks find."""
         traces = [each for each in run.stack_traces if each.place not in self._trace_places]
         mistakes = [each for each in traces if each.is_mistake]
         crashes = [*mistakes, *(each for each in reversed(traces) if each.is_panic or run.exit_codes)]
@@ -289,9 +293,7 @@ class Baseline:
         if mistakes and not run.has_simulated_exec:
             message, place, _ = mistakes[0]
             return [Difference(SURVIVED_PANIC, path=place, actual=message, error=message), *found]
-        if run.failed_probe and self.is_probe_passing:
-            return [Difference(DifferenceKind.UNHEALTHY, actual=run.failed_probe), *found]
-        return [*found]
+        return [*(each for each in run.checked if not self.exemptions.is_ignored(each)), *found]
 
     def _extra_creations(self, run: RunOutcome, found: Sequence[Difference]) -> list[Difference]:
         """Return of which objects more than usual were created. Some may be deleted at the end."""

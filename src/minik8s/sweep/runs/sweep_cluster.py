@@ -22,6 +22,7 @@ from minik8s.harness.cpu_times import UncontendedTimeMeter
 from minik8s.harness.leases import ProgramLeases
 from minik8s.harness.secret_redaction import SharedSecretRedactor
 from minik8s.install import apply_objects
+from minik8s.sweep.checks.catalog import check_disturbed_run
 from minik8s.sweep.disturbances.disturbance import Disturbance, is_ignored_resource
 from minik8s.sweep.disturbances.object_client import ObjectClient
 from minik8s.sweep.observation.comparable_objects import Document
@@ -138,6 +139,7 @@ class SweepCluster:
             outcome = run.execute(self._scenario, disturbance, goal)
             outcome.diagnoses = self._explain_stuck_objects(outcome, objects)
             outcome = self._without_secrets(outcome)
+            outcome.checked = [*check_disturbed_run(outcome, undisturbed)] if undisturbed else []
             differences = baseline.differences(outcome) if baseline else []
             is_failure = baseline is None or baseline.exemptions.is_failure(differences)
             if is_failure and self._scenario.on_unexpected:

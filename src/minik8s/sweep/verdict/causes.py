@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from minik8s.harness.failures import is_routine_error, message_of_json_log_line
 from minik8s.harness.finding_ids import error_signature
 from minik8s.harness.stack_traces import StackTrace
+from minik8s.sweep.checks import failed_probes
 from minik8s.sweep.observation.check import Trait
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import main_difference
@@ -58,7 +59,7 @@ def _crash_traces(found: Finding, usual: Sequence[RunOutcome]) -> list[StackTrac
 
 
 def _failed_probe(found: Finding, usual: Sequence[RunOutcome]) -> list[str]:
-    is_shown = main_difference(found.differences).kind == DifferenceKind.UNHEALTHY
+    is_shown = main_difference(found.differences).kind == failed_probes.CHECK
     is_new = found.outcome.failed_probe and not any(each.failed_probe for each in usual)
     return [f"The program is not healthy: {found.outcome.failed_probe}"] if is_new and not is_shown else []
 

@@ -5,7 +5,7 @@ Each finding keeps its ID, as users accept findings one by one.
 
 from collections.abc import Hashable, Sequence
 
-from minik8s.harness.denied_permissions import denied_permission
+from minik8s.api.denied_permissions import denied_permission
 from minik8s.sweep.disturbances.catalog import INJECTIONS
 from minik8s.sweep.observation.check import Basis, Trait
 from minik8s.sweep.observation.difference_kinds import DifferenceKind

@@ -10,8 +10,8 @@ from typing import NamedTuple
 
 import msgspec
 
+from minik8s.api.denied_permissions import denied_permission
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.harness.denied_permissions import denied_permission
 from minik8s.sweep.observation.comparable_objects import Document, ObjectId
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
