@@ -2,7 +2,6 @@
 
 import json
 import re
-import zlib
 from collections.abc import Hashable, Iterable, Sequence
 from functools import lru_cache
 from itertools import chain
@@ -46,11 +45,11 @@ def is_passed_to_pod(request: LoggedRequest) -> bool:
 
 def error_lines(log: Iterable[str], usual: Iterable[str] = ()) -> list[str]:
     """Return the first line of each error in a log, without those that a `usual` log has, too."""
-    known = {*map(line_pattern, usual)}
+    known = {*map(_line_pattern, usual)}
     errors: dict[str, str] = {}
     for line in log:
         if _is_error_line(line):
-            errors.setdefault(line_pattern(line), line)
+            errors.setdefault(_line_pattern(line), line)
     return [line for pattern, line in errors.items() if pattern not in known]
 
 
@@ -97,12 +96,7 @@ def has_error_level(line: str) -> bool:
     return _ERROR_LEVEL.search(line) is not None
 
 
-def line_checksums(log: Iterable[str]) -> frozenset[int]:
-    """Return a number for each different line, by which logs are compared without keeping them."""
-    return frozenset(zlib.crc32(line_pattern(line).encode(errors="replace")) for line in log if line)
-
-
-def line_pattern(line: str) -> str:
+def _line_pattern(line: str) -> str:
     """Return a line without times, IDs and other numbers."""
     return _VARIABLE.sub("0", line)
 
@@ -146,9 +140,9 @@ class RepeatedFailures:
                 self._requests.last.pop(key, None)
         for line in log:
             if _ERROR_LEVEL.search(line) and _CONFLICT not in line:
-                self._errors.add(line_pattern(line), line, now_s)
+                self._errors.add(_line_pattern(line), line, now_s)
                 if (retry_s := announced_retry_s(line)) is not None:
-                    self._announced[line_pattern(line)] = now_s + retry_s + _RETRY_LATE_S, line
+                    self._announced[_line_pattern(line)] = now_s + retry_s + _RETRY_LATE_S, line
 
     @property
     def requests(self) -> list[LoggedRequest]:

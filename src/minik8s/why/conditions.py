@@ -90,6 +90,11 @@ def first_failure_text(status: Any) -> str:
     return ""
 
 
+def is_good_condition(condition: Document) -> bool:
+    """Whether a condition has a well-known type, and the status that it has if the object works."""
+    return condition.get("type") in {"True": GOOD, "False": _BAD}.get(str(condition.get("status")), ())
+
+
 def is_outdated(status: Any, document: Document) -> bool:
     """Whether a status, or one of its conditions, says that it describes an earlier spec of the object."""
     generation = document["metadata"].get("generation")

@@ -240,8 +240,8 @@ def event(kind: str, message: str) -> Document:
         (condition("Ready", "False", "NoRoom"), [], "Ready=False NoRoom"),
         ({"phase": "Abgelehnt"}, [], "phase: Abgelehnt"),
         ({"note": "size must be odd"}, [], "note: size must be odd"),
-        ({"url": "https://invalid.example"} | condition("Immutable", "True"), [], ""),
-        ({"failed": 0, "conditions": "none"}, [event("Pod", "too big")], ""),
+        (condition("InvalidSpec", "True"), [], "InvalidSpec=True"),
+        ({"failed": 0, "conditions": 7}, [event("Pod", "too big")], ""),
         ({}, [event("Website", "the object has been modified")], ""),
     ],
 )

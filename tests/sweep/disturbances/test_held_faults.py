@@ -7,7 +7,6 @@ from unittest.mock import Mock
 import pytest
 
 from minik8s.harness.changes import StoreChange
-from minik8s.harness.failures import line_checksums
 from minik8s.sweep.disturbances.catalog import parse_disturbance
 from minik8s.sweep.disturbances.held_faults import AlwaysDeniedCreation
 from minik8s.sweep.observation.comparable_objects import Document, ObjectId
@@ -21,7 +20,6 @@ def judged(end: StateAfterStep, *differences: Difference, log: str = "", events:
     run = Mock(undisturbed=undisturbed(), outcome=RunOutcome())
     usual, pending = run.undisturbed.runs[0], document("Website", status={"phase": "Pending"})
     usual.changes.append(StoreChange("websites/web", json.dumps(pending).encode(), False, 2, 0.0))
-    usual.log_checksums = line_checksums(["attempt 1"])
     run.events.return_value, run.log_lines.return_value, run.inject_fault.return_value.hits = [], [log], [Mock()]
     injection = AlwaysDeniedCreation(parse_disturbance("always-denied:create:statefulsets:default/web:1"), run)
     injection.before_steps()
@@ -41,8 +39,8 @@ def synced(state: str, reason: str = "") -> Document:
         ({"conditions": [{"type": "Accepted", "status": "True"}]}, {"log": "403 Forbidden"}, ["logged"]),
         ({"phase": "Active"}, {"log": "403 Forbidden"}, ["logged"]),
         ({"phase": "Pending"}, {}, ["silent"]),
-        ({"phase": "Pending"}, {"log": "attempt 2"}, ["silent"]),
-        ({"phase": "Pending"}, {"log": "no luck"}, ["logged"]),
+        ({"phase": "Pending"}, {"log": "created pod web-xkqzb"}, ["silent"]),
+        ({"phase": "Pending"}, {"log": "ERROR no luck"}, ["logged"]),
         ({"phase": "Pending"}, {"log": "403 Forbidden"}, ["logged"]),
         ({"phase": "Pending"}, {"events": [{"message": "exceeded quota: injected-fault"}]}, []),
         (synced("False", "CreationFailed"), {}, []),

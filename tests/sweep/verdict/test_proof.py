@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.sweep.checks.catalog import RUN_CHECKS
+from minik8s.sweep.checks.catalog import DISTURBED_RUN_CHECKS, RUN_CHECKS
 from minik8s.sweep.disturbances.catalog import ALL_KINDS
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.observation.comparable_objects import ObjectId
@@ -137,5 +137,5 @@ def test_no_disturbance_is_blamed_for_a_deletion_that_never_ends_anyway() -> Non
 
 def test_the_reference_explains_each_check_and_each_kind(pytestconfig: pytest.Config) -> None:
     page = (pytestconfig.rootpath / "docs/sweep-checks.md").read_text()
-    names = [*CHECKS, *(module.CHECK for module in RUN_CHECKS), *ALL_KINDS]
+    names = [*CHECKS, *(module.CHECK for module in (*RUN_CHECKS, *DISTURBED_RUN_CHECKS)), *ALL_KINDS]
     assert [name for name in names if f"`{name}`" not in page] == []

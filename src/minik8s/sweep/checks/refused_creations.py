@@ -3,7 +3,7 @@
 import json
 from collections.abc import Iterator, Sequence
 
-from minik8s.harness.failures import line_checksums
+from minik8s.harness.failures import error_lines, has_error_level
 from minik8s.sweep.checks.observed_run import ObservedRun
 from minik8s.sweep.checks.readiness_claims import claiming_words, dependents
 from minik8s.sweep.checks.reported_failures import reported_failures
@@ -68,5 +68,7 @@ def _claims_despite(missing: Document, undisturbed: UndisturbedRuns, end: StateA
 
 
 def _is_logged(run: ObservedRun) -> bool:
-    """Whether the programs print a line that they print in no undisturbed run."""
-    return bool(line_checksums(run.log_lines()).difference(*(other.log_checksums for other in run.undisturbed.runs)))
+    """Whether the log quotes the API server's response, or has a new line with the level error."""
+    log, usual = run.log_lines(), [line for other in run.undisturbed.runs for line in other.error_log]
+    is_quoted = any(QUOTA in line or "forbidden" in line for line in map(str.lower, log))
+    return is_quoted or bool(error_lines(filter(has_error_level, log), usual))

@@ -3,18 +3,20 @@
 The wording of a reason or a message does not matter.
 """
 
+import re
 from collections.abc import Iterable, Iterator, Sequence
 
-from minik8s.harness.failures import line_pattern
+from minik8s.harness.finding_ids import error_signature
 from minik8s.sweep.observation.comparable_objects import Document, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns
-from minik8s.why.conditions import conditions_of, first_failure_text, phase_of, readiness
+from minik8s.why.conditions import conditions_of, first_failure_text, is_good_condition, phase_of, readiness
 
 _CONFLICT = "the object has been modified"
 """The API server's response to an outdated write, which working programs get now and then."""
+_SENTENCE = re.compile(r"[^\W\d]{2}:? [^\W\d]{2}")
 
 
 def new_failure_status_or_warning(
@@ -25,7 +27,7 @@ def new_failure_status_or_warning(
 
 
 def reported_failures(
-    end: StateAfterStep, undisturbed: UndisturbedRuns, events: Sequence[Document]
+    end: StateAfterStep, undisturbed: UndisturbedRuns, events: Sequence[Document], *, has_other_spec: bool = False
 ) -> Iterator[Difference]:
     """Yield a remark for each such condition, field and warning."""
     usual_reasons = {reason for run in undisturbed.runs for reason in run.warning_reasons}
@@ -37,27 +39,42 @@ def reported_failures(
         target = object_id(resource, undisturbed.names)
         alike = (document for document in undisturbed.usual_objects.values() if document["kind"] == target.kind)
         usual = undisturbed.usual_objects.get(target) or next(alike, {})
-        for text in (*_new_statements(_status(resource), _status(usual), history), *_warnings(resource, events)):
+        statements = _new_statements(_status(resource), _status(usual), history, has_other_spec)
+        for text in (*statements, *_warnings(resource, events)):
             yield Difference(DifferenceKind.REPORTED, end.phase, target, actual=text)
 
 
-def _new_statements(status: Document, usual: Document, history: Sequence[Document]) -> list[str]:
-    """A status that has reached its usual state may also describe an option. So less counts in it."""
-    reached, phase = _true_conditions(usual), phase_of(status)
-    has_new_phase = phase != phase_of(usual) and not readiness({"status": {"phase": phase}}).is_ready
-    is_behind = has_new_phase or not reached <= _true_conditions(status)
+def _new_statements(status: Document, usual: Document, history: Sequence[Document], has_other_spec: bool) -> list[str]:
+    phase = phase_of(status) if phase_of(status) != phase_of(usual) else ""
+    verdict = readiness({"status": {"phase": phase}})
+    is_behind = bool(phase and not verdict.is_ready) or not _true_conditions(usual) <= _true_conditions(status)
     is_behind |= usual.get("ready") is True and not status.get("ready")
+    # With another spec, a status that has reached its usual state may describe an option.
+    may_be_option = has_other_spec and not is_behind
+    known_names = {name for earlier in history for name in _names(earlier)}
+    new_names = set() if may_be_option else _names(status) - known_names
     texts = []
     for condition in sorted(conditions_of(status), key=lambda condition: condition.get("status") == "True"):
-        is_as_usual = _state(condition) in map(_state, conditions_of(usual))
-        if first_failure_text({"conditions": [condition]}) or (is_behind and not is_as_usual):
+        is_unusual = not may_be_option and _state(condition) not in map(_state, conditions_of(usual))
+        if (is_unusual and not is_good_condition(condition)) or first_failure_text({"conditions": [condition]}):
             texts.append(_condition_text(condition))
     for name, value in _text_fields(status):
-        is_message = " " in value and (is_behind or not usual.get(name))
-        if is_message or (has_new_phase and value == phase):
+        is_message = _SENTENCE.search(value) and not (may_be_option and usual.get(name))
+        is_known_phase = value == phase and verdict.is_ready is not None
+        if not is_known_phase and (value == phase or is_message or name in new_names):
             texts.append(f"{name}: {value}")
-    known = {line_pattern(text) for earlier in (history if texts else ()) for text in _statements(earlier)}
-    return [text for text in texts if line_pattern(text) not in known]
+    known = {_signature(text) for earlier in (history if texts else ()) for text in _statements(earlier)}
+    failed = [f"{name}: {value}" for name, value in _text_fields(status) if value == phase and verdict.has_failed]
+    return [*(text for text in texts if _signature(text) not in known), *failed]
+
+
+def _signature(statement: str) -> str:
+    """Addresses, numbers and generated names do not make a statement new."""
+    return error_signature(statement.replace("=", " ").replace(": ", " "))
+
+
+def _names(status: Document) -> set[str]:
+    return {name for name, _ in _text_fields(status)}
 
 
 def _statements(status: Document) -> list[str]:

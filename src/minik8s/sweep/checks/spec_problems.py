@@ -13,7 +13,7 @@ from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.harness.failures import error_lines, is_refused, message_of_json_log_line
 from minik8s.harness.finding_ids import error_signature
 from minik8s.install.sample_references import invented_inputs
-from minik8s.sweep.checks.reported_failures import new_failure_status_or_warning
+from minik8s.sweep.checks.reported_failures import reported_failures
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, ObjectId, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
@@ -225,7 +225,8 @@ def rejections(end: StateAfterStep, undisturbed: UndisturbedRuns, events: Sequen
     usual_lines = [line for run in undisturbed.runs for line in run.error_log]
     # Addresses, ports and generated names do not make an error new.
     usual = {error_signature(message_of_json_log_line(line)) for line in usual_lines}
-    reported = (each.actual for each in new_failure_status_or_warning(end, undisturbed, [] if is_confirmed else events))
+    reports = reported_failures(end, undisturbed, [] if is_confirmed else events, has_other_spec=True)
+    reported = (report.actual for report in reports)
     logged = map(message_of_json_log_line, error_lines(end.errors, usual_lines))
     for verb, texts in (("reports", reported), ("logs", logged)):
         yield from (Rejection(f"the program {verb}", each) for each in texts if error_signature(each) not in usual)

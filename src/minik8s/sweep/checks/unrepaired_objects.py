@@ -58,9 +58,14 @@ def unnoticed_loss_of_pods(differences: Sequence[Difference], undisturbed: Undis
     return _unnoticed_deletions(pods, undisturbed, "as the program watches no pods")
 
 
+def is_unnoticed_deletion(difference: Difference, undisturbed: UndisturbedRuns) -> bool:
+    """Whether an object is missing whose deletion the programs cannot notice."""
+    return difference.kind == DifferenceKind.MISSING and not undisturbed.is_watched(difference.object.kind)
+
+
 def _unnoticed_deletions(differences: Sequence[Difference], undisturbed: UndisturbedRuns, how: str) -> list[Difference]:
     return [
         Difference(DifferenceKind.ABANDONED, difference.phase, difference.object, actual=how)
         for difference in differences
-        if difference.kind == DifferenceKind.MISSING and not undisturbed.is_watched(difference.object.kind)
+        if is_unnoticed_deletion(difference, undisturbed)
     ]

@@ -110,8 +110,6 @@ class RunOutcome:
     program_events: list[ProgramEvent] = field(default_factory=list)
     log: list[str] = field(default_factory=list)
     """The last lines that the programs have printed in this run."""
-    log_checksums: frozenset[int] = frozenset()
-    """The `line_checksums` of all that they have printed in an undisturbed run."""
     error_log: list[str] = field(default_factory=list)
     """The first line of each error that they have printed."""
     failure: str = ""

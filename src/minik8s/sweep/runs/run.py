@@ -17,13 +17,7 @@ from minik8s.api.fault_injection.faults import Fault
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.cluster.faults.api_faults import ApiFault, inject_api_fault
 from minik8s.harness.changes import ChangedObjects, RequestLogReader, StoreChange, resource_of
-from minik8s.harness.failures import (
-    RepeatedFailures,
-    error_lines,
-    is_error_of_own_code,
-    is_passed_to_pod,
-    line_checksums,
-)
+from minik8s.harness.failures import RepeatedFailures, error_lines, is_error_of_own_code, is_passed_to_pod
 from minik8s.harness.program import ProgramSupervisor
 from minik8s.harness.secret_redaction import SharedSecretRedactor
 from minik8s.harness.stack_traces import find_stack_traces
@@ -253,7 +247,6 @@ class ScenarioRun:
         outcome.exit_codes, outcome.ended = [*self._programs.exit_codes], self._programs.finished_programs
         outcome.failed = self._programs.failed
         outcome.program_events, outcome.log = [*self._programs.events], self.log_lines()[-_LOG_LINES:]
-        outcome.log_checksums = line_checksums(() if self._injection else self._log)
         outcome.stack_traces = find_stack_traces(self.log_lines())
         outcome.changes, outcome.changed = self._objects.all_changes(), self._objects.resources()
         warnings = (each for each in self.events() if each.get("type") == "Warning")
