@@ -156,16 +156,19 @@ async def _end_waiting_session(client: Client, call: Call, lease: int) -> None:
     history, process = client.world.history, call.process
     own = history.at_index(process.applied_index).kv.get(text(b"%s/%x" % (_QUEUE, lease)))
 
-    def check() -> None:
+    def check(idle_times: int = 0) -> None:
         holder = history.at_index(process.applied_index).first_in_queue(_QUEUE)
-        if holder and holder.create_revision < own.create_revision and not call.done.is_set():
+        if not holder or holder.create_revision >= own.create_revision or call.done.is_set():
+            return
+        if idle_times == 3:
             client.world.scheduler.fail("every waiter gets its answer", f"{call} outlasts its session")
+        # The waiter may be within a read of the queue, whose steps take turns with those of all other long reads.
+        process.call_later(0.01, check, 0 if process.member.service._step_turn.locked() else idle_times + 1)
 
     if own and (await client.call("LeaseRevoke", at=process, ID=lease)).response:
         client.world.scheduler.reach("a waiter whose session ends")
         if history.at_index(process.applied_index).kv.get(own.key) is None:
-            # The response and the event may wait for the steps of long reads.
-            process.call_later(0.05, process.call_later, 0.05, check)  # The second timer follows a pause.
+            process.call_soon(check)
 
 
 async def _lead(client: Client, leader: Any) -> None:
