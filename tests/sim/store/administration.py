@@ -93,6 +93,8 @@ async def lose_files(actor: Client, machine: Machine) -> None:
     folder = machine.data_dir
     segments = sorted((folder / "wal").glob("*.wal"))
     path = actor.rng.choice((folder, folder / "wal", folder / "wal", folder / "snap", actor.rng.choice(segments)))
+    if path == folder and len(machine.peers) == 1:
+        path = folder / "wal"  # With no file and no peer in its flags, a member cannot tell this from its first start.
     _damage(machine, f"{path} is deleted", forgets=path in (folder, folder / "wal", segments[-1]))
     path.unlink()
     path.parent.node().sync()
