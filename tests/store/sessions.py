@@ -11,10 +11,10 @@ from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.wire.etcd import rpc_pb2 as rpc
 
 
-def service(clock: Clock | None = None) -> KvWatchLeaseService:
-    machine = StoreStateMachine()
+def service(clock: Clock | None = None, **limits: int) -> KvWatchLeaseService:
+    machine, config = StoreStateMachine(), ServiceConfig(1, 1, **limits)
     return KvWatchLeaseService(
-        ServiceConfig(1, 1), machine, SingleMemberConsensus(machine), clock=clock or SystemClock(), rng=random.Random(1)
+        config, machine, SingleMemberConsensus(machine), clock=clock or SystemClock(), rng=random.Random(1)
     )
 
 

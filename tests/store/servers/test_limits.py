@@ -4,7 +4,9 @@ import grpc
 import pytest
 
 from minik8s.store.errors import EtcdError
+from minik8s.store.services.concurrency import ElectionService, LockService
 from minik8s.store.services.maintenance import MaintenanceService
+from minik8s.wire.etcd import election_pb2, lock_pb2
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.conformance.etcd.processes import open_channel
 from tests.factories import scenario
@@ -98,3 +100,15 @@ async def test_watcher_beyond_the_limit_is_refused_until_another_ends():
         responses = [rpc.WatchResponse.FromString(await call.read()) for _ in requests]
     assert [response.canceled for response in responses] == [False, True, True, False]
     assert "too many watchers: the limit is 1" in responses[1].cancel_reason
+
+
+@scenario
+async def test_locks_and_observers_are_refused_at_the_limit_of_watchers():
+    store = sessions.service(watchers_max=1)
+    store.open_watch_stream().create_watcher(rpc.WatchCreateRequest(key=b"a"))
+    with pytest.raises(EtcdError, match="too many watchers"):
+        await LockService(store).lock(lock_pb2.LockRequest(name=b"lock"))
+    assert store.mvcc.key_count == 0
+    await store.put(rpc.PutRequest(key=b"election/1").SerializeToString())
+    with pytest.raises(EtcdError, match="too many watchers"):
+        await anext(ElectionService(store).observe(election_pb2.LeaderRequest(name=b"election")))

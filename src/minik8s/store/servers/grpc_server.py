@@ -32,7 +32,6 @@ from minik8s.store.errors import (
     USER_EMPTY,
     EtcdError,
     EtcdErrorKind,
-    limit_reached,
     unimplemented,
 )
 from minik8s.store.raft.life import CallKind, LifeState
@@ -301,8 +300,7 @@ class _BidiStreamHandlers:
         self, stream: WatchStream, permissions: WatchPermissions, request: rpc_pb2.WatchCreateRequest
     ) -> None:
         try:
-            if self._service.hub.watcher_count >= self._service.config.watchers_max:
-                raise limit_reached("watchers", self._service.config.watchers_max)
+            self._service.check_room_for_watcher()
             if request.start_revision >= 0:  # The stream refuses the other requests, and that error comes first.
                 await permissions.check_new_watcher(request.key or FROM_KEY, request.range_end)
         except EtcdError as error:

@@ -53,6 +53,7 @@ class LockQueues:
         # The user is determined once, as a token may expire while its client waits.
         user = await self._service.callers.user_of(caller)
         await self.check_queue_readable(name, user)
+        self._service.check_room_for_watcher()
         if not lease:
             granted = await self._service.lease_grant(rpc_pb2.LeaseGrantRequest(TTL=_SESSION_TTL_S))
             lease = granted.ID
@@ -225,6 +226,7 @@ class ElectionService:
         out."""
         await self._service.read_index()
         await self._lines.check_queue_readable(request.name, caller)
+        self._service.check_room_for_watcher()
         stream = self._service.open_watch_stream()
         queue = rpc_pb2.WatchCreateRequest(key=request.name + b"/", range_end=request.name + b"0")
         try:

@@ -265,6 +265,11 @@ class KvWatchLeaseService:
         self._end_refused_streams()
         return stream
 
+    def check_room_for_watcher(self) -> None:
+        """Raise EtcdError if this member has reached its limit of watchers."""
+        if self.hub.watcher_count >= self.config.watchers_max:
+            raise limit_reached("watchers", self.config.watchers_max)
+
     def close_watch_stream(self, stream: WatchStream) -> None:
         stream.close()
         self.streams.discard(stream)
