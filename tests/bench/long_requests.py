@@ -26,6 +26,7 @@ _REQUESTS = {
     "hash": ("Maintenance/HashKV", rpc.HashKVRequest()),
     "list": ("KV/Range", rpc.RangeRequest(**_ALL)),
     "delete": ("KV/DeleteRange", rpc.DeleteRangeRequest(**_ALL)),
+    "backup": ("Maintenance/Snapshot", rpc.SnapshotRequest()),  # The deletion is one revision with all keys.
 }
 _TIMEOUT_S = 120
 
@@ -68,7 +69,8 @@ def _call_s(address: str, method: str, request: bytes) -> float:
     with grpc.insecure_channel(address, [("grpc.max_receive_message_length", -1)]) as channel:
         begun_s = time.monotonic()
         try:
-            channel.unary_unary(f"/etcdserverpb.{method}")(request, timeout=_TIMEOUT_S)
+            for _ in channel.unary_stream(f"/etcdserverpb.{method}")(request, timeout=_TIMEOUT_S):
+                pass
         except grpc.RpcError as error:
             if "request timed out" not in error.details():
                 raise RuntimeError(error.details()) from None

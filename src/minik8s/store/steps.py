@@ -4,7 +4,8 @@ Whoever runs the steps decides when to pause. Close a generator that you do not 
 """
 
 import heapq
-from collections.abc import Generator, Iterable, Iterator
+import zlib
+from collections.abc import Callable, Generator, Iterable, Iterator
 from io import BytesIO
 from itertools import islice
 from typing import TypeVar, cast
@@ -73,6 +74,22 @@ def join_steps(parts: Iterable[bytes]) -> Steps[bytes]:
             joined.write(piece)
             count += 1
     return joined.getvalue()
+
+
+def frame_in_pieces(payload: bytes, encode_header: Callable[[int], bytes]) -> Iterator[bytes]:
+    """Yield a header, which is made from the CRC32 of the payload, and the payload. Each piece takes one step.
+
+    The steps that compute the checksum of a large payload yield empty pieces.
+    """
+    if not is_large(len(payload)):
+        yield encode_header(zlib.crc32(payload)) + payload
+        return
+    crc = 0
+    for piece in _split_bytes(payload):
+        crc = zlib.crc32(piece, crc)
+        yield b""
+    yield encode_header(crc)
+    yield from _split_bytes(payload)
 
 
 def is_large(size_bytes: int) -> bool:

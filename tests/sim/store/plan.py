@@ -86,7 +86,7 @@ _CONSTANTS = {
     "state.long_reads._KEYS_AT_ONCE_MAX": (1, None),
     "state.mvcc._SWEPT_AT_ONCE": (2, None),
     "state.mvcc._COUNTS_MAX": (2, None),
-    "state.snapshot._KEYS_PER_SEARCH": (4, None),
+    "state.snapshot._VERSIONS_PER_STEP": (4, None),
     "state.snapshot._RECORDS_PER_CHUNK": (5, 20, None),
     "steps._ITEMS_PER_STEP": (1, 3, None),
     "steps._SORTED_PER_STEP": (2, None),

@@ -10,11 +10,13 @@ import hashlib
 import struct
 import zlib
 from collections.abc import Iterator
+from functools import partial
 from typing import BinaryIO, NamedTuple
 
 from minik8s.kit.process import format_versions
 from minik8s.store.state.snapshot import SnapshotUnreadable
 from minik8s.store.state.state_machine import StoreStateMachine
+from minik8s.store.steps import frame_in_pieces
 
 FORMAT = 1
 _NAME = b"minik8s store backup "
@@ -45,11 +47,14 @@ class SnapshotSummary(NamedTuple):
 
 
 def encode_backup(machine: StoreStateMachine) -> Iterator[bytes]:
-    """Yield the backup of the state at the first `next`, in pieces of at most 32 KiB. The last piece is the digest."""
+    """Yield the backup of the state at the first `next`, in pieces of at most 32 KiB. The last piece is the digest.
+
+    Each piece takes a short time, and may be empty.
+    """
     digest = hashlib.sha256()
     for data in _encode_chunks_as_frames(machine.snapshot()):
         digest.update(data)
-        for start in range(0, len(data), _PIECE_BYTES):
+        for start in range(0, max(len(data), 1), _PIECE_BYTES):
             yield data[start : start + _PIECE_BYTES]
     yield digest.digest()
 
@@ -89,9 +94,8 @@ def _encode_chunks_as_frames(chunks: Iterator[bytes]) -> Iterator[bytes]:
     yield _MAGIC
     size_bytes = len(_MAGIC)
     for chunk in chunks:
-        frame = _FRAME.pack(len(chunk), zlib.crc32(chunk)) + chunk
-        size_bytes += len(frame)
-        yield frame
+        size_bytes += _FRAME.size + len(chunk)
+        yield from frame_in_pieces(chunk, partial(_FRAME.pack, len(chunk)))
     end = _FRAME.pack(0, 0)
     yield end + bytes(-(size_bytes + len(end)) % _BLOCK_BYTES)
 

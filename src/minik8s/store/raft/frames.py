@@ -19,8 +19,13 @@ HEAD_BYTES = _HEAD.size + _HEAD_CRC.size
 
 def encode_frame(number: int, payload: bytes) -> bytes:
     """Encode a frame."""
-    head = _HEAD.pack(len(payload), number, zlib.crc32(payload))
-    return head + _HEAD_CRC.pack(zlib.crc32(head)) + payload
+    return encode_frame_header(number, len(payload), zlib.crc32(payload)) + payload
+
+
+def encode_frame_header(number: int, payload_bytes: int, payload_crc: int) -> bytes:
+    """Encode the part of a frame before its payload."""
+    head = _HEAD.pack(payload_bytes, number, payload_crc)
+    return head + _HEAD_CRC.pack(zlib.crc32(head))
 
 
 def encode_frame_number(number: int) -> bytes:

@@ -12,6 +12,7 @@ import errno
 import math
 import os
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -19,7 +20,15 @@ import msgspec
 from minik8s.kit.process import format_versions
 from minik8s.store.raft.cluster_configuration import ClusterConfiguration
 from minik8s.store.raft.errors import LogCorrupt
-from minik8s.store.raft.frames import HEAD_BYTES, encode_frame, read_frame_header, read_payload, sync_directory
+from minik8s.store.raft.frames import (
+    HEAD_BYTES,
+    encode_frame,
+    encode_frame_header,
+    read_frame_header,
+    read_payload,
+    sync_directory,
+)
+from minik8s.store.steps import frame_in_pieces
 
 FORMAT = 2
 """Format 2 adds the origin. A snapshot without one is written in format 1, which earlier releases read."""
@@ -79,6 +88,13 @@ class SnapshotFrameEncoder:
         assert chunk, "an empty chunk would be the end"
         return self._next_frame(chunk)
 
+    def encode_chunks(self, chunks: Iterator[bytes]) -> Iterator[bytes]:
+        """Do `encode_chunk` for each chunk, in pieces that each take one step. Some of them may be empty."""
+        for chunk in chunks:
+            assert chunk, "an empty chunk would be the end"
+            self._number += 1
+            yield from frame_in_pieces(chunk, partial(encode_frame_header, self._number, len(chunk)))
+
     def encode_end(self) -> bytes:
         return self._next_frame(b"")
 
@@ -91,13 +107,20 @@ def read_payloads(path: Path, pieces: Iterator[bytes]) -> Iterator[bytes]:
     """Yield the payloads of a file's frames, the header first. Raises LogCorrupt if the file is damaged or
     incomplete."""
     buffer, offset, number = b"", 0, 1
-    while True:
-        while len(buffer) < HEAD_BYTES or len(buffer) < HEAD_BYTES + read_frame_header(path, offset, buffer, number):
-            piece = next(pieces, b"")
-            if not piece:
+
+    def read_at_least(size_bytes: int) -> bytes:
+        parts, missing_bytes = [buffer], size_bytes - len(buffer)
+        while missing_bytes > 0:
+            if not (piece := next(pieces, b"")):
                 raise LogCorrupt(path, offset, "the snapshot is incomplete")
-            buffer += piece
+            parts.append(piece)
+            missing_bytes -= len(piece)
+        return b"".join(parts)
+
+    while True:
+        buffer = read_at_least(HEAD_BYTES)
         length = read_frame_header(path, offset, buffer, number)
+        buffer = read_at_least(HEAD_BYTES + length)
         payload = read_payload(path, offset, buffer)
         buffer = buffer[HEAD_BYTES + length :]
         offset += HEAD_BYTES + length

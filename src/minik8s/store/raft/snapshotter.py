@@ -195,13 +195,13 @@ class RaftSnapshotter:
         draft = self._disk.new_snapshot_draft("own")
         size_bytes = 0
         try:
-            data = framer.encode_header(header)
-            while data:
+            data: bytes | None = framer.encode_header(header)
+            pieces = framer.encode_chunks(chunks)
+            while data is not None:
                 await draft.write(data)
                 size_bytes += len(data)
                 begun_s = self._clock.monotonic_s()
-                chunk = next(chunks, None)
-                data = framer.encode_chunk(chunk) if chunk is not None else b""
+                data = next(pieces, None)
                 busy_s = self._clock.monotonic_s() - begun_s
                 await asyncio.sleep(busy_s * (1 / self._config.snapshot_duty - 1))
             await draft.write(framer.encode_end())

@@ -2,7 +2,8 @@
 
 Nothing is copied or forked. Versions never change after they are written, so the state is pinned by taking references
 (about 10 ms for a million keys), and later changes are not in the stream. A chunk takes about a millisecond to create.
-The reader of the stream should pause between chunks.
+The reader of the stream should pause between chunks. A revision is never split. While a large one is encoded, the
+stream has chunks without content.
 
     Head, then the versions older than the available history, by key; then the history, revision by revision
 
@@ -14,7 +15,9 @@ changes nothing else.
 """
 
 import gc
+import struct
 from collections.abc import Callable, Iterable, Iterator
+from itertools import chain, groupby
 from typing import Protocol, TypeVar
 
 import msgspec
@@ -25,12 +28,13 @@ from minik8s.store.state.auth_store import AuthRecords, AuthStore
 from minik8s.store.state.key_versions import KeyVersion, MvccSnapshot
 from minik8s.store.state.mvcc import Mvcc
 from minik8s.store.state.txn import Keyspace
-from minik8s.store.steps import Steps, finish, in_parts
+from minik8s.store.steps import Steps, collect_steps, finish, in_parts, is_large, join_steps
 from minik8s.wire.etcd import rpc_pb2
 
 _RECORDS_PER_CHUNK = 500
 _CHUNK_BYTES = 256 << 10
-_KEYS_PER_SEARCH = 20_000
+_VERSIONS_PER_STEP = 20_000
+_ARRAY_HEADER, _ARRAY_32 = struct.Struct(">BI"), 0xDD  # of MessagePack
 FORMAT = 2
 
 
@@ -78,6 +82,12 @@ class _RevisionsChunk(msgspec.Struct, frozen=True, array_like=True, tag=2):
     batches: list[tuple[KeyVersion, ...]]
 
 
+class _UndecodedRevisionsChunk(msgspec.Struct, frozen=True, array_like=True, tag=2):
+    """A `_RevisionsChunk` that is too large to be decoded in one step."""
+
+    batches: list[list[msgspec.Raw]]
+
+
 class _AuthChunk(msgspec.Struct, frozen=True, array_like=True, tag=3):
     """The chunk of a snapshot with the users and roles."""
 
@@ -96,6 +106,12 @@ _encode_sorted = msgspec.msgpack.Encoder(order="deterministic").encode  # Sets h
 _decode_mark = msgspec.msgpack.Decoder(_FormatMarker).decode
 _decode_head = msgspec.msgpack.Decoder(_SnapshotMetadataChunk).decode
 _decode_part = msgspec.msgpack.Decoder(_OldVersionsChunk | _RevisionsChunk | _AuthChunk | _LeaseCheckpointsChunk).decode
+_decode_large_part = msgspec.msgpack.Decoder(
+    _OldVersionsChunk | _UndecodedRevisionsChunk | _AuthChunk | _LeaseCheckpointsChunk
+).decode
+_decode_version = msgspec.msgpack.Decoder(KeyVersion).decode
+_EMPTY_CHUNK = _encode(_OldVersionsChunk([]))
+"""Stands for a step that has produced nothing yet. The reader can pause only after a chunk."""
 
 
 class SnapshotContents(Protocol):
@@ -148,7 +164,7 @@ def encode_state(state: SnapshotContents) -> Iterator[bytes]:
         sorted(state.raised_alarms),
         state.cluster_id,
     )
-    return _encode_chunks(head, additions, pin)
+    return (chunk or _EMPTY_CHUNK for chunk in _encode_chunks(head, additions, pin))
 
 
 def decode_state(stream: Iterable[bytes]) -> LoadedSnapshot:
@@ -171,18 +187,28 @@ def decode_steps(stream: Iterable[bytes]) -> Steps[LoadedSnapshot]:
         raise SnapshotUnreadable(f"the snapshot cannot be read: {error}") from error
 
 
-def _encode_chunks(head: _SnapshotMetadataChunk, additions: list[bytes], pin: MvccSnapshot) -> Iterator[bytes]:
+def _encode_chunks(head: _SnapshotMetadataChunk, additions: list[bytes], pin: MvccSnapshot) -> Iterator[bytes | None]:
     yield _encode(head)
     yield from additions
-    for start in range(0, len(pin.versions), _KEYS_PER_SEARCH):
+    for start in range(0, len(pin.versions), _VERSIONS_PER_STEP):
         if start:
-            yield _encode(_OldVersionsChunk([]))  # The reader can pause only after a chunk.
-        part = pin._replace(versions=pin.versions[start : start + _KEYS_PER_SEARCH])
+            yield None
+        part = pin._replace(versions=pin.versions[start : start + _VERSIONS_PER_STEP])
         for records in _split_by_size(part.older_versions(), _record_size):
             yield _encode(_OldVersionsChunk(records))
-    # A revision cannot be split. Its first records show whether it fills a chunk.
-    for batches in _split_by_size(pin.batches, lambda batch: sum(map(_record_size, batch[:_KEYS_PER_SEARCH]))):
-        yield _encode(_RevisionsChunk(batches))
+    for are_large, batches in groupby(pin.batches, lambda batch: len(batch) > _VERSIONS_PER_STEP):
+        if are_large:
+            for batch in batches:
+                yield (yield from _encode_large_revision(batch))
+        else:
+            for revisions in _split_by_size(batches, lambda batch: sum(map(_record_size, batch))):
+                yield _encode(_RevisionsChunk(revisions))
+
+
+def _encode_large_revision(batch: tuple[KeyVersion, ...]) -> Steps[bytes]:
+    """Encode `_RevisionsChunk([batch])`. The last byte of a chunk with an empty revision is that revision's length."""
+    start = _encode(_RevisionsChunk([()]))[:-1] + _ARRAY_HEADER.pack(_ARRAY_32, len(batch))
+    return join_steps(chain([start], map(_encode, batch)))
 
 
 _T = TypeVar("_T", KeyVersion, tuple[KeyVersion, ...])
@@ -215,11 +241,14 @@ def _decode_chunks(stream: Iterator[bytes]) -> Steps[LoadedSnapshot]:
     batches: list[tuple[KeyVersion, ...]] = []
     image, checkpoints = LoadedSnapshot(), _LeaseCheckpointsChunk(0, {})
     for chunk in stream:
-        match _decode_part(chunk):
+        match _decode_large_part(chunk) if is_large(len(chunk)) else _decode_part(chunk):
             case _OldVersionsChunk(records):
                 old += records
             case _RevisionsChunk(more):
                 batches += more
+            case _UndecodedRevisionsChunk(undecoded):
+                for batch in undecoded:
+                    batches.append(tuple((yield from collect_steps(map(_decode_version, batch)))))
             case _AuthChunk(auth_records):
                 image.auth.restore(auth_records)
             case _LeaseCheckpointsChunk() as decoded:
