@@ -96,6 +96,8 @@ def test_a_refused_update_does_not_count_if_the_program_replaces_the_object() ->
         ("spec.ingress+={}", False),
         ('spec.image="storage:1"', False),
         ('spec.db={"storage":1}', True),
+        ("spec.service.clusterIPs=[]", True),
+        ('spec.disclaimer="a"', False),
     ],
 )
 def test_storage_and_immutable_fields_are_not_updated(change: str, is_fixed: bool) -> None:

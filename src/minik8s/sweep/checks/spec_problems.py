@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from minik8s.api.denied_permissions import denied_permission
 from minik8s.cluster.clients.request_log import LoggedRequest
+from minik8s.harness.failure_words import separate_words
 from minik8s.harness.failures import error_lines, is_refused, message_of_json_log_line
 from minik8s.harness.finding_ids import error_signature
 from minik8s.install.sample_references import invented_inputs
@@ -43,8 +44,10 @@ _CONFLICT = re.compile(
 """How the API server says that two values do not fit together, such as a request and its limit."""
 _COMMON_WORDS = ("name", "spec", "enabled", "create", "value")
 _FIXED_NAME = re.compile(
-    r"storage|persist|claim|pvc|podmanagementpolicy|headless|clusterip|ipfamil|servicename|bootstrap|initdb|restore"
+    r"\b(storage|persist|claim|pv ?c|pod management policy|headless|cluster i ?p|ip famil|service name|bootstrap|"
+    r"init ?db|restore)"
 )
+"""The beginnings of words in the names of fields that a sweep sets only at the creation."""
 _FIXED_DESCRIPTION = re.compile(
     r"immutable|can ?not be (changed|updated|modified)|only (\w+ ){0,3}(at|on|during|when) (\w+ ){0,3}creat|initial",
     re.IGNORECASE,
@@ -93,9 +96,8 @@ def is_fixed_at_creation(change: str, schema: Document) -> bool:
     rules = (rule.get("rule", "") for each in schemas for rule in each.get("x-kubernetes-validations", ()))
     is_described = _FIXED_DESCRIPTION.search(field_schema(schema, path).get("description", ""))
     names = " ".join([*path, *re.findall(r'"([^"]+)":', change)])  # without the values
-    return bool(_FIXED_NAME.search(names.lower().replace("ephemeral-storage", "")) or is_described) or any(
-        "oldSelf" in each for each in rules
-    )
+    is_named = _FIXED_NAME.search(separate_words(names).replace("ephemeral-storage", ""))
+    return bool(is_named or is_described) or any("oldSelf" in rule for rule in rules)
 
 
 def refused_objects(
