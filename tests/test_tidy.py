@@ -227,6 +227,17 @@ def test_packages_import_only_from_lower_layers():
     assert [violation for place, tree in modules() for violation in layer_violations(place, tree)] == []
 
 
+def test_disturbances_of_a_sweep_judge_nothing():
+    verdicts = ("minik8s.sweep.observation.differences", "minik8s.sweep.observation.difference_kinds")
+    found = [
+        f"{place}:{line}: move what finds or selects a difference to an Expectation in sweep/checks"
+        for place, tree in modules()
+        for name, line in imports(tree)
+        if place.startswith("sweep/disturbances/") and name in verdicts
+    ]
+    assert found == []
+
+
 def test_layer_check_detects_a_violation():
     assert "store must not import api" in layer_violations("store/x.py", ast.parse("from minik8s.api import errors"))[0]
     assert layer_violations("node/proxy/x.py", ast.parse("import minik8s.node.kubelet.runtime.cri"))

@@ -49,6 +49,7 @@ from minik8s.sweep.disturbances.updated_specs import UpdatedSpec
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, ObjectId, comparable_state
 from minik8s.sweep.observation.differences import Difference, is_harmful
 from minik8s.sweep.observation.outcomes import RunOutcome, StateAfterStep
+from minik8s.sweep.runs.disturbed_steps import judge_step, relevant_differences
 from minik8s.sweep.specs.field_values import alternative_string
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.verdict.findings import describe_difference
@@ -290,7 +291,7 @@ def test_a_webhook_that_panics_at_a_spec_is_reported_although_it_refuses_the_spe
     run.cluster.kubectl.side_effect = panic
     update = UpdatedSpec(parse_disturbance("updated:Website:default/web:spec.replicas=null"), run)
     update.run_step(0, panic)
-    assert [each.kind for each in update.judge_step(StateAfterStep(0, 1, [WEBSITE]), [])] == ["panicked"]
+    assert [each.kind for each in judge_step(update, StateAfterStep(0, 1, [WEBSITE]), [])] == ["panicked"]
     assert update.hit_count
 
 
@@ -332,7 +333,7 @@ def test_object_created_only_by_a_later_spec_change_is_reported_as_missing() -> 
 
 @pytest.mark.parametrize("has_recovered", [False, True])
 def test_a_program_that_stops_working_after_an_early_change_is_found(has_recovered: bool) -> None:
-    run = Mock(undisturbed=undisturbed(), outcome=RunOutcome())
+    run = Mock(undisturbed=undisturbed(), outcome=RunOutcome(), requests=[])
     missing = Difference("missing", 0, ObjectId(("StatefulSet", "default", "web")))
     run.events.return_value, run.changed_objects.return_value, run.differences.return_value = [], [WEBSITE], [missing]
     run.wait_for_recovery.return_value = has_recovered
@@ -340,7 +341,7 @@ def test_a_program_that_stops_working_after_an_early_change_is_found(has_recover
         parse_disturbance("early-change:create:statefulsets:default/web:1:spec.replicas=2"), run
     )
     change.mark_disturbed()
-    assert change.judge_step(StateAfterStep(0, 1, [WEBSITE]), []) == ([] if has_recovered else [missing])
+    assert judge_step(change, StateAfterStep(0, 1, [WEBSITE]), []) == ([] if has_recovered else [missing])
 
 
 @pytest.mark.parametrize(("message", "is_judged"), [("provided port is already allocated", False), ("other", True)])
@@ -352,7 +353,7 @@ def test_resources_with_a_fixed_node_port_cannot_have_namesakes(message: str, is
     namesake.mark_disturbed()
     namesake.poll(0.0)
     missing = Difference("missing", 0, ObjectId(("Service", "default", "web")))
-    assert namesake.relevant_differences(StateAfterStep(0, 1, [WEBSITE]), [missing]) == [missing] * is_judged
+    assert relevant_differences(namesake, StateAfterStep(0, 1, [WEBSITE]), [missing]) == [missing] * is_judged
 
 
 def test_stuck_namespace_deletion_is_reported_with_the_blocking_finalizer() -> None:
@@ -440,11 +441,16 @@ def test_disturbances_of_the_same_request_or_resource_are_similar(other: str, is
 
 @pytest.mark.parametrize(("phase", "kind"), [("Running", "unrepaired"), ("", "abandoned"), ("Stopped", "reported")])
 def test_an_evicted_pod_may_stay_missing_unless_its_resource_stays_ready(phase: str, kind: str) -> None:
-    run, website = Mock(undisturbed=undisturbed(), outcome=RunOutcome()), WEBSITE | {"status": {"phase": phase}}
+    run, website = (
+        Mock(undisturbed=undisturbed(), outcome=RunOutcome(), requests=[]),
+        WEBSITE | {"status": {"phase": phase}},
+    )
     eviction = PodEvictionInjection(parse_disturbance("pod-evicted:Pod:default/web-0"), run)
-    run.events.return_value, run.changed_objects.return_value, run.wait_for_recovery.return_value = [], [website], False
-    run.differences.return_value = [Difference("missing", 0, eviction.target)]
-    found = eviction.judge_step(StateAfterStep(0, 1, [website]), [Difference("unrepaired", 0, eviction.target)])
+    run.events.return_value, run.wait_for_recovery.return_value = [], False
+    run.changed_objects.return_value, target = [website, pod()], eviction.disturbance.moment.object
+    eviction.after_first_step()
+    run.changed_objects.return_value, run.differences.return_value = [website], [Difference("missing", 0, target)]
+    found = judge_step(eviction, StateAfterStep(0, 1, [website]), [Difference("unrepaired", 0, target)])
     assert [each.kind for each in found] == [kind]
 
 
@@ -504,8 +510,9 @@ def test_an_object_that_prolongs_a_foreground_deletion_again_and_again_is_found(
     created = LoggedRequest("create", "statefulsets", "default", "web", code=201, has_changed=True, at="2")
     run = Mock(undisturbed=undisturbed(), outcome=RunOutcome(disturbed_at="1"), requests=[created] * creations)
     run.undisturbed.runs[0].phases[0][1]["metadata"]["ownerReferences"][0]["blockOwnerDeletion"] = is_blocking
-    found = ForegroundDeletion(parse_disturbance("foreground-deletion"), run).judge_step(StateAfterStep(1, 0, []), [])
-    assert [each.id for each in found] == ["revived:StatefulSet:web"] * is_found
+    deletion, end = ForegroundDeletion(parse_disturbance("foreground-deletion"), run), StateAfterStep(1, 0, [])
+    for found in (judge_step(deletion, end, []), deletion.expectation.causes_of_loop(end)):
+        assert [each.id for each in found] == ["revived:StatefulSet:web"] * is_found
 
 
 @pytest.mark.parametrize(("name", "count"), [("web-77cc89f59f", 0), ("web-config", 2), ("api-77cc89f59f", 2)])
@@ -516,7 +523,7 @@ def test_an_object_with_another_hash_takes_the_place_of_the_usual_one(name: str,
         Difference("missing", 0, ObjectId(("ConfigMap", "default", name)), expected="1", actual="0"),
         Difference("extra", 0, ObjectId(("ConfigMap", "default", "web-*")), expected="0", actual="1"),
     ]
-    assert len(recreation.relevant_differences(StateAfterStep(0, 1, []), differences)) == count
+    assert len(relevant_differences(recreation, StateAfterStep(0, 1, []), differences)) == count
 
 
 @pytest.mark.parametrize("has_recovered", [True, False])
@@ -552,7 +559,6 @@ def test_a_foreground_deletion_is_held_for_a_while_if_objects_can_prolong_it() -
     deletion = ForegroundDeletion(parse_disturbance("foreground-deletion"), run)
     deletion.run_step(1, lambda: None)
     assert [deletion.poll(now_s) for now_s in (0.0, float("inf"))] == [True, False]
-    assert 0 in run.outcome.judged
     holder, patch = run.client.patch.call_args.args
     assert (holder["metadata"]["ownerReferences"][0]["uid"], patch) == ("Website", {"metadata": {"finalizers": None}})
 
@@ -568,7 +574,7 @@ def test_addresses_may_be_handed_out_anew_after_the_resource_was_created_again()
     run = Mock(undisturbed=undisturbed(), outcome=RunOutcome(disturbed_at="1"))
     recreation = RecreationDuringReconcile(parse_disturbance("recreated:create:configmaps:default/web:1"), run)
     exchanged = Difference("exchanged", 0, ObjectId(("Service", "default", "web")), "status.ip", "192.0.2.1")
-    assert not recreation.relevant_differences(StateAfterStep(0, 1, []), [exchanged])
+    assert not relevant_differences(recreation, StateAfterStep(0, 1, []), [exchanged])
 
 
 def test_the_kind_updated_selects_only_generated_specs() -> None:
@@ -580,7 +586,7 @@ def test_a_long_name_does_not_need_the_objects_of_the_manifest_to_change() -> No
     run = Mock(undisturbed=undisturbed(manifest=[WEBSITE, namespace]), outcome=RunOutcome(disturbed_at="1"))
     run.undisturbed.runs[0].phases[0].append(namespace)
     injection = LongResourceNameInjection(parse_disturbance("long-name"), run)
-    found = injection.relevant_differences(StateAfterStep(0, 1, [document("Website", "webxxx"), workload()]), [])
+    found = relevant_differences(injection, StateAfterStep(0, 1, [document("Website", "webxxx"), workload()]), [])
     assert [each.object.kind for each in found] == ["Pod"]
 
 

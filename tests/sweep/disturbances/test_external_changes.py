@@ -10,6 +10,7 @@ from minik8s.sweep.disturbances.external_changes import PartsRemovalInjection
 from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.outcomes import RunOutcome, StateAfterStep
+from minik8s.sweep.runs.disturbed_steps import judge_step
 from minik8s.sweep.specs.object_parts import (
     missing_parts,
     removable_parts,
@@ -55,9 +56,11 @@ def test_missing_parts_are_named_unless_a_crash_explains_them(log: list[str], te
     run = disturbed_run()
     run.log_lines.return_value, run.client.get.return_value = log, workload()
     removal = PartsRemovalInjection(parse_disturbance("stripped:StatefulSet:default/web"), run)
-    removal.damage_object(workload("A"))
+    removal.after_first_step()
     assert "env" not in str(run.client.patch.call_args.args[1])
-    found = removal.judge_step(StateAfterStep(0, 1, [WEBSITE]), [Difference("unrepaired", 0, removal.target)])
+    found = judge_step(
+        removal, StateAfterStep(0, 1, [WEBSITE]), [Difference("unrepaired", 0, removal.expectation.target)]
+    )
     assert [each.actual for each in found] == texts
 
 

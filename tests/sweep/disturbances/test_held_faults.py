@@ -13,18 +13,19 @@ from minik8s.sweep.observation.comparable_objects import Document, ObjectId
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.outcomes import RunOutcome, StateAfterStep
+from minik8s.sweep.runs.disturbed_steps import judge_step, relevant_differences
 from tests.sweep.disturbances.test_catalog import document, undisturbed
 
 
 def judged(end: StateAfterStep, *differences: Difference, log: str = "", events: Any = ()) -> list[str]:
-    run = Mock(undisturbed=undisturbed(), outcome=RunOutcome())
+    run = Mock(undisturbed=undisturbed(), outcome=RunOutcome(), requests=[])
     usual, pending = run.undisturbed.runs[0], document("Website", status={"phase": "Pending"})
     usual.changes.append(StoreChange("websites/web", json.dumps(pending).encode(), False, 2, 0.0))
     run.events.return_value, run.log_lines.return_value, run.inject_fault.return_value.hits = [], [log], [Mock()]
     injection = AlwaysDeniedCreation(parse_disturbance("always-denied:create:statefulsets:default/web:1"), run)
     injection.before_steps()
     run.events.return_value = [*events]
-    return [each.id for each in injection.judge_step(end, injection.relevant_differences(end, [*differences]))]
+    return [each.id for each in judge_step(injection, end, relevant_differences(injection, end, [*differences]))]
 
 
 def synced(state: str, reason: str = "") -> Document:

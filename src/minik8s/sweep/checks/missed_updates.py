@@ -1,4 +1,4 @@
-"""Compares an update of a spec with the same update under other circumstances. Pure."""
+"""Compares an update of a spec with the same update under other circumstances. It only reads the run."""
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from minik8s.sweep.checks.expectation import NotedProblems, SettledStep
 from minik8s.sweep.checks.harm_classification import is_derived_object
 from minik8s.sweep.checks.update_differences import HISTORY_KINDS
 from minik8s.sweep.observation.comparable_objects import (
@@ -25,6 +26,52 @@ from minik8s.sweep.specs.schema_changes import (
 )
 
 
+class Update(NamedTuple):
+    """The objects before and after an update of a resource."""
+
+    before: Sequence[Document]
+    after: Sequence[Document]
+
+
+class EffectiveEarlyChange(NotedProblems):
+    """A change during a reconciliation has the effects that it has while the programs are idle."""
+
+    _states: tuple[State, ...] = ()
+
+    def note_state(self) -> None:
+        """Note the objects: after the early change, after undoing it, and after making it again."""
+        self._states += (comparable_state(self.run.changed_objects(), self.undisturbed.names),)
+
+    def is_working(self) -> bool:
+        """Whether all usual objects exist. A program that has stopped reacts to no change, so its results are equal."""
+        return not self._missing_objects()
+
+    def judge(self, step: SettledStep) -> list[Difference]:
+        has_stopped_working = len(self._states) == 1  # The change was not made again.
+        if has_stopped_working:
+            return self.reported_failure(step.end) or self._missing_objects()
+        return self.without_derived_objects(missed_spec_change_effects(*self._states))
+
+    def _missing_objects(self) -> list[Difference]:
+        return self.without_derived_objects(one for one in self.run.differences() if one.kind == DifferenceKind.MISSING)
+
+
+class CompleteUpdate(NotedProblems):
+    """An update with a fault has the effects that the `references` have in common."""
+
+    references: Sequence[Update] = ()
+    before: Sequence[Document] = ()
+    """The objects before the update with the fault."""
+
+    def current_differences(self) -> list[Difference] | None:
+        update = Update(self.before, self.run.changed_objects())
+        return missed_effects(update, self.references, self.undisturbed.names) if self.references else None
+
+    def note_missed_effects(self) -> None:
+        """Note what the update has not achieved by now."""
+        self.found = self.current_differences() or ()
+
+
 def missed_spec_change_effects(early: State, unchanged: State, idle: State) -> Iterator[Difference]:
     """Yield the effects of a change while the programs are idle that the early change has not had. Pure."""
     for each in sorted({*early, *idle}):
@@ -41,13 +88,6 @@ def _missed_field_updates(each: ObjectId, *versions: Mapping[str, str]) -> Itera
         seen, old, new = (version.get(path, "") for version in versions)
         if seen == old != new:
             yield Difference(DifferenceKind.CHANGED, 0, each, path, new, seen)
-
-
-class Update(NamedTuple):
-    """The objects before and after an update of a resource."""
-
-    before: Sequence[Document]
-    after: Sequence[Document]
 
 
 def missed_effects(update: Update, references: Sequence[Update], names: NamePatterns) -> list[Difference]:

@@ -1,17 +1,70 @@
-"""Finds how one resource harms the objects of another one. Pure."""
+"""Finds how one resource harms the objects of another one. It only reads the run."""
 
 from collections.abc import Iterator, Sequence
 
 from minik8s.api.syntax.selectors import label_selector_matches
+from minik8s.sweep.checks.expectation import NotedProblems, SettledStep, WorkingObjects
+from minik8s.sweep.checks.harm_classification import changes_overall_health
 from minik8s.sweep.checks.readiness_claims import dependents, owned_objects
 from minik8s.sweep.checks.replaced_objects import replaced_pods, rewritten_objects
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import custom_resources
+from minik8s.sweep.observation.outcomes import StateAfterStep
+from minik8s.sweep.observation.stuck_workloads import stuck_objects
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
 SECOND_NAME = "second"
+
+
+class SeparateResources(WorkingObjects):
+    """The scenario's resource has its usual objects and status, and shares no Service with the second resource."""
+
+    _shared: Sequence[Difference] = ()
+    _status: Sequence[Difference] = ()
+
+    def wrong_status(self) -> list[Difference]:
+        """Return how the health of the scenario's resource differs from the usual one, although all pods are ready."""
+        end = self.run.state_after_step()
+        if stuck_objects(end.documents) or self.reported_failure(end):
+            return []
+        target = object_id(self.undisturbed.primary_objects[0], self.undisturbed.names)
+        return [one for one in self.run.differences() if one.object == target and changes_overall_health(one)]
+
+    def note_services(self) -> None:
+        """Note the Services that select pods of both resources."""
+        self._shared = [*services_with_foreign_pods(self.run.changed_objects(), self.undisturbed.names)]
+
+    def note_status(self) -> None:
+        """Note the `wrong_status` while both resources exist."""
+        self._status = self.wrong_status()
+
+    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
+        # Two resources may not fit on the node, so only the existence of objects counts.
+        missing = [one for one in differences if one.kind == DifferenceKind.MISSING]
+        return super().relevant_differences(end, missing)
+
+    def obstacle(self, step: SettledStep) -> str:
+        phases = [document["status"].get("phase") for document in step.end.documents if document["kind"] == "Pod"]
+        is_crowded = step.differences and not self._shared and "Pending" in phases
+        return "the pods of both resources do not run side by side" if is_crowded else ""
+
+    def judge(self, step: SettledStep) -> list[Difference]:
+        return [*self._shared[:1]] or super().judge(step) or [*self._status]
+
+
+class UntouchedObjects(NotedProblems):
+    """The objects of the scenario's resource stay as they are, whatever happens to another resource."""
+
+    def note_harm(self, resource: Document, before: Sequence[Document], *, is_alone_in_namespace: bool) -> None:
+        """Compare the objects of a resource with their state before the other one came. The first harm counts."""
+        own = exclusive_objects(resource, before, is_alone_in_namespace=is_alone_in_namespace)
+        harm = harm_to_objects(own, self.run.changed_objects(), self.undisturbed)
+        # Fields that differ between undisturbed runs may change at any time.
+        changed = {one.object for one in self.run.differences()}
+        harm = [one for one in harm if one.kind != DifferenceKind.REWRITTEN or one.object in changed]
+        self.found = self.found or harm
 
 
 def services_with_foreign_pods(documents: Sequence[Document], names: NamePatterns) -> Iterator[Difference]:

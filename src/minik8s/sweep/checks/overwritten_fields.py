@@ -1,14 +1,17 @@
-"""Finds what others have written to the objects of the programs, and the programs have removed. Pure."""
+"""Judges how the programs treat what others write to their objects. It only reads the run."""
 
 import json
 import re
 from collections.abc import Iterator, Sequence
 
+from minik8s.sweep.checks.expectation import NotedProblems, SettledStep, WorkingObjects
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
+from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.specs.field_values import MARK
 from minik8s.sweep.specs.schema_changes import (
+    object_schema,
     value_at,
 )
 
@@ -16,6 +19,37 @@ FOREIGN_KEY = f"example.com/{MARK}"
 POD_ANNOTATIONS = ("spec", "template", "metadata", "annotations")
 RESTARTED_AT = "kubectl.kubernetes.io/restartedAt"
 _ANNOTATIONS_FIELD = re.compile(r'"\w*[aA]nnotations": \{')
+
+
+class WorkingDespiteAdmission(WorkingObjects):
+    """The objects work with what admission has added. No program refuses a sidecar on purpose, whatever it reports."""
+
+    has_sidecar = False
+
+    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
+        others = (one for one in differences if not one.object.kind.startswith("MutatingAdmissionPolicy"))
+        return super().relevant_differences(end, [one for one in others if MARK not in one.path])
+
+    def judge(self, step: SettledStep) -> list[Difference]:
+        return step.differences if self.has_sidecar else super().judge(step)
+
+
+class KeptMetadata(NotedProblems):
+    """The programs keep the annotation and the finalizer of another controller."""
+
+    written: Sequence[Document] = ()
+    """The objects before somebody else has written to them."""
+
+    def judge(self, step: SettledStep) -> list[Difference]:
+        schema = object_schema(self.undisturbed.primary_objects[0], self.undisturbed.definitions)
+        return [*lost_metadata(self.written, step.end.documents, schema, self.undisturbed.names)]
+
+
+class KeptRestart(KeptMetadata):
+    """The programs keep the annotations of a template after `kubectl rollout restart`."""
+
+    def judge(self, step: SettledStep) -> list[Difference]:
+        return [*undone_restarts(self.written, step.end.documents, self.undisturbed.names)]
 
 
 def lost_metadata(

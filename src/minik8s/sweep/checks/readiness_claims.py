@@ -1,14 +1,16 @@
-"""Finds the custom resources whose status says that they work although their pods or claims do not. Pure."""
+"""Finds the custom resources whose status says that they work although their pods or claims do not. It only reads."""
 
 import re
 from collections.abc import Iterator, Sequence
 from typing import Any
 
 from minik8s.harness.changes import BASE
+from minik8s.sweep.checks.expectation import Expectation, SettledStep
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, ObjectId, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
-from minik8s.sweep.observation.end_state_problems import custom_resources, is_custom_resource, is_ready
+from minik8s.sweep.observation.end_state_problems import custom_resources, is_custom_resource, is_ready, stuck_deletions
+from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.observation.server_pods import is_server_pod
 from minik8s.sweep.observation.workloads import WORKLOADS
 from minik8s.why.conditions import GOOD, conditions_of, is_outdated, overall_readiness, phase_of
@@ -16,6 +18,36 @@ from minik8s.why.conditions import GOOD, conditions_of, is_outdated, overall_rea
 _OTHER_THAN_SERVING = re.compile(r"active|succe\w+|completed?|bound", re.IGNORECASE)
 """Phases that count as ready, but say nothing about pods."""
 _READY_COUNTS = ("readyReplicas", "availableReplicas", "numberReady", "numberAvailable")
+
+
+class TruthfulStatus(Expectation):
+    """While a fault lasts, the objects cannot end as usual. But each status is true, and the deletion works."""
+
+    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
+        if end.steps_left:
+            return self.status_problems(end)[:1]
+        left = [one for one in differences if one.kind == DifferenceKind.LEFT]
+        left_objects = {one.object for one in left}
+        stuck = [one for one in stuck_deletions(end, self.undisturbed.names) if one.object in left_objects]
+        own = [one for one in left if one.object in self.undisturbed.created_objects]
+        return self.without_derived_objects(stuck) or own
+
+    def judge(self, step: SettledStep) -> list[Difference]:
+        return step.differences
+
+    def status_problems(self, end: StateAfterStep) -> list[Difference]:
+        """Return what is wrong in the resources while the fault lasts."""
+        return [*untrue_statuses(end.documents, self.undisturbed.runs[0].phases[0], self.undisturbed.names)]
+
+
+class TruthfulWorkloadStatus(TruthfulStatus):
+    """No status hides that one workload has lost its pods."""
+
+    workload: ObjectId
+
+    def status_problems(self, end: StateAfterStep) -> list[Difference]:
+        usual, names = self.undisturbed.runs[0].phases[0], self.undisturbed.names
+        return [*untrue_statuses_of_workload(end.documents, usual, names, self.workload)]
 
 
 def untrue_statuses(

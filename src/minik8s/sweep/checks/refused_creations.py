@@ -4,8 +4,9 @@ import json
 from collections.abc import Iterator, Sequence
 
 from minik8s.harness.failures import error_lines, has_error_level
+from minik8s.sweep.checks.expectation import Expectation, SettledStep
 from minik8s.sweep.checks.observed_run import ObservedRun
-from minik8s.sweep.checks.readiness_claims import claiming_words, dependents
+from minik8s.sweep.checks.readiness_claims import TruthfulStatus, claiming_words, dependents
 from minik8s.sweep.checks.reported_failures import reported_failures
 from minik8s.sweep.observation.comparable_objects import Document, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
@@ -21,31 +22,59 @@ _NO_SUCCESS = {"running", "active", "bound", "accepted", "resolvedrefs", "establ
 """Phases and conditions that count as ready, but do not say that all objects of a resource exist."""
 
 
-def quotes_refusal(end: StateAfterStep, events: Sequence[Document]) -> bool:
-    """Whether a status or an Event repeats the response of the quota."""
+def is_refusal_reported(expectation: Expectation, end: StateAfterStep) -> bool:
+    """Whether a status or an Event reports a failure, or repeats the response of the quota."""
     statuses = [resource.get("status") for resource in filter(is_custom_resource, end.documents)]
-    return QUOTA in json.dumps([statuses, events])
+    return bool(expectation.reported_failure(end)) or QUOTA in json.dumps([statuses, expectation.run.events()])
 
 
-def hidden_refusal(run: ObservedRun, end: StateAfterStep, resource: str, name: str) -> list[Difference]:
-    """Return what a user sees instead of a refusal that no status or Event reports; nothing if the object exists."""
-    missing = next(_missing_objects(run.undisturbed, end, resource, name), None)
-    if not missing:
+class RetriedCreation(Expectation):
+    """The programs create an object that was refused at first, and withdraw the error. Or they report a failure."""
+
+    stale: Sequence[Difference] = ()
+    """The `stale_failures` that have outlasted the time to recover."""
+
+    def stale_failures(self) -> list[Difference]:
+        """Return a difference if a status still reports the refusal, although all objects are as usual by now."""
+        end = self.run.state_after_step()
+        reports = [*reported_failures(end, self.undisturbed, ())] if self.undisturbed.is_finished else []
+        for report in (report for report in reports if QUOTA in report.actual):
+            harmful = filter(is_harmful, self.run.differences())
+            if all(one.object == report.object and one.path.startswith("status.") for one in harmful):
+                claim, problem = f"`{report.actual}`", "all objects exist"
+                return [Difference(DifferenceKind.UNTRUE, end.phase, report.object, "error", claim, problem)]
         return []
-    claims = [*_claims_despite(missing, run.undisturbed, end)]
-    return claims or [Difference(DifferenceKind.LOGGED if _is_logged(run) else DifferenceKind.SILENT)]
+
+    def judge(self, step: SettledStep) -> list[Difference] | None:
+        """A stale error alone does not end the run. It only counts if the later steps show no other harm."""
+        if not step.end.steps_left:
+            return None if step.is_harmed else [*self.stale] or None
+        if not step.is_harmed:
+            return None
+        return [one for one in self.stale if one.phase == step.end.phase] or self.reported_failure(step.end) or None
 
 
-def stale_failures(run: ObservedRun) -> list[Difference]:
-    """Return a difference if a status still reports the refusal, although all objects are as usual by now."""
-    end = run.state_after_step()
-    reports = [*reported_failures(end, run.undisturbed, ())] if run.undisturbed.is_finished else []
-    for report in (report for report in reports if QUOTA in report.actual):
-        harmful = filter(is_harmful, run.differences())
-        if all(one.object == report.object and one.path.startswith("status.") for one in harmful):
-            claim = f"`{report.actual}`"
-            return [Difference(DifferenceKind.UNTRUE, end.phase, report.object, "error", claim, "all objects exist")]
-    return []
+class ReportedRefusal(TruthfulStatus):
+    """A status, an Event or at least the log shows that a creation is always refused."""
+
+    resource = name = ""
+    """What the quota refuses."""
+
+    def status_problems(self, end: StateAfterStep) -> list[Difference]:
+        return super().status_problems(end) or [*filter(is_harmful, self._hidden_refusal(end))]
+
+    def judge(self, step: SettledStep) -> list[Difference]:
+        if step.differences or step.end.phase:
+            return step.differences
+        return [one for one in self._hidden_refusal(step.end) if not is_harmful(one)]
+
+    def _hidden_refusal(self, end: StateAfterStep) -> list[Difference]:
+        """Return what a user sees instead of the refusal; nothing if it is reported, or if the object exists."""
+        missing = next(_missing_objects(self.undisturbed, end, self.resource, self.name), None)
+        if not missing or is_refusal_reported(self, end):
+            return []
+        claims = [*_claims_despite(missing, self.undisturbed, end)]
+        return claims or [Difference(DifferenceKind.LOGGED if _is_logged(self.run) else DifferenceKind.SILENT)]
 
 
 def _missing_objects(undisturbed: UndisturbedRuns, end: StateAfterStep, resource: str, name: str) -> Iterator[Document]:

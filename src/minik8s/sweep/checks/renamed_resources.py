@@ -1,15 +1,66 @@
-"""Judges a resource in another namespace or with a long name, whose objects have no usual names. Pure."""
+"""Judges a resource in another namespace or with a long name, whose objects have no usual names. It only reads."""
 
 from collections import Counter
 from collections.abc import Sequence
 
+from minik8s.harness.failures import is_refused
+from minik8s.sweep.checks.expectation import Expectation, SettledStep, WorkingObjects
 from minik8s.sweep.checks.harm_classification import passes_on_refusal
 from minik8s.sweep.observation.comparable_objects import Document, ObjectId
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import stuck_deletion
+from minik8s.sweep.observation.ignored_fields import is_ignored_resource
+from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.specs.field_values import MARK
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns
+
+
+class DeletedWithNamespace(Expectation):
+    """The deletion of the second namespace ends."""
+
+    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
+        return namespace_deletion_blockers(end.documents, self.undisturbed)
+
+    def judge(self, step: SettledStep) -> list[Difference]:
+        return step.differences
+
+
+class IndependentNamespaces(WorkingObjects):
+    """The scenario's own resource notices neither the creation nor the deletion of one in the second namespace."""
+
+    is_deleted = False
+
+    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
+        own = [one for one in differences if one.kind != DifferenceKind.EXTRA and one.object[1] != MARK]
+        # Both may share an object outside of namespaces. It must be as usual again after the deletion.
+        shared = [one for one in own if not one.object[1]] if self.is_deleted else []
+        return [*dict.fromkeys([*super().relevant_differences(end, own), *shared])]
+
+
+class WorkingLongName(Expectation):
+    """The programs create as many objects as usual, or refuse the name in their own words."""
+
+    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
+        # An object of the manifest that the base state has already, such as a Namespace, does not change in this run.
+        expected, actual = (
+            [document for document in documents if not self.undisturbed.is_in_manifest(document)]
+            for documents in (self.undisturbed.runs[0].phases[0], end.documents)
+        )
+        return kinds_with_too_few_objects(expected, actual)
+
+    def obstacle(self, step: SettledStep) -> str:
+        has_written = any(one.is_write and not is_ignored_resource(one.resource) for one in self.run.requests)
+        is_ignored = step.differences and not (has_written or self.run.exit_codes())
+        return "the program ignores a resource with another name" if is_ignored else ""
+
+    def judge(self, step: SettledStep) -> list[Difference]:
+        if not step.differences:
+            return []
+        errors = [request.message for request in self.run.requests if is_refused(request)]
+        errors += [event.get("message", "") for event in self.run.events() if event.get("reason") == "FailedCreate"]
+        refusals = [*filter(passes_on_refusal, errors)]
+        return long_name_verdict(refusals, self.reported_failure(step.end)) or step.differences
 
 
 def namespace_deletion_blockers(documents: Sequence[Document], undisturbed: UndisturbedRuns) -> list[Difference]:

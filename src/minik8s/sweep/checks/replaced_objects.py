@@ -1,13 +1,39 @@
-"""Finds the objects and pods that the programs have replaced or rewritten between two moments. Pure."""
+"""Finds the objects and pods that the programs have replaced or rewritten between two moments. It only reads."""
 
 from collections.abc import Iterator, Sequence
 
+from minik8s.sweep.checks.expectation import Expectation, SettledStep, WorkingObjects
 from minik8s.sweep.observation.check import Check
 from minik8s.sweep.observation.comparable_objects import Document, comparable_fields, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
+from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.observation.write_loops import changed_paths
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns, is_long_running_pod
+
+
+class HarmlessRestart(WorkingObjects):
+    """A restart of the idle programs replaces no pod, and rewrites no object."""
+
+    before: Sequence[Document] = ()
+
+    def judge(self, step: SettledStep) -> list[Difference]:
+        before, after = () if step.end.phase else self.before, step.end.documents
+        replaced = replaced_pods(DifferenceKind.REPLACED, before, after, self.undisturbed)
+        return [*replaced, *rewritten_objects(before, after, self.undisturbed), *step.differences]
+
+
+class CompleteUpgrade(Expectation):
+    """The programs change the objects of their previous release into those of a new installation."""
+
+    before: Sequence[Document] = ()
+
+    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
+        return self.without_derived_objects(differences)
+
+    def judge(self, step: SettledStep) -> list[Difference]:
+        before, after = () if step.end.phase else self.before, step.end.documents
+        return [*step.differences, *replaced_pods(DifferenceKind.ROLLED, before, after, self.undisturbed)]
 
 
 def replaced_pods(

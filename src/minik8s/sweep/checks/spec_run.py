@@ -62,7 +62,6 @@ class SpecRun:
         self.run, self.target_id = run, target_id
         self.references: list[Document] = []
         """The objects that the run has created, as the spec refers to them."""
-        self._earlier_requests = self._earlier_events = 0
 
     @cached_property
     def sample(self) -> Document:
@@ -81,17 +80,13 @@ class SpecRun:
         """The resource with the generated spec."""
         return apply_changes(self.sample, self.run.outcome.spec_changes)
 
-    def begin_next_spec(self) -> None:
-        """Leave out the requests and Events so far. They are about an earlier spec."""
-        self._earlier_requests, self._earlier_events = len(self.run.requests), len(self.run.events())
-
     def rejections(self) -> Iterator[Rejection]:
         """Yield the signs that the programs do not accept the current spec."""
         return rejections(self.run.state_after_step(), self.run.undisturbed, self._events)
 
     def refusals(self) -> list[Difference]:
         """Return the objects that the API server only refuses with the current spec."""
-        undisturbed, requests = self.run.undisturbed, self.run.requests[self._earlier_requests :]
+        undisturbed, requests = self.run.undisturbed, self.run.requests[self.run.outcome.earlier_requests :]
         usual = {refusal.id for refusal in refused_objects(undisturbed.requests, (), undisturbed.names)}
         return [one for one in refused_objects(requests, self._events, undisturbed.names) if one.id not in usual]
 
@@ -218,4 +213,4 @@ class SpecRun:
 
     @property
     def _events(self) -> list[Document]:
-        return self.run.events()[self._earlier_events :]
+        return self.run.events()[self.run.outcome.earlier_events :]

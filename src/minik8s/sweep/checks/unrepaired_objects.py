@@ -1,61 +1,104 @@
-"""Judges an object that somebody else has deleted or edited, and that the programs do not repair at once. Pure.
+"""Judges an object that somebody else has deleted or edited, and that the programs do not repair at once.
 
-Many programs leave some objects alone on purpose. So this is only a remark, unless the next reconciliation repairs it.
+It only reads the run. Many programs leave some objects alone on purpose. So this is only a remark, unless the next
+reconciliation repairs it.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from msgspec.structs import replace
 
-from minik8s.sweep.observation.comparable_objects import Document, ObjectId
+from minik8s.harness.stack_traces import find_stack_traces
+from minik8s.sweep.checks.expectation import SettledStep, WorkingObjects
+from minik8s.sweep.checks.harm_classification import is_derived_object_id
+from minik8s.sweep.observation.comparable_objects import ObjectId
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, is_harmful
 from minik8s.sweep.observation.end_state_problems import custom_resources, status_text
+from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.specs.schema_changes import Path
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 from minik8s.why.conditions import overall_readiness
 
 
-def awaited_repair(target: ObjectId) -> list[Difference]:
-    """Return the difference of a damaged object. All others follow from it."""
-    return [Difference(DifferenceKind.UNREPAIRED, 0, target)]
+class RepairedObject(WorkingObjects):
+    """The programs repair an object at once, or report why they do not."""
+
+    target: ObjectId
+    has_edit: Callable[[], bool] | None = None
+    """Reads whether the object still has the edit. None if it was deleted."""
+    reconcile_trigger = ""
+    """A clause that says how the programs were made to reconcile, if they were."""
+    is_repaired = False
+    """Whether they have repaired the object then."""
+
+    def is_damaged(self) -> bool:
+        """Whether the object has yet to be repaired."""
+        if self.has_edit:
+            return self.has_edit()
+        own = (one for one in self.run.differences() if one.object == self.target)
+        return any(one.kind == DifferenceKind.MISSING or one.path == "metadata.deletionTimestamp" for one in own)
+
+    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
+        if not (end.phase or is_derived_object_id(self.target, self.undisturbed)) and self.is_damaged():
+            return [Difference(DifferenceKind.UNREPAIRED, 0, self.target)]  # All others follow from it.
+        return super().relevant_differences(end, differences)
+
+    def awaits_reconciliation(self, step: SettledStep) -> bool:
+        """Whether the programs have neither repaired the object nor reported a failure."""
+        is_unrepaired = any(one.kind == DifferenceKind.UNREPAIRED for one in step.differences)
+        return is_unrepaired and not self.reported_failure(step.end)
+
+    def judge(self, step: SettledStep) -> list[Difference]:
+        if step.end.phase or not self.reconcile_trigger:
+            return super().judge(step)
+        is_managed = self.has_edit or self.undisturbed.is_object_read_by_program(self.target)
+        kind = DifferenceKind.UNREPAIRED if self.is_repaired and is_managed else DifferenceKind.ABANDONED
+        when = "until" if self.is_repaired else "even if"
+        return [Difference(kind, 0, self.target, actual=f"{when} {self.reconcile_trigger}")]
 
 
-def late_repair(target: ObjectId, occasion: str, *, is_repaired: bool, is_managed: bool) -> list[Difference]:
-    """Return the verdict after an occasion to reconcile. `is_managed`: the programs look after the object."""
-    kind = DifferenceKind.UNREPAIRED if is_repaired and is_managed else DifferenceKind.ABANDONED
-    return [Difference(kind, 0, target, actual=f"{'until' if is_repaired else 'even if'} {occasion}")]
+class RestoredParts(RepairedObject):
+    """The programs also survive an object without its optional parts."""
+
+    missing_parts: Sequence[Path] = ()
+
+    def has_crashed(self) -> bool:
+        """Whether the log has a crash that no undisturbed run has."""
+        usual = {trace.place for run in self.undisturbed.runs for trace in run.stack_traces}
+        return any(trace.is_mistake and trace.place not in usual for trace in find_stack_traces(self.run.log_lines()))
+
+    def is_unharmed(self, step: SettledStep) -> bool:
+        """Whether there is neither a crash nor other harm so far."""
+        return not (self.has_crashed() or any(map(is_harmful, self.judge(step))))
+
+    def judge(self, step: SettledStep) -> list[Difference]:
+        if self.has_crashed():
+            return []  # The comparison with the undisturbed runs reports the crash with its place.
+        names = ", ".join(dict.fromkeys(f"`{path[-1]}`" for path in self.missing_parts))
+        kinds = DifferenceKind.UNREPAIRED, DifferenceKind.ABANDONED
+        found = super().judge(step)
+        return [replace(one, actual=f"{one.actual}: it lacks {names}") if one.kind in kinds else one for one in found]
 
 
-def with_missing_parts(found: Sequence[Difference], parts: Sequence[Path]) -> list[Difference]:
-    """Name the parts that an object lacks in the verdict on it."""
-    names = ", ".join(dict.fromkeys(f"`{path[-1]}`" for path in parts))
-    kinds = DifferenceKind.UNREPAIRED, DifferenceKind.ABANDONED
-    return [replace(one, actual=f"{one.actual}: it lacks {names}") if one.kind in kinds else one for one in found]
-
-
-def concealed_eviction(found: Sequence[Difference], documents: Sequence[Document]) -> list[Difference]:
+class ReplacedPod(RepairedObject):
     """Every cluster evicts pods. A program need not replace them, but must not pretend that they run."""
-    resources = custom_resources(documents)
-    is_abandoned = [difference.kind for difference in found] == [DifferenceKind.ABANDONED]
-    if not (is_abandoned and resources and all(overall_readiness(resource).is_ready for resource in resources)):
-        return []
-    how = f"although the status of its resource stays {status_text(resources[0])}"
-    return [replace(found[0], kind=DifferenceKind.UNREPAIRED, actual=how)]
+
+    def judge(self, step: SettledStep) -> list[Difference]:
+        found, resources = super().judge(step), custom_resources(self.run.changed_objects())
+        is_abandoned = [one.kind for one in found] == [DifferenceKind.ABANDONED] and self.is_damaged()
+        if not (is_abandoned and resources and all(overall_readiness(resource).is_ready for resource in resources)):
+            return found
+        how = f"although the status of its resource stays {status_text(resources[0])}"
+        return [replace(found[0], kind=DifferenceKind.UNREPAIRED, actual=how)]
 
 
-def unnoticed_garbage_collection(differences: Sequence[Difference], undisturbed: UndisturbedRuns) -> list[Difference]:
-    """Return remarks if the only harm is that objects of unwatched kinds are missing."""
-    harmful = [*filter(is_harmful, differences)]
-    how = "after the garbage collector has deleted it, as the program does not watch its kind"
-    remarks = _unnoticed_deletions(harmful, undisturbed, how)
-    return remarks if len(remarks) == len(harmful) else []
+class ReplacedLostPods(WorkingObjects):
+    """The programs replace the pods of a lost node. That they do not is a remark if they watch no pods."""
 
-
-def unnoticed_loss_of_pods(differences: Sequence[Difference], undisturbed: UndisturbedRuns) -> list[Difference]:
-    """Return a remark for each missing pod, if the programs watch none."""
-    pods = [difference for difference in differences if difference.object.kind == "Pod"]
-    return _unnoticed_deletions(pods, undisturbed, "as the program watches no pods")
+    def judge(self, step: SettledStep) -> list[Difference]:
+        pods = [one for one in step.differences if one.object.kind == "Pod"]
+        return unnoticed_deletions(pods, self.undisturbed, "as the program watches no pods") or super().judge(step)
 
 
 def is_unnoticed_deletion(difference: Difference, undisturbed: UndisturbedRuns) -> bool:
@@ -63,7 +106,8 @@ def is_unnoticed_deletion(difference: Difference, undisturbed: UndisturbedRuns) 
     return difference.kind == DifferenceKind.MISSING and not undisturbed.is_watched(difference.object.kind)
 
 
-def _unnoticed_deletions(differences: Sequence[Difference], undisturbed: UndisturbedRuns, how: str) -> list[Difference]:
+def unnoticed_deletions(differences: Sequence[Difference], undisturbed: UndisturbedRuns, how: str) -> list[Difference]:
+    """Return a remark for each missing object whose deletion the programs cannot notice."""
     return [
         Difference(DifferenceKind.ABANDONED, difference.phase, difference.object, actual=how)
         for difference in differences

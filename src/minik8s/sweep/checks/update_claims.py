@@ -1,14 +1,16 @@
-"""Finds what is wrong in a status and in Services while an update cannot reach the pods. Pure."""
+"""Finds what is wrong in a status and in Services while an update cannot reach the pods. It only reads the run."""
 
 import re
 from collections.abc import Iterator, Sequence
 
 from minik8s.api.syntax.selectors import label_selector_matches
-from minik8s.sweep.checks.readiness_claims import claiming_words, pods_of, serving_workloads
+from minik8s.sweep.checks.readiness_claims import TruthfulStatus, claiming_words, pods_of, serving_workloads
+from minik8s.sweep.checks.refused_creations import is_refusal_reported
 from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import is_ready
+from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.specs.schema_changes import (
     value_at,
 )
@@ -17,6 +19,62 @@ from minik8s.why.conditions import conditions_of, is_outdated, overall_readiness
 
 _ONLY_SERVING = {"running", "active", "available", "healthy", "bound"}
 """Statuses that are also true of the old pods."""
+
+
+class TruthfulUpdateStatus(TruthfulStatus):
+    """The status of the first resource does not say that an update is complete while it is not."""
+
+    before: Sequence[Document] = ()
+    """The objects before the update."""
+
+    def find_resource(self, documents: Sequence[Document]) -> Document:
+        """Return the updated resource among some objects; an empty one if it is gone."""
+        names = self.undisturbed.names
+        target = object_id(self.undisturbed.primary_objects[0], names)
+        return next((one for one in documents if object_id(one, names) == target), {"metadata": {}})
+
+    def untrue_completion(self, resource: Document, problem: str) -> list[Difference]:
+        """Return a difference if the status says that the update is complete, although it has this problem."""
+        if not (claim := completion_claim(self.find_resource(self.before), resource)):
+            return []
+        target = object_id(resource, self.undisturbed.names)
+        return [Difference(DifferenceKind.UNTRUE, 0, target, "update", claim, problem)]
+
+
+class TruthfulRolloutStatus(TruthfulUpdateStatus):
+    """While no pod can be replaced, the Services keep their pods, too."""
+
+    def status_problems(self, end: StateAfterStep) -> list[Difference]:
+        names, resource = self.undisturbed.names, self.find_resource(end.documents)
+        found = [*services_without_pods(self.before, end.documents, names)]
+        for workload in workloads_with_old_pods(resource, self.before, end.documents)[:1]:
+            found += self.untrue_completion(resource, f"no pod of {object_id(workload, names)} has it")
+        return found
+
+
+class ReportedUpdateRefusal(TruthfulUpdateStatus):
+    """While the update of the workloads is refused, the conditions show that, too."""
+
+    def status_problems(self, end: StateAfterStep) -> list[Difference]:
+        resource = self.find_resource(end.documents)
+        old, new = (
+            [workload["spec"]["template"] for workload in serving_workloads(resource, documents)]
+            for documents in (self.before, end.documents)
+        )
+        is_refused = any(request.fault == "forbidden" for request in self.run.requests)
+        # The program may have deleted and created the workloads instead.
+        if not (is_refused and old and old == new) or is_refusal_reported(self, end):
+            return []
+        return self.untrue_completion(resource, "its workloads do not have it") or self._unchanged_conditions(resource)
+
+    def _unchanged_conditions(self, resource: Document) -> list[Difference]:
+        status = resource.get("status")
+        is_unchanged = _summary(resource) == _summary(self.find_resource(self.before)) and is_ready(resource)
+        # An earlier `observedGeneration` shows that the update is not complete.
+        if not (is_unchanged and conditions_of(status)) or is_outdated(status, resource):
+            return []
+        target = object_id(resource, self.undisturbed.names)
+        return [Difference(DifferenceKind.UNREPORTED, 0, target, actual="conditions")]
 
 
 def completion_claim(before: Document, resource: Document) -> str:
@@ -34,22 +92,6 @@ def completion_claim(before: Document, resource: Document) -> str:
     )
     is_claimed = is_working and is_current and claiming_words(resource) - _ONLY_SERVING
     return f"{evidence} for the new spec" if is_claimed and _summary(before) == _summary(resource) else ""
-
-
-def untrue_completion(before: Document, resource: Document, names: NamePatterns, problem: str) -> list[Difference]:
-    """Return a difference if a status says that an update is complete, although it has this problem."""
-    claim = completion_claim(before, resource)
-    return [Difference(DifferenceKind.UNTRUE, 0, object_id(resource, names), "update", claim, problem)] if claim else []
-
-
-def unreported_refusal(before: Document, resource: Document, names: NamePatterns) -> list[Difference]:
-    """Return a difference if the conditions of a resource stay as they were, although its update is refused."""
-    status = resource.get("status")
-    is_unchanged = _summary(resource) == _summary(before) and is_ready(resource)
-    # An earlier `observedGeneration` shows that the update is not complete.
-    if not (is_unchanged and conditions_of(status)) or is_outdated(status, resource):
-        return []
-    return [Difference(DifferenceKind.UNREPORTED, 0, object_id(resource, names), actual="conditions")]
 
 
 def workloads_with_old_pods(

@@ -8,6 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from minik8s.harness.changes import StoreChange
+from minik8s.sweep.checks.expectation import WorkingObjects
 from minik8s.sweep.observation.comparable_objects import (
     Document,
     NamePatterns,
@@ -17,6 +18,7 @@ from minik8s.sweep.observation.comparable_objects import (
 )
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, is_harmful, is_health_field, is_number_change
+from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.observation.workloads import WORKLOADS, resources_of
 from minik8s.sweep.observation.write_loops import changed_paths
 from minik8s.sweep.specs.field_values import MARK
@@ -126,3 +128,10 @@ def _is_outdated(difference: Difference) -> bool:
     is_set_by_program = is_harmful(difference) and not difference.path.startswith("status.")
     is_invented = MARK in difference.path
     return difference.kind == DifferenceKind.CHANGED and (is_invented or is_set_by_program)
+
+
+class UndoneChange(WorkingObjects):
+    """Nothing remains of a change that was undone."""
+
+    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
+        return classify_update_leftovers(self.without_derived_objects(differences))

@@ -5,12 +5,11 @@ from time import monotonic, sleep
 from typing import ClassVar
 
 from minik8s.install.apply_objects import REQUEST_S
+from minik8s.sweep.checks.overwritten_fields import WorkingDespiteAdmission
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import ObjectClient, RequestDeniedByCluster
 from minik8s.sweep.observation.comparable_objects import Document
-from minik8s.sweep.observation.differences import Difference
-from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.observation.workloads import WORKLOADS, resources_of
 from minik8s.sweep.setup.scenario import has_created_object
 from minik8s.sweep.specs.field_values import MARK
@@ -80,6 +79,8 @@ class AdmissionMutationInjection(ExternalChangeInjection):
         "defaulted": "admission adds a toleration to each pod and pod template",
     }
     group = "others"
+    expects = WorkingDespiteAdmission
+    expectation: WorkingDespiteAdmission
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
@@ -119,16 +120,9 @@ class AdmissionMutationInjection(ExternalChangeInjection):
         return policies
 
     def before_steps(self) -> None:
+        self.expectation.has_sidecar = self.disturbance.kind == "sidecar"
         try:
             enforce_policies(self.run.client, self.policies())
         except RequestDeniedByCluster as error:
             self.end_run_as_not_injectable(f"the cluster does not allow the policy: {error}")
         self.mark_disturbed()
-
-    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        others = (each for each in differences if not each.object.kind.startswith("MutatingAdmissionPolicy"))
-        return super().relevant_differences(end, [each for each in others if MARK not in each.path])
-
-    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        """No program refuses a sidecar on purpose, so an error in its status is no excuse."""
-        return differences if self.disturbance.kind == "sidecar" else super().judge_step(end, differences)

@@ -8,11 +8,9 @@ import json
 from collections.abc import Iterator
 from typing import ClassVar
 
-from minik8s.sweep.checks.update_differences import classify_update_leftovers
+from minik8s.sweep.checks.update_differences import UndoneChange
 from minik8s.sweep.disturbances.disturbance import CHANGED, Disturbance, DisturbanceTarget
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
-from minik8s.sweep.observation.differences import Difference
-from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.specs.schema_changes import (
     alternative_values,
     format_change,
@@ -31,6 +29,7 @@ class FieldChangeAndRevertInjection(ExternalChangeInjection):
 
     kinds: ClassVar = {CHANGED: "`{change}` is set in {object}, and then changed back"}
     group, parts = "spec", ("object", "change")
+    expects = UndoneChange
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
@@ -70,10 +69,3 @@ class FieldChangeAndRevertInjection(ExternalChangeInjection):
             if not is_undone:
                 self.run.wait_until_settled()
         return True
-
-    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        return (
-            classify_update_leftovers(self.without_derived_objects(differences))
-            if self.hit_count
-            else super().relevant_differences(end, differences)
-        )

@@ -1,36 +1,35 @@
 """The cluster refuses a request for a while: the creation of an object, as a quota or a policy does, or a read."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from typing import ClassVar
 
 from msgspec.structs import replace
 
 from minik8s.api.fault_injection.faults import Fault
-from minik8s.sweep.checks.refused_creations import stale_failures
-from minik8s.sweep.checks.reported_failures import new_failure_status_or_warning
+from minik8s.sweep.checks.expectation import SettledStep
+from minik8s.sweep.checks.refused_creations import RetriedCreation
 from minik8s.sweep.disturbances.api_faults import FaultyRequest
 from minik8s.sweep.disturbances.disturbance import (
     Disturbance,
     DisturbanceTarget,
     first_step_writes,
-    is_ignored_resource,
 )
 from minik8s.sweep.disturbances.injection import Nature
 from minik8s.sweep.observation.comparable_objects import values_in_most_runs
-from minik8s.sweep.observation.differences import Difference, is_harmful
-from minik8s.sweep.observation.outcomes import StateAfterStep
+from minik8s.sweep.observation.ignored_fields import is_ignored_resource
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
 _TIMES = 3
 
 
 class DeniedCreation(FaultyRequest):
-    """A creation that is forbidden at first. A program may give up if it says so."""
+    """A creation that is forbidden at first."""
 
     kinds: ClassVar = {"denied": f"a quota or policy refuses {{request}} {_TIMES} times (403)"}
     group, is_refusal = "others", True
     nature = Nature.PERMANENT  # A program may take the status 403 as final.
-    _stale: Sequence[Difference] = ()
+    expects = RetriedCreation
+    expectation: RetriedCreation
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
@@ -43,18 +42,11 @@ class DeniedCreation(FaultyRequest):
         moment = self.disturbance.moment
         return Fault("forbidden", moment.request_filter, times=_TIMES, skip=moment.number - 1)
 
-    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference] | None:
-        """A stale error alone does not end the run. It only counts if the later steps show no other harm."""
-        is_harmed = any(map(is_harmful, differences))
-        if not end.steps_left:
-            return None if is_harmed else [*self._stale] or None
-        if not self._stale and stale_failures(self.run):
-            self.run.wait_for_recovery(lambda: not stale_failures(self.run))
-            self._stale = stale_failures(self.run)
-            return ([*self._stale] or None) if is_harmed else None
-        return (
-            (new_failure_status_or_warning(end, self.run.undisturbed, self.run.events()) or None) if is_harmed else None
-        )
+    def after_step(self, step: SettledStep) -> None:
+        expectation = self.expectation
+        if step.end.steps_left and not expectation.stale and expectation.stale_failures():
+            self.run.wait_for_recovery(lambda: not expectation.stale_failures())
+            expectation.stale = expectation.stale_failures()
 
 
 class RefusedRead(FaultyRequest):

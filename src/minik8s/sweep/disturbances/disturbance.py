@@ -7,8 +7,8 @@ import msgspec
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.api.fault_injection.request_filter import RequestFilter, RequestSummary
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.harness.kopf import PEERING_RESOURCES
 from minik8s.sweep.observation.comparable_objects import NamePatterns, ObjectId, qualified_name, values_in_most_runs
+from minik8s.sweep.observation.ignored_fields import is_ignored_resource
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
 USER = "minik8s:sweep"
@@ -16,8 +16,6 @@ USER = "minik8s:sweep"
 OCCURRENCES_MAX = 3
 """Later writes of the same kind to the same object are not disturbed."""
 
-_REVIEWS = ("tokenreviews", "subjectaccessreviews", "selfsubjectaccessreviews", "selfsubjectrulesreviews")
-_IGNORED = ("events", "leases", *PEERING_RESOURCES, *_REVIEWS)
 SLOW_S = 1.5
 REFUSED = 10
 """How often a request fails that is refused repeatedly. It is less if the program's attempts take a minute."""
@@ -140,6 +138,11 @@ class DisturbanceTarget(msgspec.Struct, frozen=True):
         return f"{self.verb} {self.target}"
 
     @property
+    def object(self) -> ObjectId:
+        """The object for which it stands, see `for_object`."""
+        return ObjectId((self.resource, self.namespace, self.name))
+
+    @property
     def target(self) -> str:
         """The resource with the name of the object."""
         return f"{self.resource} {qualified_name(self.namespace, self.name)}".strip()
@@ -188,11 +191,6 @@ class Disturbance(msgspec.Struct, frozen=True):
         if self.kind == RESTARTED:
             meant = msgspec.structs.replace(meant, verbs=("list", "watch"))
         return msgspec.structs.replace(KINDS[self.kind][0], meant=meant, skip=self.moment.number - 1)
-
-
-def is_ignored_resource(resource: str) -> bool:
-    """Whether the requests for a resource make no difference to the objects of a run."""
-    return resource.partition("/")[0] in _IGNORED
 
 
 def watches_and_leases_of(requests: Iterable[LoggedRequest]) -> frozenset[str]:

@@ -1,25 +1,20 @@
 """Somebody else deletes or edits an object of the programs, or evicts a pod."""
 
 from base64 import b64encode
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from typing import ClassVar
 
-from minik8s.harness.stack_traces import find_stack_traces
-from minik8s.sweep.checks.harm_classification import is_derived_object_id
+from minik8s.sweep.checks.expectation import Expectation, SettledStep
 from minik8s.sweep.checks.unrepaired_objects import (
-    awaited_repair,
-    concealed_eviction,
-    late_repair,
-    with_missing_parts,
+    RepairedObject,
+    ReplacedPod,
+    RestoredParts,
 )
 from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
 from minik8s.sweep.observation.comparable_objects import Document, ObjectId, object_id
-from minik8s.sweep.observation.difference_kinds import DifferenceKind
-from minik8s.sweep.observation.differences import Difference, is_harmful
-from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.specs.field_values import MARK
 from minik8s.sweep.specs.object_parts import missing_parts, removable_parts, without_parts
 from minik8s.sweep.specs.schema_changes import (
@@ -69,6 +64,8 @@ class ObjectDeletionInjection(ExternalChangeInjection):
 
     kinds: ClassVar = {"deleted": "somebody deletes {object}"}
     group, parts = "others", ("object",)
+    expects: ClassVar[type[Expectation]] = RepairedObject
+    expectation: RepairedObject
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
@@ -77,16 +74,9 @@ class ObjectDeletionInjection(ExternalChangeInjection):
             if each.kind not in _IRREPLACEABLE and not is_finished:
                 yield Disturbance("deleted", DisturbanceTarget.for_object(each))
 
-    @property
-    def target(self) -> ObjectId:
-        """The object that is disturbed."""
-        moment = self.disturbance.moment
-        return ObjectId((moment.resource, moment.namespace, moment.name))
-
     def after_first_step(self) -> bool:
-        alike = [
-            each for each in self.run.changed_objects() if object_id(each, self.run.undisturbed.names) == self.target
-        ]
+        self.expectation.target = target = self.disturbance.moment.object
+        alike = [one for one in self.run.changed_objects() if object_id(one, self.run.undisturbed.names) == target]
         if not alike:
             self.end_run_as_not_injectable("the object does not exist")
             return False
@@ -102,34 +92,16 @@ class ObjectDeletionInjection(ExternalChangeInjection):
         self.run.client.delete(document)
         self.run.wait_for_change(self.run.undisturbed.resource_of(document["kind"]))
 
-    def is_damaged(self) -> bool:
-        """Whether the object has yet to be repaired."""
-        own = (each for each in self.run.differences() if each.object == self.target)
-        return any(each.kind == DifferenceKind.MISSING or each.path == "metadata.deletionTimestamp" for each in own)
-
-    def is_managed_by_program(self) -> bool:
-        """Whether a program that repairs the object in a later reconciliation shows that it looks after it."""
-        return self.run.undisturbed.is_object_read_by_program(self.target)
-
-    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        is_own = not (end.phase or is_derived_object_id(self.target, self.run.undisturbed))
-        if self.hit_count and is_own and self.is_damaged():
-            return awaited_repair(self.target)
-        return super().relevant_differences(end, differences)
-
-    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        if differences != awaited_repair(self.target):
-            return super().judge_step(end, differences)
-        if refusal := self.new_failure_status_or_warning(end):
-            return refusal
-        occasion = self._provoke_reconciliation()
-        is_repaired = self.run.wait_for_recovery(lambda: not self.is_damaged())
-        return late_repair(self.target, occasion, is_repaired=is_repaired, is_managed=self.is_managed_by_program())
+    def after_step(self, step: SettledStep) -> None:
+        expectation = self.expectation
+        if expectation.awaits_reconciliation(step):
+            expectation.reconcile_trigger = self._provoke_reconciliation()
+            expectation.is_repaired = self.run.wait_for_recovery(lambda: not expectation.is_damaged())
 
     def _provoke_reconciliation(self) -> str:
         """Make the programs reconcile all resources, and return a clause that says how."""
         # Such programs often filter changes of annotations.
-        if self.run.undisturbed.is_kind_in_informer_cache(self.target.kind):
+        if self.run.undisturbed.is_kind_in_informer_cache(self.expectation.target.kind):
             self.run.restart_programs()
             return "the program restarts"
         for each in self.run.undisturbed.primary_objects:
@@ -142,7 +114,6 @@ class ObjectEditInjection(ObjectDeletionInjection):
     """A change of a field that the programs have set."""
 
     kinds: ClassVar = {"edited": "somebody edits {object}"}
-    _is_repaired: Callable[[], bool] | None = None
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
@@ -155,21 +126,16 @@ class ObjectEditInjection(ObjectDeletionInjection):
             raise RequestDeniedByCluster("the object has no field that can be edited")
         value = _SECRET_VALUE if document["kind"] == "Secret" else MARK
         self.run.client.patch(document, merge_patch(document, path, value))
-        self._is_repaired = lambda: bool(value_at(self.run.client.get(document), path) != value)
-
-    def is_damaged(self) -> bool:
-        assert self._is_repaired
-        return not self._is_repaired()
-
-    def is_managed_by_program(self) -> bool:
-        return True
+        self.expectation.has_edit = lambda: bool(value_at(self.run.client.get(document), path) == value)
 
 
 class PartsRemovalInjection(ObjectEditInjection):
     """The removal of all optional parts of an object. Programs often read a list or a map without checking it."""
 
     kinds: ClassVar = {"stripped": "somebody removes the optional parts of {object}"}
-    _original: Document | None = None
+    expects = RestoredParts
+    expectation: RestoredParts
+    _original: Document
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
@@ -179,42 +145,28 @@ class PartsRemovalInjection(ObjectEditInjection):
 
     @property
     def has_result(self) -> bool:
-        return bool(self.hit_count and self.run.exit_codes()) and self._has_crashed()
+        return bool(self.hit_count and self.run.exit_codes()) and self.expectation.has_crashed()
 
     def damage_object(self, document: Document) -> None:
         if not removable_parts(document):
             raise RequestDeniedByCluster("the object has no optional part")
         self.run.client.patch(document, patch_between(document, without_parts(document)))
         self._original = document
+        self.expectation.has_edit = lambda: bool(self._missing_parts())
 
-    def is_damaged(self) -> bool:
-        return bool(self._missing_parts())
-
-    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        if end.phase or not self.hit_count:
-            return super().judge_step(end, differences)
-        self.is_over, missing = True, self._missing_parts()
-        found = [] if self._has_crashed() else super().judge_step(end, differences)
-        if not (self._has_crashed() or any(map(is_harmful, found))):
-            self._remove_labels()
-        if self._has_crashed():
-            return []  # The comparison with the undisturbed runs reports the crash with its place.
-        return with_missing_parts(found, missing)
+    def after_step(self, step: SettledStep) -> None:
+        self.is_over, expectation = True, self.expectation
+        expectation.missing_parts = self._missing_parts()
+        if not expectation.has_crashed():
+            super().after_step(step)
+        if expectation.is_unharmed(step):
+            # Only a crash counts after this, as a program may recognize its objects by their labels.
+            with suppress(RequestDeniedByCluster):
+                self.run.client.patch(self._original, {"metadata": {"labels": None, "annotations": None}})
+            self.run.wait_until_settled()
 
     def _missing_parts(self) -> list[Path]:
-        assert self._original
         return missing_parts(self._original, self.run.client.get(self._original))
-
-    def _remove_labels(self) -> None:
-        """Only a crash counts after this, as a program may recognize its objects by their labels."""
-        assert self._original
-        with suppress(RequestDeniedByCluster):
-            self.run.client.patch(self._original, {"metadata": {"labels": None, "annotations": None}})
-        self.run.wait_until_settled()
-
-    def _has_crashed(self) -> bool:
-        usual = {each.place for run in self.run.undisturbed.runs for each in run.stack_traces}
-        return any(each.is_mistake and each.place not in usual for each in find_stack_traces(self.run.log_lines()))
 
 
 class PodEvictionInjection(ObjectDeletionInjection):
@@ -222,6 +174,7 @@ class PodEvictionInjection(ObjectDeletionInjection):
 
     kinds: ClassVar = {"pod-evicted": "{object} is evicted"}
     group = "cluster"
+    expects = ReplacedPod
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
@@ -231,8 +184,3 @@ class PodEvictionInjection(ObjectDeletionInjection):
     def damage_object(self, document: Document) -> None:
         self.run.client.evict(document)
         self.run.wait_for_change("pods")
-
-    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        found = super().judge_step(end, differences)
-        concealed = concealed_eviction(found, self.run.changed_objects())
-        return concealed if concealed and self.is_damaged() else found

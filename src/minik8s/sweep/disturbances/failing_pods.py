@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 from typing import ClassVar
 
-from minik8s.sweep.checks.harm_classification import changes_overall_health
+from minik8s.sweep.checks.expectation import UnchangedHealth
 from minik8s.sweep.checks.unrepaired_objects import (
-    unnoticed_loss_of_pods,
+    ReplacedLostPods,
 )
 from minik8s.sweep.disturbances.admission_mutations import (
     AdmissionMutationInjection,
@@ -16,9 +16,7 @@ from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
 from minik8s.sweep.observation.comparable_objects import Document
-from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import custom_resources, is_ready
-from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.observation.server_pods import is_server_pod_cel
 from minik8s.sweep.specs.field_values import MARK
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns, is_long_running_pod
@@ -83,6 +81,7 @@ class FailedPod(ExternalChangeInjection):
 
     kinds: ClassVar = {"pod-failed": "a failed pod of a Deployment stays beside its replacement"}
     group = "cluster"
+    expects = UnchangedHealth
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
@@ -109,14 +108,6 @@ class FailedPod(ExternalChangeInjection):
         self.run.wait_until_settled()
         return True
 
-    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        found = super().relevant_differences(end, differences)
-        return [*filter(changes_overall_health, found)] if self.hit_count else found
-
-    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        """The Deployment is complete, so an error in the status is no excuse."""
-        return differences
-
 
 def _is_replica(document: Document) -> bool:
     owners = document["metadata"].get("ownerReferences", ())
@@ -131,6 +122,7 @@ class LostNode(ExternalChangeInjection):
 
     kinds: ClassVar = {"node-lost": "the node is lost while the first pods start, and replaced"}
     group = "cluster"
+    expects = ReplacedLostPods
     _lost_s = 0.0
 
     @classmethod
@@ -158,6 +150,3 @@ class LostNode(ExternalChangeInjection):
         for each in pods:
             client.delete(each, is_forced=True)
         return True
-
-    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        return unnoticed_loss_of_pods(differences, self.run.undisturbed) or super().judge_step(end, differences)

@@ -4,13 +4,11 @@ from collections.abc import Callable, Iterator
 from time import monotonic
 from typing import ClassVar
 
-from minik8s.sweep.checks.revived_objects import blocks_owner_deletion, revived_objects
+from minik8s.sweep.checks.revived_objects import CompletedDeletion, blocks_owner_deletion
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
 from minik8s.sweep.observation.comparable_objects import Document
-from minik8s.sweep.observation.differences import Difference
-from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.specs.field_values import MARK
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
@@ -22,6 +20,7 @@ class ForegroundDeletion(ExternalChangeInjection):
 
     kinds: ClassVar = {"foreground-deletion": "the resource is deleted in the foreground"}
     group = "user"
+    expects = CompletedDeletion
     _holder: Document | None = None
     _held_s = 0.0
 
@@ -46,8 +45,7 @@ class ForegroundDeletion(ExternalChangeInjection):
     def poll(self, now_s: float) -> bool:
         if self._holder and now_s > self._held_s + _HELD_S:
             self.run.client.patch(self._holder, {"metadata": {"finalizers": None}})
-            self._holder, phase = None, len(self.run.outcome.phases)
-            self.run.outcome.judged[phase] = [*revived_objects(self.run, phase)]  # A run in a loop is not judged later.
+            self._holder = None
         return bool(self._holder)
 
     def _hold_deletion(self) -> None:
@@ -64,7 +62,3 @@ class ForegroundDeletion(ExternalChangeInjection):
             }
             self._holder = self.run.client.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata})
             self._held_s = monotonic()
-
-    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        revived = revived_objects(self.run, end.phase) if self.hit_count else ()
-        return [*revived, *super().judge_step(end, differences)]

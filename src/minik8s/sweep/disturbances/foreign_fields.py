@@ -4,19 +4,18 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import ClassVar
 
+from minik8s.sweep.checks.expectation import Expectation
 from minik8s.sweep.checks.overwritten_fields import (
     FOREIGN_KEY,
     POD_ANNOTATIONS,
     RESTARTED_AT,
-    lost_metadata,
-    undone_restarts,
+    KeptMetadata,
+    KeptRestart,
 )
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.injection import DisturbedRun, ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
 from minik8s.sweep.observation.comparable_objects import Document, object_id
-from minik8s.sweep.observation.differences import Difference
-from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.observation.workloads import WORKLOADS
 from minik8s.sweep.specs.pod_changes import ANNOTATIONS, additions, template_changes
 from minik8s.sweep.specs.schema_changes import (
@@ -37,7 +36,8 @@ class ForeignMetadata(ExternalChangeInjection):
     }
     group = "others"
     object_kinds: ClassVar[tuple[str, ...]] = ("Service", "Ingress", "ServiceAccount", *WORKLOADS)
-    _found: Sequence[Difference] = ()
+    expects: ClassVar[type[Expectation]] = KeptMetadata
+    expectation: KeptMetadata
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
@@ -48,27 +48,20 @@ class ForeignMetadata(ExternalChangeInjection):
         self.is_over = True
         self.mark_disturbed()
         try:
-            self._found = self.write_and_compare()
+            self.write_to_objects()
         except RequestDeniedByCluster as error:
             self.end_run_as_not_injectable(f"the cluster does not allow it: {error}")
         return False
 
-    def write_and_compare(self) -> list[Difference]:
-        """Write to the objects, and return what the programs undo. Raises RequestDeniedByCluster."""
-        written = self.own_objects()
+    def write_to_objects(self) -> None:
+        """Write to the objects, and make the programs reconcile them. Raises RequestDeniedByCluster."""
+        self.expectation.written = written = self.own_objects()
         for each in written:
             finalizers = [*each["metadata"].get("finalizers", ()), FOREIGN_KEY]
             self.run.client.patch(each, {"metadata": {"annotations": {FOREIGN_KEY: "added"}, "finalizers": finalizers}})
         self.run.wait_until_settled()
         changes = template_changes(self.sample, self.schema) or [most_promising_field_change(self.sample, self.schema)]
         update_resource(self.run, self.sample, [*filter(None, changes)])
-        return [*lost_metadata(written, self.own_objects(), self.schema, self.run.undisturbed.names)]
-
-    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        return [] if self.is_over else differences
-
-    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        return [*self._found] if self.is_over else differences
 
     def own_objects(self) -> list[Document]:
         """Return the objects of the programs to which others write."""
@@ -93,11 +86,12 @@ class RolloutRestart(ForeignMetadata):
 
     kinds: ClassVar = {"rollout-restarted": "somebody restarts the workloads with `kubectl rollout restart`"}
     object_kinds: ClassVar = WORKLOADS
+    expects = KeptRestart
 
-    def write_and_compare(self) -> list[Difference]:
+    def write_to_objects(self) -> None:
         # Programs that keep the annotation may drop those of the spec instead.
         update_resource(self.run, self.sample, additions(self.sample, self.schema, ANNOTATIONS))
-        written = self.own_objects()
+        self.expectation.written = written = self.own_objects()
         for each in written:
             self.run.client.patch(
                 each, merge_patch(each, (*POD_ANNOTATIONS, RESTARTED_AT), self.run.outcome.disturbed_at)
@@ -105,7 +99,6 @@ class RolloutRestart(ForeignMetadata):
         self.run.wait_until_settled()
         self.run.restart_programs()  # A program that does not watch its workloads reconciles them now.
         self.run.wait_until_settled()
-        return [*undone_restarts(written, self.own_objects(), self.run.undisturbed.names)]
 
 
 def update_resource(run: DisturbedRun, resource: Document, changes: Sequence[str]) -> None:

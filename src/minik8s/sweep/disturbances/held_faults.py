@@ -6,14 +6,15 @@ from typing import ClassVar
 
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.cluster.faults.api_faults import ApiFault
+from minik8s.sweep.checks.expectation import Expectation
 from minik8s.sweep.checks.readiness_claims import (
+    TruthfulStatus,
+    TruthfulWorkloadStatus,
     dependents,
     pods_of,
     serving_workloads,
-    untrue_statuses,
-    untrue_statuses_of_workload,
 )
-from minik8s.sweep.checks.refused_creations import hidden_refusal, quotes_refusal
+from minik8s.sweep.checks.refused_creations import ReportedRefusal
 from minik8s.sweep.disturbances.admission_mutations import (
     enforce_policies,
     label_or_annotation_patch_cel,
@@ -23,11 +24,8 @@ from minik8s.sweep.disturbances.denied_requests import DeniedCreation
 from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget
 from minik8s.sweep.disturbances.injection import DisturbedRun, ExternalChangeInjection, Nature
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
-from minik8s.sweep.observation.comparable_objects import Document, ObjectId, object_id
-from minik8s.sweep.observation.difference_kinds import DifferenceKind
-from minik8s.sweep.observation.differences import Difference, is_harmful
-from minik8s.sweep.observation.end_state_problems import custom_resources, stuck_deletions
-from minik8s.sweep.observation.outcomes import StateAfterStep
+from minik8s.sweep.observation.comparable_objects import Document, object_id
+from minik8s.sweep.observation.end_state_problems import custom_resources
 from minik8s.sweep.observation.server_pods import is_server_pod_cel
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns, is_long_running_pod
 from minik8s.why.conditions import readiness
@@ -39,10 +37,11 @@ _NEVER_S = 365 * 24 * 3600
 
 
 class HeldFault(ExternalChangeInjection):
-    """A fault that lasts for the first step. The objects cannot end as usual, so only the status is judged."""
+    """A fault that lasts for the first step."""
 
     group = "status"
     nature = Nature.PERMANENT
+    expects: ClassVar[type[Expectation]] = TruthfulStatus
 
     def __init__(self, disturbance: Disturbance, run: DisturbedRun) -> None:
         super().__init__(disturbance, run)
@@ -54,6 +53,7 @@ class HeldFault(ExternalChangeInjection):
     def run_step(self, phase: int, step: Callable[[], None]) -> None:
         if phase:
             self.until_deletion.close()
+        self.is_over |= len(self.run.outcome.steps) > 1  # A later manifest may need what the first has not reached.
         step()
 
     def poll(self, now_s: float) -> bool:
@@ -63,31 +63,6 @@ class HeldFault(ExternalChangeInjection):
         if writes > self._writes or not self._begun_s:
             self._writes, self._written_s, self._begun_s = writes, now_s, self._begun_s or now_s
         return now_s < min(self._written_s + _QUIET_S, self._begun_s + _HELD_MAX_S)
-
-    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        if not self.hit_count:
-            return super().relevant_differences(end, differences)
-        if end.steps_left:
-            return self.status_problems(end, differences)[:1]
-        undisturbed = self.run.undisturbed
-        left = [each for each in differences if each.kind == DifferenceKind.LEFT]
-        stuck = [each for each in stuck_deletions(end, undisturbed.names) if each.object in {o.object for o in left}]
-        return self.without_derived_objects(stuck) or [
-            each for each in left if each.object in undisturbed.created_objects
-        ]
-
-    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        self.is_over |= end.steps_left > 1  # A later manifest may need what the first one has not reached.
-        return differences
-
-    def is_reported(self, end: StateAfterStep) -> bool:
-        """Whether a status or an Event shows that a request is refused."""
-        return bool(self.new_failure_status_or_warning(end)) or quotes_refusal(end, self.run.events())
-
-    def status_problems(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        """Return what is wrong in the resources while the fault lasts, given the differences from undisturbed runs."""
-        undisturbed = self.run.undisturbed
-        return [*untrue_statuses(end.documents, undisturbed.runs[0].phases[0], undisturbed.names)]
 
 
 class PodsNeverReady(HeldFault):
@@ -135,7 +110,7 @@ class PodsDown(PodsNeverReady):
                 client.delete(each)
         except RequestDeniedByCluster as error:
             self.end_run_as_not_injectable(f"the cluster does not allow it: {error}")
-        return not self.is_over
+        return not self.run.outcome.obstacle
 
     def lost_pods(self, documents: list[Document]) -> list[Document]:
         """Return the pods that the fault removes."""
@@ -147,6 +122,8 @@ class WorkloadDown(PodsDown):
 
     kinds: ClassVar = {"workload-down": "the ready pods of {object} are lost and their replacements cannot start"}
     parts = ("object",)
+    expects = TruthfulWorkloadStatus
+    expectation: TruthfulWorkloadStatus
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
@@ -157,19 +134,9 @@ class WorkloadDown(PodsDown):
                 yield Disturbance("workload-down", DisturbanceTarget.for_object(each))
 
     def lost_pods(self, documents: list[Document]) -> list[Document]:
-        workloads = (each for each in documents if object_id(each, self.run.undisturbed.names) == self._target)
+        self.expectation.workload = target = self.disturbance.moment.object
+        workloads = (each for each in documents if object_id(each, self.run.undisturbed.names) == target)
         return [pod for each in workloads for pod in pods_of(each, documents) if is_long_running_pod(pod)]
-
-    def status_problems(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        undisturbed = self.run.undisturbed
-        return [
-            *untrue_statuses_of_workload(end.documents, undisturbed.runs[0].phases[0], undisturbed.names, self._target)
-        ]
-
-    @property
-    def _target(self) -> ObjectId:
-        moment = self.disturbance.moment
-        return ObjectId((moment.resource, moment.namespace, moment.name))
 
 
 class UnboundClaims(HeldFault):
@@ -194,6 +161,8 @@ class AlwaysDeniedCreation(HeldFault):
 
     kinds: ClassVar = {"always-denied": "a quota always refuses {request}"}
     parts = ("request",)
+    expects = ReportedRefusal
+    expectation: ReportedRefusal
     _fault: ApiFault | None = None
 
     @classmethod
@@ -208,20 +177,10 @@ class AlwaysDeniedCreation(HeldFault):
         return len(self._fault.hits) if self._fault else 0
 
     def before_steps(self) -> None:
-        fault = Fault("forbidden", self.disturbance.moment.request_filter)
-        self._fault = self.run.inject_fault(fault, self.until_deletion)
-        self.mark_disturbed()
-
-    def status_problems(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        return super().status_problems(end, differences) or [*filter(is_harmful, self._hidden_refusal(end))]
-
-    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        found = super().judge_step(end, differences)
-        return found if found or end.phase else [one for one in self._hidden_refusal(end) if not is_harmful(one)]
-
-    def _hidden_refusal(self, end: StateAfterStep) -> list[Difference]:
         moment = self.disturbance.moment
-        return [] if self.is_reported(end) else hidden_refusal(self.run, end, moment.resource, moment.name)
+        self.expectation.resource, self.expectation.name = moment.resource, moment.name
+        self._fault = self.run.inject_fault(Fault("forbidden", moment.request_filter), self.until_deletion)
+        self.mark_disturbed()
 
 
 def _own_objects(documents: list[Document]) -> list[Document]:

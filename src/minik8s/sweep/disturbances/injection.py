@@ -1,6 +1,7 @@
-"""What a class of disturbances consists of: its kinds, where they apply, what each does to a run, and what counts.
+"""What a class of disturbances consists of: its kinds, where they apply, and what each does to a run.
 
-A class is a subclass of `DisturbanceInjection` in a file of its own, and a line in `catalog.CLASSES`.
+A class is a subclass of `DisturbanceInjection` in a file of its own, and a line in `catalog.CLASSES`. It judges
+nothing: it names an `Expectation`, and tells it what it has done.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -12,17 +13,10 @@ from typing import ClassVar, Protocol
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.cluster.faults.api_faults import ApiFault
 from minik8s.harness.changes import StoreChange
-from minik8s.sweep.checks.harm_classification import (
-    affects_existence_or_health,
-    is_derived_object_id,
-    without_rehashed_objects,
-)
+from minik8s.sweep.checks.expectation import Expectation, SettledStep, WorkingObjects
 from minik8s.sweep.checks.observed_run import ObservedRun
-from minik8s.sweep.checks.reported_failures import new_failure_status_or_warning
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.object_client import ObjectClient
-from minik8s.sweep.observation.differences import Difference, is_harmful
-from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 from minik8s.testing.fault_injection import FaultInjection
 
@@ -73,6 +67,7 @@ class DisturbanceInjection:
     group: ClassVar[str]
     """The value of `--kinds` that selects this class together with similar ones."""
     nature: ClassVar[Nature] = Nature.EXTERNAL
+    expects: ClassVar[type[Expectation]] = Expectation
     parts: ClassVar[tuple[str, ...]] = ("request",)
     """What an ID has after its kind: a `request` or an `object`, and a `change`."""
 
@@ -82,8 +77,7 @@ class DisturbanceInjection:
         """For this time after a change, nothing may happen only because of the disturbance."""
         self.is_over = False
         """Whether the steps after the current one are left out."""
-        self.compare_again: Callable[[], list[Difference]] | None = None
-        """Returns the current differences, if the disturbance has another reference than the undisturbed runs."""
+        self.expectation = self.expects(run)
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterable[Disturbance]:
@@ -118,58 +112,26 @@ class DisturbanceInjection:
         """Act while the run waits. Returns whether the disturbance still holds a program up."""
         return False
 
-    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        """Return which differences from the undisturbed runs count. The run waits for them to pass."""
-        return differences
+    def after_step(self, step: SettledStep) -> None:
+        """Act when a step has settled with the disturbance in effect, before it is judged."""
 
-    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference] | None:
-        """Return the result of a step that has settled with these relevant differences.
-
-        None: the step is judged as any other, and objects that were deleted and created again count, too.
-        """
-        return None
+    def end_run_as_not_injectable(self, obstacle: str) -> None:
+        """Note why the disturbance cannot take effect, and end the run."""
+        self.run.outcome.obstacle, self.is_over = obstacle, True
 
 
 class ExternalChangeInjection(DisturbanceInjection):
-    """A disturbance in which somebody changes objects, so that not every difference is the fault of the programs.
+    """A disturbance in which somebody changes objects, so that not every difference is the fault of the programs."""
 
-    By default, it counts which objects exist and whether they work, unless the programs report a refusal.
-    """
-
+    expects: ClassVar[type[Expectation]] = WorkingObjects
     parts: ClassVar[tuple[str, ...]] = ()
-    _earlier_events = 0
 
     @property
     def hit_count(self) -> int:
         return int(bool(self.run.outcome.disturbed_at) and not self.run.outcome.obstacle)
 
     def mark_disturbed(self) -> None:
-        """Note that the disturbance takes effect."""
-        self.run.outcome.disturbed_at = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
-        self._earlier_events = len(self.run.events())
-
-    def end_run_as_not_injectable(self, obstacle: str) -> None:
-        """Note why the disturbance cannot take effect, and end the run."""
-        self.run.outcome.obstacle, self.is_over = obstacle, True
-
-    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        if self.run.outcome.obstacle:
-            return []
-        if not self.hit_count:
-            return differences
-        own = without_rehashed_objects(self.without_derived_objects(differences))
-        return [*filter(affects_existence_or_health, own)]
-
-    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        return (
-            any(map(is_harmful, differences)) and end.steps_left and self.new_failure_status_or_warning(end)
-        ) or differences
-
-    def new_failure_status_or_warning(self, end: StateAfterStep) -> list[Difference]:
-        """Return a remark if the programs have reported in a resource that they cannot or will not go on."""
-        undisturbed, events = self.run.undisturbed, self.run.events()[self._earlier_events :]
-        return new_failure_status_or_warning(end, undisturbed, events)
-
-    def without_derived_objects(self, differences: Iterable[Difference]) -> list[Difference]:
-        """Leave out the differences of objects that Kubernetes derives from others."""
-        return [each for each in differences if not is_derived_object_id(each.object, self.run.undisturbed)]
+        """Note that the disturbance takes effect. Earlier requests and Events are no reaction to it."""
+        outcome = self.run.outcome
+        outcome.disturbed_at = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
+        outcome.earlier_requests, outcome.earlier_events = len(self.run.requests), len(self.run.events())

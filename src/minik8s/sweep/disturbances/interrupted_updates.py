@@ -10,14 +10,12 @@ from functools import cached_property
 from typing import ClassVar
 
 from minik8s.cluster.faults.api_faults import ApiFault
-from minik8s.sweep.checks.missed_updates import Update, missed_effects
+from minik8s.sweep.checks.missed_updates import CompleteUpdate, Update, missed_effects
 from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget, writes_as_disturbance_targets
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection, Nature
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
 from minik8s.sweep.observation.comparable_objects import Document
-from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import custom_resources
-from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.specs.pod_changes import settings_changes, template_changes
 from minik8s.sweep.specs.schema_changes import (
     apply_changes,
@@ -43,7 +41,8 @@ class InterruptedUpdate(ExternalChangeInjection):
     }
     group, parts = "cluster", ("change",)
     nature = Nature.TRANSIENT
-    _found: Sequence[Difference] = ()
+    expects = CompleteUpdate
+    expectation: CompleteUpdate
     _fault: ApiFault | None = None
     _has_hit = _must_kill = False
 
@@ -62,7 +61,7 @@ class InterruptedUpdate(ExternalChangeInjection):
     def after_first_step(self) -> bool:
         self.is_over = True
         try:
-            self._found = self._try_each_write()
+            self._try_each_write()
             why = "the program makes no write for this update that it makes again for the next one"
         except RequestDeniedByCluster as error:
             why = f"the cluster does not allow it: {error}"
@@ -78,19 +77,13 @@ class InterruptedUpdate(ExternalChangeInjection):
         self.run.restart_programs(hit.user)
         return True
 
-    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        return [] if self.is_over else differences
-
-    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        return [*self._found] if self.is_over else differences
-
-    def _try_each_write(self) -> list[Difference]:
+    def _try_each_write(self) -> None:
         run, requests = self.run, len(self.run.requests)
         references = [self._update(is_undone=False)]
         writes = writes_as_disturbance_targets(run.requests[requests:], run.undisturbed.names)
         first_writes = [each for each in writes if each.number == 1]
         if not first_writes:
-            return []
+            return
         undone = self._update(is_undone=True)
         references.append(self._update(is_undone=False))
         own = run.undisturbed.resource_of(self._sample["kind"])
@@ -98,27 +91,24 @@ class InterruptedUpdate(ExternalChangeInjection):
             update = self._update(is_undone=True)
             if run.outcome.unsettled_changes or missed_effects(update, [undone], run.undisturbed.names):
                 break  # The next update would begin in another state than the references.
-            if found := self._update_with_fault(write, references):
-                return found
-        return []
+            self._update_with_fault(write, references)
+            if self.expectation.found:
+                break
 
-    def _update_with_fault(self, write: DisturbanceTarget, references: Sequence[Update]) -> list[Difference]:
-        run, before = self.run, self.run.changed_objects()
-
-        def missed() -> list[Difference]:
-            return missed_effects(Update(before, run.changed_objects()), references, run.undisturbed.names)
-
+    def _update_with_fault(self, write: DisturbanceTarget, references: Sequence[Update]) -> None:
+        run, expectation = self.run, self.expectation
+        expectation.references, expectation.before = references, run.changed_objects()
         self._must_kill = self.disturbance.kind == _KILLED
         with ExitStack() as stack:
             fault = Disturbance("killed" if self._must_kill else "error", write).fault
             self._fault = run.inject_fault(fault, stack)
             self.mark_disturbed()
             self._patch(is_undone=False)
-            run.wait_for_recovery(lambda: not missed())
+            run.wait_for_recovery(lambda: not expectation.current_differences())
             is_hit, self._must_kill = bool(self._fault.hits), False
-        self._has_hit |= is_hit
-        self.compare_again = missed
-        return missed() if is_hit else []
+        if is_hit:
+            self._has_hit = True
+            expectation.note_missed_effects()
 
     def _update(self, *, is_undone: bool) -> Update:
         before = self.run.changed_objects()

@@ -10,14 +10,14 @@ from typing import ClassVar
 
 from minik8s.install.apply_objects import kubectl_input
 from minik8s.install.sample_references import refers_to
+from minik8s.sweep.checks.expectation import SettledStep
+from minik8s.sweep.checks.missing_references import ExplainedDeletion, ResumedWork
 from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget
 from minik8s.sweep.disturbances.external_changes import first_of_each_kind
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection, Nature
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
 from minik8s.sweep.observation.comparable_objects import Document, ObjectId, object_id
-from minik8s.sweep.observation.differences import Difference, is_harmful
 from minik8s.sweep.observation.end_state_problems import custom_resources
-from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 from minik8s.testing.cluster_handle import KubectlError
 
@@ -56,19 +56,15 @@ class ReferenceInjection(ExternalChangeInjection):
     @cached_property
     def referenced(self) -> Document:
         """The object that is disturbed; empty if the manifest does not have it."""
-        moment = self.disturbance.moment
-        target = ObjectId((moment.resource, moment.namespace, moment.name))
-        return referenced_manifest_objects(self.run.undisturbed).get(target, {})
+        return referenced_manifest_objects(self.run.undisturbed).get(self.disturbance.moment.object, {})
 
 
 class LateReference(ReferenceInjection):
-    """The programs must go on when the object appears.
-
-    A program may also give up for good, as with a backup that has failed. That is a remark if the resource says so,
-    and if not even a restart of the program makes it go on.
-    """
+    """The manifest without the object, and then with it."""
 
     kinds: ClassVar = {"applied-late": "{object} is applied after the resource that refers to it"}
+    expects = ResumedWork
+    expectation: ResumedWork
 
     def run_step(self, phase: int, step: Callable[[], None]) -> None:
         if phase or (self.referenced and self._apply_other_objects()):
@@ -88,23 +84,18 @@ class LateReference(ReferenceInjection):
             self.end_run_as_not_injectable("the program creates this object if it is missing")
         return not self.is_over
 
-    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        if end.phase or not any(map(is_harmful, differences)):
-            return differences
-        if not (refusal := self.new_failure_status_or_warning(end)):
-            return differences
-        self.run.restart_programs()
-        return differences if self.run.wait_for_recovery(self._has_usual_objects) else refusal
-
-    def _has_usual_objects(self) -> bool:
-        return not any(map(is_harmful, self.relevant_differences(self.run.state_after_step(), self.run.differences())))
+    def after_step(self, step: SettledStep) -> None:
+        if self.expectation.may_have_given_up(step):
+            self.run.restart_programs()
+            self.expectation.has_resumed = self.run.wait_for_recovery(self.expectation.has_usual_objects)
 
 
 class DeletedReference(ReferenceInjection):
-    """The deletion of the resource must end without the object, unless the resource says why it does not."""
+    """The deletion of the object, and then that of the manifest."""
 
     kinds: ClassVar = {"deleted-first": "{object} is deleted before the resource that refers to it"}
-    _earlier_report: list[Difference] | None = None
+    expects = ExplainedDeletion
+    expectation: ExplainedDeletion
     nature = Nature.PERMANENT
 
     def run_step(self, phase: int, step: Callable[[], None]) -> None:
@@ -118,11 +109,5 @@ class DeletedReference(ReferenceInjection):
             self.run.wait_for_change(self.run.undisturbed.resource_of(self.referenced["kind"]))
             self.run.wait_until_settled()
             self.mark_disturbed()  # What the programs have reported so far does not explain a stuck deletion.
-            self._earlier_report = self.new_failure_status_or_warning(self.run.state_after_step())
+            self.expectation.note_earlier_report()
         step()
-
-    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        if self._earlier_report is None or not any(map(is_harmful, differences)):
-            return differences
-        report = self.new_failure_status_or_warning(end)
-        return report if report and report != self._earlier_report else differences

@@ -4,22 +4,17 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import ClassVar
 
-from minik8s.harness.failures import is_refused
 from minik8s.harness.stack_traces import is_crash
 from minik8s.install.sample_references import with_reference_renamed, with_references_moved
-from minik8s.sweep.checks.harm_classification import passes_on_refusal
 from minik8s.sweep.checks.renamed_resources import (
-    kinds_with_too_few_objects,
-    long_name_verdict,
-    namespace_deletion_blockers,
+    DeletedWithNamespace,
+    IndependentNamespaces,
+    WorkingLongName,
 )
-from minik8s.sweep.disturbances.disturbance import Disturbance, is_ignored_resource
+from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
 from minik8s.sweep.observation.comparable_objects import Document
-from minik8s.sweep.observation.difference_kinds import DifferenceKind
-from minik8s.sweep.observation.differences import Difference
-from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.specs.field_values import MARK
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
@@ -95,9 +90,10 @@ class SecondNamespaceInjection(ExternalChangeInjection):
 
 
 class DeletedNamespace(SecondNamespaceInjection):
-    """The deletion of the namespace instead of the resources. It must end."""
+    """The deletion of the namespace instead of the resources."""
 
     kinds: ClassVar = {"namespace-deleted": "the namespace of the resource is deleted"}
+    expects = DeletedWithNamespace
 
     def run_step(self, phase: int, step: Callable[[], None]) -> None:
         self.is_over = True
@@ -111,21 +107,13 @@ class DeletedNamespace(SecondNamespaceInjection):
             else:
                 self.run.wait_for_change("namespaces")
 
-    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        return namespace_deletion_blockers(end.documents, self.run.undisturbed) if self.hit_count else []
-
-    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        return differences
-
 
 class SameNameInOtherNamespace(SecondNamespaceInjection):
-    """An earlier resource with the same name in another namespace, which is deleted later.
-
-    The scenario's own resource must not notice either.
-    """
+    """An earlier resource with the same name in another namespace, which is deleted later."""
 
     kinds: ClassVar = {"namesake": "another namespace has a resource of the same name for a while"}
-    _is_deleted = False
+    expects = IndependentNamespaces
+    expectation: IndependentNamespaces
 
     def run_step(self, phase: int, step: Callable[[], None]) -> None:
         self.is_over = True
@@ -138,7 +126,7 @@ class SameNameInOtherNamespace(SecondNamespaceInjection):
             if each["metadata"]["namespace"]:
                 with suppress(RequestDeniedByCluster):
                     self.run.client.delete(renamed_copy(each, namespace=MARK))
-        self._is_deleted = True
+        self.expectation.is_deleted = True
         self.run.wait_until_settled()
         return True
 
@@ -151,20 +139,15 @@ class SameNameInOtherNamespace(SecondNamespaceInjection):
             self.end_run_as_not_injectable("both resources need the same node port or cluster IP")
         return False
 
-    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        own = [each for each in differences if each.kind != DifferenceKind.EXTRA and each.object[1] != MARK]
-        # Both may share an object outside of namespaces. It must be as usual again after the deletion.
-        shared = [each for each in own if not each.object[1]] if self._is_deleted and self.hit_count else []
-        return [*dict.fromkeys([*super().relevant_differences(end, own), *shared])]
-
 
 class LongResourceNameInjection(ExternalChangeInjection):
-    """A resource with a long name. The programs must work, or refuse the name in their own words."""
+    """A resource with a long name."""
 
     kinds: ClassVar = {
         "long-name": f"the resource has the longest name that the cluster accepts, up to {_NAME_MAX} characters"
     }
     group = "user"
+    expects = WorkingLongName
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
@@ -193,24 +176,3 @@ class LongResourceNameInjection(ExternalChangeInjection):
                 self.run.client.create(with_reference_renamed(each, old, new))
         except RequestDeniedByCluster as error:  # Its objects would be missing, and the programs be blamed for that.
             self.end_run_as_not_injectable(f"another resource cannot refer to this name: {error}")
-
-    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        undisturbed = self.run.undisturbed
-        # An object of the manifest that the base state has already, such as a Namespace, does not change in this run.
-        expected, actual = (
-            [each for each in documents if not undisturbed.is_in_manifest(each)]
-            for documents in (undisturbed.runs[0].phases[0], end.documents)
-        )
-        return kinds_with_too_few_objects(expected, actual) if self.hit_count else []
-
-    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        errors = [each.message for each in self.run.requests if is_refused(each)]
-        errors += [each.get("message", "") for each in self.run.events() if each.get("reason") == "FailedCreate"]
-        if differences and not (
-            self.run.exit_codes()
-            or any(each.is_write and not is_ignored_resource(each.resource) for each in self.run.requests)
-        ):
-            self.end_run_as_not_injectable("the program ignores a resource with another name")
-            return super().judge_step(end, differences)
-        reports = self.new_failure_status_or_warning(end)
-        return long_name_verdict([*filter(passes_on_refusal, errors)], reports) or differences if differences else []

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from typing import Any, ClassVar
 
-from minik8s.sweep.checks.other_resources import exclusive_objects, harm_to_objects
+from minik8s.sweep.checks.other_resources import UntouchedObjects
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.namespaces_and_long_names import (
     SecondNamespaceInjection,
@@ -16,10 +16,7 @@ from minik8s.sweep.disturbances.namespaces_and_long_names import (
 )
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
 from minik8s.sweep.observation.comparable_objects import Document, object_id
-from minik8s.sweep.observation.difference_kinds import DifferenceKind
-from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import is_custom_resource
-from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.specs.field_values import MARK
 from minik8s.sweep.specs.schema_changes import (
     apply_change,
@@ -39,8 +36,9 @@ class DifferentResource(SecondNamespaceInjection):
         _NAMESAKE: "a resource of the same name with a different spec comes, changes and goes in another namespace",
         _NEIGHBOR: "a second resource with a different spec comes, changes and goes in the same namespace",
     }
+    expects = UntouchedObjects
+    expectation: UntouchedObjects
     _before: Sequence[Document] = ()
-    _harm: Sequence[Difference] = ()
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
@@ -59,19 +57,13 @@ class DifferentResource(SecondNamespaceInjection):
         try:
             self._create_change_and_delete()
         except RequestDeniedByCluster as error:
-            if not self._harm:
+            if not self.expectation.found:
                 self.end_run_as_not_injectable(f"another resource is not possible: {error}")
         return False
 
     def copy_for_second_namespace(self, document: Document) -> Document:
         is_first = document is self.run.undisturbed.primary_objects[0]
         return self._other if is_first else super().copy_for_second_namespace(document)
-
-    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        return [] if self.hit_count else super().relevant_differences(end, differences)
-
-    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        return [*self._harm] if self.hit_count else differences
 
     def _create_change_and_delete(self) -> None:
         client, other = self.run.client, self._other
@@ -103,12 +95,8 @@ class DifferentResource(SecondNamespaceInjection):
         )
 
     def _note_harm(self) -> None:
-        is_namesake, changed = self.disturbance.kind == _NAMESAKE, {each.object for each in self.run.differences()}
-        own = exclusive_objects(self._stored, self._before, is_alone_in_namespace=is_namesake)
-        found = harm_to_objects(own, self.run.changed_objects(), self.run.undisturbed)
-        # Fields that differ between undisturbed runs may change at any time.
-        found = [each for each in found if each.kind != DifferenceKind.REWRITTEN or each.object in changed]
-        self._harm = self._harm or found
+        is_namesake = self.disturbance.kind == _NAMESAKE
+        self.expectation.note_harm(self._stored, self._before, is_alone_in_namespace=is_namesake)
 
     @property
     def _stored(self) -> Document:

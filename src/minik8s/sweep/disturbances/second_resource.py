@@ -1,22 +1,17 @@
 """A second resource of the same kind lives in the same namespace for a while. The two must not disturb each other."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import ClassVar
 
-from minik8s.sweep.checks.harm_classification import changes_overall_health
-from minik8s.sweep.checks.other_resources import SECOND_NAME, services_with_foreign_pods
+from minik8s.sweep.checks.other_resources import SECOND_NAME, SeparateResources
 from minik8s.sweep.checks.readiness_claims import dependents
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.namespaces_and_long_names import renamed_copy
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
-from minik8s.sweep.observation.comparable_objects import Document, object_id
-from minik8s.sweep.observation.difference_kinds import DifferenceKind
-from minik8s.sweep.observation.differences import Difference
+from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.end_state_problems import custom_resources, is_custom_resource
-from minik8s.sweep.observation.outcomes import StateAfterStep
-from minik8s.sweep.observation.stuck_workloads import stuck_objects
 from minik8s.sweep.observation.workloads import WORKLOADS
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
@@ -28,8 +23,8 @@ class SecondResource(ExternalChangeInjection):
 
     kinds: ClassVar = {"second-resource": "the namespace has a second resource with another name for a while"}
     group = "user"
-    _shared: Sequence[Difference] = ()
-    _status: Sequence[Difference] = ()
+    expects = SeparateResources
+    expectation: SeparateResources
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
@@ -56,9 +51,8 @@ class SecondResource(ExternalChangeInjection):
         try:
             self.run.client.create(self._second)
             self.run.wait_until_settled()
-            if not any(
-                each["kind"] in _WITH_PODS and SECOND_NAME in each["metadata"]["name"] for each in self._objects
-            ):
+            workloads = (one for one in self.run.changed_objects() if one["kind"] in _WITH_PODS)
+            if not any(SECOND_NAME in workload["metadata"]["name"] for workload in workloads):
                 raise RequestDeniedByCluster("the program creates no workload with its name")
             self.mark_disturbed()
             for each in (undisturbed.primary_objects[0], *undisturbed.referring_resources):
@@ -74,39 +68,14 @@ class SecondResource(ExternalChangeInjection):
     def after_first_step(self) -> bool:
         if not self.hit_count:
             return False
-        self._shared = [*services_with_foreign_pods(self._objects, self.run.undisturbed.names)]
-        self.run.wait_for_recovery(lambda: not self._wrong_status())
-        self._status = self._wrong_status()
+        self.expectation.note_services()
+        self.run.wait_for_recovery(lambda: not self.expectation.wrong_status())
+        self.expectation.note_status()
         with suppress(RequestDeniedByCluster):
             self.run.client.delete(self._second)
         self.run.wait_until_settled()
         return True
 
-    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        # Two resources may not fit on the node, so only the existence of objects counts.
-        missing = [each for each in differences if each.kind == DifferenceKind.MISSING]
-        return super().relevant_differences(end, missing)
-
-    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        pods = (each for each in end.documents if each["kind"] == "Pod")
-        if differences and not self._shared and any(each["status"].get("phase") == "Pending" for each in pods):
-            self.end_run_as_not_injectable("the pods of both resources do not run side by side")
-            return []
-        return [*self._shared[:1]] or super().judge_step(end, differences) or [*self._status]
-
-    def _wrong_status(self) -> list[Difference]:
-        """Return how the health of the scenario's resource differs from the usual one, although all pods are ready."""
-        undisturbed, end = self.run.undisturbed, self.run.state_after_step()
-        if stuck_objects(end.documents) or self.new_failure_status_or_warning(end):
-            return []
-        target = object_id(undisturbed.primary_objects[0], undisturbed.names)
-        own = (each for each in self.run.differences() if each.object == target)
-        return [*filter(changes_overall_health, own)]
-
     @property
     def _second(self) -> Document:
         return renamed_copy(self.run.undisturbed.primary_objects[0], name=SECOND_NAME)
-
-    @property
-    def _objects(self) -> list[Document]:
-        return self.run.changed_objects()

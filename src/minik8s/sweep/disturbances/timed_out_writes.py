@@ -12,8 +12,9 @@ from msgspec.structs import replace
 
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.sweep.disturbances.api_faults import FaultyRequest
-from minik8s.sweep.disturbances.disturbance import SLOW_S, Disturbance, DisturbanceTarget, is_ignored_resource
+from minik8s.sweep.disturbances.disturbance import SLOW_S, Disturbance, DisturbanceTarget
 from minik8s.sweep.observation.comparable_objects import values_in_most_runs
+from minik8s.sweep.observation.ignored_fields import is_ignored_resource
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
 _TIMES = 3

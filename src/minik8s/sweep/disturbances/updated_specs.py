@@ -1,33 +1,23 @@
-"""Creates a resource with a generated spec, updates it to the manifest and back, and deletes it.
-
-Each update must end as a creation does. The undisturbed runs are the reference for the first update, and the creation
-in this run is the reference for the second one.
-"""
+"""Creates a resource with a generated spec, updates it to the manifest and back, and deletes it."""
 
 from collections.abc import Callable, Iterator, Sequence
-from functools import partial
 from itertools import chain, zip_longest
 from typing import ClassVar
 
 from minik8s.install.apply_objects import kubectl_input
+from minik8s.sweep.checks.expectation import Expectation
 from minik8s.sweep.checks.spec_problems import (
     allowed_changes,
     is_fixed_at_creation,
-    own_failures,
 )
 from minik8s.sweep.checks.spec_run import SpecRun
-from minik8s.sweep.checks.update_differences import (
-    reordered_templates,
-)
+from minik8s.sweep.checks.working_specs import WorkingSpec
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.injection import DisturbedRun, ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
 from minik8s.sweep.disturbances.spec_inputs import label_selected_nodes, missing_inputs, provide_storage_classes
 from minik8s.sweep.disturbances.spec_plan import CREATED, UPDATED, UPDATED_TO, plan_specs
-from minik8s.sweep.observation.comparable_objects import Document, ObjectId
-from minik8s.sweep.observation.difference_kinds import DifferenceKind
-from minik8s.sweep.observation.differences import Difference
-from minik8s.sweep.observation.outcomes import StateAfterStep
+from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.stuck_workloads import stuck_objects
 from minik8s.sweep.specs.schema_changes import (
     apply_changes,
@@ -49,12 +39,12 @@ class UpdatedSpec(ExternalChangeInjection):
         UPDATED_TO: "{object} is updated from the manifest to `{change}`",
     }
     group, parts = "spec", ("object", "change")
-    _found: Sequence[Difference] = ()
+    expects: ClassVar[type[Expectation]] = WorkingSpec
+    expectation: WorkingSpec
 
     def __init__(self, disturbance: Disturbance, run: DisturbedRun) -> None:
         super().__init__(disturbance, run)
-        moment = disturbance.moment
-        self.spec = SpecRun(run, ObjectId((moment.resource, moment.namespace, moment.name)))
+        self.spec = self.expectation.spec = SpecRun(run, disturbance.moment.object)
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
@@ -66,10 +56,6 @@ class UpdatedSpec(ExternalChangeInjection):
     def has_result(self) -> bool:
         return bool(self.hit_count and self.run.exit_codes())
 
-    def mark_disturbed(self) -> None:
-        super().mark_disturbed()
-        self.spec.begin_next_spec()
-
     def run_step(self, phase: int, step: Callable[[], None]) -> None:
         if phase == len(self.run.outcome.steps):
             step()
@@ -79,20 +65,6 @@ class UpdatedSpec(ExternalChangeInjection):
             self.end_run_as_not_injectable("the object does not exist")
         elif self._create():
             self._use_resource()
-
-    def relevant_differences(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        left = [each for each in differences if each.kind == DifferenceKind.LEFT]
-        return [] if end.steps_left else self.spec.harmful(left)
-
-    def judge_step(self, end: StateAfterStep, differences: list[Difference]) -> list[Difference]:
-        if not end.phase:
-            return [*self._found]
-        if crash := self.spec.find_crash():
-            return crash
-        if differences and (rejection := next(self.spec.rejections(), None)):
-            self.end_run_as_not_injectable(f"at the deletion, {rejection}")
-            return []
-        return differences
 
     def _use_resource(self) -> None:
         """Do what follows the creation of the resource."""
@@ -112,13 +84,14 @@ class UpdatedSpec(ExternalChangeInjection):
             refusal = self._apply_manifest() if outcome.spec_changes else refusal
         self.run.wait_until_settled()
         if refusal:
-            self._found = self.spec.find_crash()  # A webhook that crashes refuses the request, too.
-            outcome.spec_changes = split_changes(self.disturbance.change) if self._found else []
-            if not self._found:
+            has_crashed = self.expectation.note_crash()  # A webhook that crashes refuses the request, too.
+            outcome.spec_changes = split_changes(self.disturbance.change) if has_crashed else []
+            if not has_crashed:
                 self.end_run_as_not_injectable(f"the cluster does not allow this spec: {refusal}")
             return False
         self.spec.references += provide_storage_classes(self.run)
-        return self._settle(list, self.spec.creation_obstacle)
+        self.expectation.expect_creation()
+        return self._settle()
 
     def _apply_manifest(self) -> str:
         """Apply the manifest with the changed resource, and what that refers to. Returns why this has failed, if so."""
@@ -145,24 +118,22 @@ class UpdatedSpec(ExternalChangeInjection):
         """Note what is wrong in the objects after the creation. Returns whether the run can go on."""
         if self.disturbance.kind == CREATED and self.spec.wrong_objects():
             self.run.wait_for_recovery(lambda: not self.spec.wrong_objects())
-        reordered = reordered_templates(self.run.store_changes(), self.run.undisturbed.names)
-        self._found = [*{each.object: each for each in reordered}.values(), *self.spec.wrong_objects()]
+        self.expectation.note_created_objects()
         return not self.run.outcome.unsettled_changes
 
     def _update_and_return(self) -> None:
         """Update the resource to the manifest and back."""
         created, has_started = self.spec.current_state(), not stuck_objects(self.run.changed_objects())
         generated, usual = self._specs_of_update()
-        if not self._update(generated, usual):
-            return
-        if not self._settle(partial(self.spec.leftovers, created), self.spec.update_obstacle):
+        self.expectation.expect_manifest(created)
+        if not (self._update(generated, usual) and self._settle()):
             return
         if has_started and self.spec.stuck_rollouts():
             self.run.wait_for_recovery(lambda: not self.spec.stuck_rollouts())
-            self._found = [*self.spec.stuck_rollouts(), *self._found]
-        missed = partial(self.spec.missed_effects, self.spec.current_state(), created)
+            self.expectation.note_stuck_rollouts()
+        self.expectation.expect_generated_spec(self.spec.current_state(), created)
         if self._update(usual, generated):
-            self._settle(missed, self.spec.creation_obstacle)
+            self._settle()
 
     def _specs_of_update(self) -> tuple[Document, Document]:
         """Return the resource with the generated spec, and with that of the manifest.
@@ -187,35 +158,24 @@ class UpdatedSpec(ExternalChangeInjection):
             self.run.client.patch(before, patch_between(before, after))
         except RequestDeniedByCluster as error:
             self.run.wait_until_settled()
-            self._found = self.spec.find_crash()
-            if not self._found:
+            if not self.expectation.note_crash():
                 self.end_run_as_not_injectable(f"the cluster does not allow this update: {error}")
             return False
         self.run.wait_for_change(self.run.undisturbed.resource_of(self.spec.target_id.kind))
         return True
 
-    def _settle(self, compare: Callable[[], list[Difference]], obstacle: Callable[[], str]) -> bool:
-        """Wait until the programs have handled a spec, and note what is wrong then. Returns whether nothing is."""
-
-        def is_done() -> bool:
-            # No retry mends these failures, and each may leave an object, so that the run would never settle.
-            if self.spec.find_crash() or own_failures(self.spec.rejections()):
-                return True
-            return not (self.spec.refusals() or compare() or obstacle())
-
-        if self.run.outcome.spec_updates or not (self.run.outcome.unsettled_changes or is_done()):
-            self.run.wait_for_recovery(is_done)
-        if self.run.outcome.unsettled_changes:
+    def _settle(self) -> bool:
+        """Wait until the programs have handled a spec. Returns whether the run can go on."""
+        outcome, expectation = self.run.outcome, self.expectation
+        if outcome.spec_updates or not (outcome.unsettled_changes or expectation.is_decided()):
+            self.run.wait_for_recovery(expectation.is_decided)
+        if outcome.unsettled_changes:
             self.is_over = True
             return False
-        refusals = self.spec.refusals()
-        if not (found := self.spec.failures()) and (why := refusals[0].actual if refusals else obstacle()):
-            self._found = ()
-            self.end_run_as_not_injectable(why)
+        if obstacle := expectation.spec_obstacle():
+            self.end_run_as_not_injectable(obstacle)
             return False
-        found = found or compare()
-        self._found = [*found, *self._found]
-        return not found
+        return expectation.note_result()
 
     def _changes_with_references(self) -> list[str]:
         return split_changes(self.disturbance.change)

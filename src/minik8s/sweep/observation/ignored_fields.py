@@ -1,4 +1,4 @@
-"""The fields that no sweep compares, by kind and path. `docs/sweep-checks.md` lists them for users. Pure.
+"""The resources and fields that no sweep compares. `docs/sweep-checks.md` lists them for users. Pure.
 
 They depend on the history of a run, also if all undisturbed runs agree about them. A field that merely differs from run
 to run needs no line here: `outcomes` learns that.
@@ -10,6 +10,8 @@ from typing import Any
 
 from minik8s.harness import kopf
 
+_REVIEWS = ("tokenreviews", "subjectaccessreviews", "selfsubjectaccessreviews", "selfsubjectrulesreviews")
+_IGNORED_RESOURCES = ("events", "leases", *kopf.PEERING_RESOURCES, *_REVIEWS)
 _COUNTERS = ("uid", "resourceVersion", "generation", "observedGeneration", "collisionCount", "restartCount")
 _REVISIONS = ("currentRevision", "updateRevision", "containerID", "imageID")
 _PLACES = ("nodeName", "hostIP", "hostIPs", "podIP", "podIPs", "clusterIP", "clusterIPs")
@@ -37,6 +39,11 @@ IGNORED_FIELDS = {
     "VolumeAttachment": ("spec.nodeName",),
 }
 """Kind → the paths that are ignored with all fields below them. `*` stands for any text."""
+
+
+def is_ignored_resource(resource: str) -> bool:
+    """Whether the requests for a resource make no difference to the objects of a run."""
+    return resource.partition("/")[0] in _IGNORED_RESOURCES
 
 
 def is_ignored_field(kind: str, path: str, value: Any) -> bool:

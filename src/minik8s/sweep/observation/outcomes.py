@@ -74,6 +74,9 @@ class RunOutcome:
     """The number of requests that the disturbance affected."""
     disturbed_at: str = ""
     """When a disturbance has changed objects, in the format of the requests' times."""
+    earlier_requests: int = 0
+    earlier_events: int = 0
+    """How many requests and Events the run had at that time."""
     obstacle: str = ""
     """Why the disturbance could not take effect."""
     spec_changes: list[str] = field(default_factory=list)
@@ -85,7 +88,7 @@ class RunOutcome:
     culprits: dict[str, str] = field(default_factory=dict)
     """For the ID of a difference, the change whose own update has led to it."""
     judged: dict[int, list[Difference]] = field(default_factory=dict)
-    """The differences of the steps that the disturbance has judged itself, as it causes differences on its own."""
+    """The differences of the steps that an expectation has judged, as the disturbance causes some on its own."""
     checked: list[Difference] = field(default_factory=list)
     """What the `DISTURBED_RUN_CHECKS` find in this run, and in no undisturbed one."""
     forbidden: list[Difference] = field(default_factory=list)

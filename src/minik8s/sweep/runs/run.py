@@ -30,6 +30,7 @@ from minik8s.sweep.observation.comparable_objects import Document, NamePatterns
 from minik8s.sweep.observation.differences import Difference, is_harmful, main_difference
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome, StateAfterStep, write_loop_differences
 from minik8s.sweep.observation.pending_retries import PendingRetries
+from minik8s.sweep.runs.disturbed_steps import judge_step, relevant_differences
 from minik8s.sweep.runs.settling import (
     ActivitySample,
     ActivityTracker,
@@ -119,7 +120,7 @@ class ScenarioRun:
         self._injections = [INJECTIONS[each.kind](each, self) for each in disturbances if each]
         self._injection = self._injections[0] if disturbance else None
         if self._injection and isinstance(goal, BaselineObjectsGoal):
-            goal = goal._replace(relevant=self._injection.relevant_differences)
+            goal = goal._replace(relevant=partial(relevant_differences, self._injection))
         self._environment.requests.new_requests()
         self._programs.new_log_lines()
         with ExitStack() as stack:
@@ -237,6 +238,8 @@ class ScenarioRun:
             outcome.refused[phase], outcome.errors[phase] = [*end.refused], [*end.errors]
             if self._has_write_loop():
                 outcome.writers = self._writers_by_revision()
+                if injection and injection.hit_count and (causes := injection.expectation.causes_of_loop(end)):
+                    outcome.judged[phase] = causes
                 return
             if is_last:
                 return
@@ -256,10 +259,11 @@ class ScenarioRun:
         """Whether new programs remove the main difference of the last step. A later retry might then do so, too."""
         ended = self.outcome  # It keeps what the run has shown before the restart.
         self.outcome = replace_fields(ended, phases=ended.phases[:-1], unsettled_changes=[], exceptions=[])
-        compare_again = self._injection.compare_again if self._injection else None
+        expectation = self._injection.expectation if self._injection else None
 
         def harm() -> list[Difference]:
-            differences = compare_again() if compare_again else goal.differences(self.state_after_step())
+            if not expectation or (differences := expectation.current_differences()) is None:
+                differences = goal.differences(self.state_after_step())
             return [one for one in differences if is_harmful(one) and one.has(Trait.RETRY_MENDS)]
 
         if not (before := harm()):
@@ -275,11 +279,11 @@ class ScenarioRun:
         return is_mended()
 
     def _judge_step(self, end: StateAfterStep, goal: WaitGoal | None) -> bool:
-        """Let the disturbance judge the end of a step. Returns whether the later steps are left out."""
+        """Judge the end of a step. Returns whether the later steps are left out."""
         if not (self._injection and isinstance(goal, BaselineObjectsGoal)):
             return bool(goal and goal.ends_run(end))
         differences = goal.differences(end)
-        if (judged := self._injection.judge_step(end, differences)) is not None:
+        if (judged := judge_step(self._injection, end, differences)) is not None:
             self.outcome.judged[end.phase] = judged
         return self._injection.is_over or any(map(is_harmful, [*differences, *(judged or ())]))
 
