@@ -90,3 +90,9 @@ def test_frames_that_were_written_in_steps_are_read_back(machine: StoreStateMach
     pieces = [*filter(None, framer.encode_chunks(machine.snapshot())), framer.encode_end()]
     assert max(map(len, pieces)) <= BYTES_PER_STEP
     assert [*read_payloads(Path("file"), iter(pieces))] == [*machine.snapshot()]
+
+
+def test_large_chunk_that_is_nested_too_deeply_is_unreadable(machine: StoreStateMachine) -> None:
+    nested = msgspec.msgpack.encode([2, [[msgspec.Raw(b"\x91" * 2 * BYTES_PER_STEP + b"\0")]]])
+    with pytest.raises(snapshot.SnapshotUnreadable):
+        restored([next(machine.snapshot()), nested])

@@ -144,7 +144,7 @@ def write_member_data(machine: StoreStateMachine, data_dir: Path) -> None:
 
 
 def _origin(machine: StoreStateMachine) -> str:
-    """Members that are restored to the same state have the same origin, and form one cluster."""
+    """Members that one release restores to the same state have the same origin, and form one cluster."""
     digest = hashlib.sha256()
     for chunk in machine.snapshot():
         digest.update(chunk)

@@ -183,7 +183,7 @@ def decode_steps(stream: Iterable[bytes]) -> Steps[LoadedSnapshot]:
     """Do `decode_state` in steps."""
     try:
         return (yield from _decode_chunks(iter(stream)))
-    except (msgspec.MsgspecError, UnicodeDecodeError) as error:
+    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise SnapshotUnreadable(f"the snapshot cannot be read: {error}") from error
 
 
