@@ -22,6 +22,20 @@ def test_leader_can_be_removed_whichever_member_hangs(hanging):
     play(scene, members=5)
 
 
+@pytest.mark.parametrize("is_stopped", [False, True])
+def test_transfer_of_leadership_takes_one_term(is_stopped):
+    async def scene(world, leader, followers):
+        term = leader.raft.term
+        if is_stopped:
+            leader.main.cancel()
+        else:
+            await run_in(leader, leader.raft.transfer_leadership(followers[0].name))
+        await world.expect("a follower leads", lambda: not any(follower.raft.is_leader for follower in followers))
+        assert max(follower.raft.term for follower in followers) == term + 1
+
+    play(scene)
+
+
 def test_leader_removal_without_a_successor_times_out():
     async def scene(world, leader, followers):
         lose_all(world, TimeoutNow)
