@@ -52,13 +52,19 @@ async def rely_on_rules(pair: ServerPair) -> None:
         (200, ADMIN, "list", "gadgets.example.com", None),
     )
 
-    async def expect(code: int, user: User, verb: str, path: str, body: Document | None) -> None:
-        reply = await pair.call(verb, path, body, user=user)
+    async def expect(code: int, user: User, verb: str, path: str, body: Document | None, server: int | None) -> None:
+        reply = await pair.call(verb, path, body, user=user, server=server)
         assert reply.code in (code, UNAVAILABLE), f"{user.name} gets {reply.code} for {verb} {path}"
 
+    def ask_starting_server(number: int) -> None:
+        """A start is short, so few other requests meet it."""
+        for request in requests:
+            tasks.create_task(expect(*request, number))
+
     async with asyncio.TaskGroup() as tasks:
+        pair.start_observers.append(ask_starting_server)
         while await pair.goes_on(0.2):
-            tasks.create_task(expect(*pair.rng.choice(requests)))
+            tasks.create_task(expect(*pair.rng.choice(requests), None))
 
 
 async def grant_and_revoke(pair: ServerPair) -> None:

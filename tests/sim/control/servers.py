@@ -5,7 +5,7 @@ import contextlib
 import json
 import random
 from collections import Counter
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from typing import Any, NamedTuple
 
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -47,6 +47,8 @@ class ServerPair:
         self.reached: Counter[str] = Counter()
         self.cores: dict[int, ApiServerCore] = {}
         self.is_troubled = True
+        self.start_observers: list[Callable[[int], None]] = []
+        """Are called with the number of a server that has just been started."""
         self._store, self._tasks = store, tasks
         self._links = [UnreliableStore(store, rng, tasks) for _ in range(2)]
         self._runs: dict[int, asyncio.Task[None]] = {}
@@ -127,6 +129,8 @@ class ServerPair:
             self.cores[number].cache.end_watches()
         self.cores[number] = ApiServerCore(self._config, self._links[number], clock=LoopClock(), rng=self.rng)
         self._runs[number] = self._tasks.create_task(self.cores[number].run())
+        for observer in self.start_observers:
+            observer(number)
 
     def stop(self) -> None:
         for task in self._runs.values():
