@@ -146,12 +146,13 @@ async def restore_one_member(actor: Client, machine: Machine) -> None:
         machine.disk.root.sync()
 
 
-async def take_backup(actor: Client) -> io.BytesIO | None:
+async def take_backup(actor: Client, *, is_slow: bool = True) -> io.BytesIO | None:
     pieces = []
 
     async def on_response(response: Any) -> None:
         pieces.append(response.blob)
-        await actor.pause(0.1)
+        if is_slow:
+            await actor.pause(0.1)
 
     call = await actor.call("Snapshot", on_response=on_response)
     return None if call.error else io.BytesIO(b"".join(pieces))

@@ -240,7 +240,7 @@ async def _restore_cluster(root: Client) -> None:
     world, old = root.world, root.world.members()
     position = world.history.position_of_index[min((process.applied_index for process in world.processes()), default=0)]
     is_rescue = root.rng.random() < 0.5 and not any(machine.is_damaged for machine in old)
-    if not (backup := await administration.take_backup(root)):
+    if not (backup := await administration.take_backup(root, is_slow=False)):
         return
     for machine in world.machines.values():
         machine.kill(cuts_power=True)
