@@ -2,6 +2,7 @@
 
 import os
 import signal
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -18,8 +19,12 @@ def servers(*whats: str) -> list[SupervisedTask]:
 
 
 def fork_servers(supervisor: Process) -> list[int]:
-    names = {pid: Path(f"/proc/{pid}/comm").read_text().strip() for pid in child_pids(supervisor.pid)}
-    return [pid for pid, name in names.items() if name == "forkserver"]
+    found = []
+    for pid in child_pids(supervisor.pid):
+        with suppress(FileNotFoundError, ProcessLookupError):  # It has just ended.
+            if Path(f"/proc/{pid}/comm").read_text().strip() == "forkserver":
+                found.append(pid)
+    return found
 
 
 def descriptors(process: Process) -> list[Path]:

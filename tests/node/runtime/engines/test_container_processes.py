@@ -3,14 +3,18 @@
 import subprocess
 
 from minik8s.node.runtime.engines.container_processes import MARK, list_container_processes
+from tests.waiting import wait_until
 
 
 def test_escaped_process_is_found_by_its_marker_variable_in_a_large_environment(tmp_path):
     variables = {f"A{number}": "x" * 1000 for number in range(40)} | {MARK: str(tmp_path)}
     with subprocess.Popen(["/bin/sleep", "60"], env=variables, start_new_session=True) as process:
         try:
-            (found,) = list_container_processes({str(tmp_path): None})
+            # Directly after its exec, a process has no environment and no resident memory.
+            programs = {str(tmp_path): None}
+            (found,) = wait_until(
+                lambda: [one for one in list_container_processes(programs) if one.usage().memory_bytes > 0]
+            )
             assert (found.pid, found.home) == (process.pid, str(tmp_path))
-            assert found.usage().memory_bytes > 0
         finally:
             process.kill()
