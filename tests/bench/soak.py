@@ -2,7 +2,8 @@
 
 Each round runs a Job, rolls out a Deployment, and writes a ConfigMap while new connections watch it. The growth of a
 figure is the trend of its peaks in six parts of the second half, as a share of its mean there: compactions, snapshots
-and restarts make single readings fall. Events are kept for an hour, so a run needs two hours to level off.
+and restarts make single readings fall. For a folder, it is the trend of the medians, as a new snapshot briefly lies
+beside the old one. Events are kept for an hour, so a run needs two hours to level off.
 
     scripts/bench soak [--minutes 120] [--round 5] [--kill-every 120] [--readings FILE] [-- ARGUMENTS OF UP]
 """
@@ -78,13 +79,14 @@ def trends(readings: Sequence[tuple[float, Reading]]) -> dict[str, Trend]:
                 series.setdefault(name, {})[at_s] = value
     found = {}
     for name, values in sorted(series.items()):
-        peaks: dict[int, float] = {}
+        parts: dict[int, list[float]] = {}
         for at_s, value in values.items():
             part = min(int((at_s / half_s - 1) * _PARTS), _PARTS - 1)
-            peaks[part] = max(peaks.get(part, value), value)
-        if len(peaks) > 1:
-            growth = statistics.linear_regression(list(peaks), list(peaks.values())).slope * _PARTS
-            found[name] = Trend(statistics.mean(values.values()), max(peaks.values()), growth)
+            parts.setdefault(part, []).append(value)
+        if len(parts) > 1:
+            level_of = statistics.median if name.startswith("folder ") else max
+            growth = statistics.linear_regression(list(parts), [*map(level_of, parts.values())]).slope * _PARTS
+            found[name] = Trend(statistics.mean(values.values()), max(values.values()), growth)
     return found
 
 

@@ -24,6 +24,18 @@ def test_only_a_trend_in_the_second_half_counts_as_growth(mib, grows):
     assert list(soak.report(soak.Run(), found))[-1].endswith("grows") == grows
 
 
+@pytest.mark.parametrize(
+    ("mib", "grows"),
+    [
+        pytest.param(lambda minute: 100 + 40 * (minute == 115), False, id="a second snapshot for a moment"),
+        pytest.param(lambda minute: 100 + minute / 5 + 40 * (minute == 65), True, id="a leak after that moment"),
+    ],
+)
+def test_a_single_reading_of_a_folder_neither_counts_as_growth_nor_hides_it(mib, grows):
+    found = soak.trends([(60.0 * minute, {"folder store-0": mib(minute)}) for minute in MINUTES])
+    assert soak.is_growing("folder store-0", found["folder store-0"]) == grows
+
+
 @pytest.mark.slow
 def test_short_run_kills_leaders_and_reads_all_figures():
     run = soak.measure(soak.parse_arguments(["--minutes=0.1", "--round=1", "--kill-every=1", "--", "--engine=process"]))
