@@ -22,7 +22,7 @@ from tests.thorough import IS_THOROUGH
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
-RELEASES = {"5af74755": 1, "fac8f40e": 2}
+RELEASES = {"fac8f40e": 2, "ab656611": 2}
 """The commit → the version of its sweep's checks. Newer checks can find further bugs in an example."""
 TESTS_OF_EXAMPLES = {
     "etcd_client.py": "tests/conformance/etcd/test_docs.py -k example",
