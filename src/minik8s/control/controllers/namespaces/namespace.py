@@ -4,6 +4,9 @@ The apiserver creates nothing in a terminating namespace, so the deletion ends. 
 objects from the server, not from a cache: finalizing too early would leave objects that no client can reach. Pods are
 deleted first and everything else once they are gone, so that a NetworkPolicy, for example, protects a pod until its
 end. `namespace_content` describes in the status what blocks the deletion.
+
+The name may belong to a new namespace at any moment. So objects are listed first, then the namespace is read again, and
+then each object is deleted by its uid. Upstream deletes whole collections, which have no precondition.
 """
 
 from collections.abc import Iterable, Sequence
@@ -11,16 +14,18 @@ from typing import Any
 
 import msgspec
 
-from minik8s.api.core_v1 import NAMESPACES, PODS
+from minik8s.api.core_v1 import NAMESPACES, PODS, Namespace
 from minik8s.api.errors import StatusError
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.request import STRATEGIC_MERGE_PATCH, Request
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
-from minik8s.client.unstructured import delete_collection, finalize, metadata_kind
+from minik8s.client.unstructured import finalize, metadata_kind
+from minik8s.client.victims import Victim, read_again
 from minik8s.control.controllers.namespaces.namespace_content import RemainingNamespaceContent, longest_grace_period_s
 from minik8s.control.controllers.shared.builtin_kinds import KINDS
+from minik8s.control.controllers.shared.concurrent_writes import write_concurrently
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.custom_kinds import DEFINITIONS, kind_of
 from minik8s.kit.process.log import get_logger
@@ -49,13 +54,16 @@ class NamespaceController:
         return (Watch(NAMESPACES, lambda namespace: [key_of(namespace)]),)
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
-        namespace = self._namespaces.get(key)
+        cached = self._namespaces.get(key)
+        if cached is None or cached.metadata.deletionTimestamp is None:
+            return None
+        namespace = await read_again(self._client, NAMESPACES, cached)
         if namespace is None or namespace.metadata.deletionTimestamp is None:
             return None
         if FINALIZER not in ((namespace.spec.finalizers if namespace.spec else None) or ()):
             return None  # other finalizers block it
         age_s = self._clock.now_s() - namespace.metadata.deletionTimestamp.timestamp()
-        remains, is_empty = await self._delete_content(key, age_s)
+        remains, is_empty = await self._delete_content(namespace, age_s)
         remains.silent = await self._unavailable_api_groups()
         if conditions := remains.changed_conditions(namespace, timestamp(self._clock)):
             patch = {"metadata": {"uid": namespace.metadata.uid}, "status": {"conditions": conditions}}
@@ -89,12 +97,13 @@ class NamespaceController:
                 group_versions.append(f"{spec['group']}/{spec['version']}")
         return group_versions
 
-    async def _delete_content(self, namespace: str, age_s: float) -> tuple[RemainingNamespaceContent, bool]:
+    async def _delete_content(self, namespace: Namespace, age_s: float) -> tuple[RemainingNamespaceContent, bool]:
         """Deletes the pods, or everything else if there are none.
 
         Returns what is left, and whether the namespace is empty.
         """
-        pods = (await self._client.list(COMPACT_PODS, namespace=namespace)).items
+        name = key_of(namespace)
+        pods = (await self._client.list(COMPACT_PODS, namespace=name)).items
         if pods:
             left = RemainingNamespaceContent()
             await self._delete_all_of_kind(
@@ -104,7 +113,7 @@ class NamespaceController:
                 # As upstream: the other kinds are counted once the pods are gone.
                 return RemainingNamespaceContent(
                     failures=[
-                        f"failed to delete pods for namespace: {namespace}, err: {failure}" for failure in left.failures
+                        f"failed to delete pods for namespace: {name}, err: {failure}" for failure in left.failures
                     ]
                 ), False
         remains = RemainingNamespaceContent()
@@ -113,16 +122,22 @@ class NamespaceController:
         return remains, not (remains.objects or remains.failures)
 
     async def _delete_all_of_kind(
-        self, kind: Kind[Any], namespace: str, remains: RemainingNamespaceContent, *, may_take_time: bool = False
+        self, kind: Kind[Any], namespace: Namespace, remains: RemainingNamespaceContent, *, may_take_time: bool = False
     ) -> None:
         """Deletes all objects of a kind, and records in `remains` those that still exist."""
+        name = key_of(namespace)
+
+        async def is_still_terminating() -> bool:
+            return await read_again(self._client, NAMESPACES, namespace) is not None
+
         try:
-            objects = (await self._client.list(kind, namespace=namespace)).items
-            if any(obj.metadata.deletionTimestamp is None for obj in objects):
-                await delete_collection(self._client, kind, namespace=namespace)
-                objects = (await self._client.list(kind, namespace=namespace)).items
+            objects = (await self._client.list(kind, namespace=name)).items
+            chosen = [obj for obj in objects if obj.metadata.deletionTimestamp is None]
+            if victims := await Victim.confirmed(kind, chosen, is_still_terminating, may_change=True):
+                await write_concurrently(victims, lambda victim: victim.delete(self._client))
+                objects = (await self._client.list(kind, namespace=name)).items
         except StatusError as error:
             if error.reason != "NotFound":  # NotFound: the kind itself has been deleted
                 remains.failures.append(error.message)
             return
-        remains.record_remaining(kind, namespace, objects, may_take_time=may_take_time)
+        remains.record_remaining(kind, name, objects, may_take_time=may_take_time)

@@ -1,0 +1,152 @@
+"""The one form of destructive writes: deletions, evictions, releases and removals of finalizers.
+
+A cache may start such a write, but never justify it. The steps have a fixed order:
+
+    choose the victims ─▶ confirm the reason at the server ─▶ write with the victim's uid or version as a precondition
+
+A component may freeze between any two steps. Its victims existed while the reason held, and the precondition spares
+their successors of the same name. Where the reason lies decides how a `Victim` is made:
+
+    in the victim, and it can cease         Victim.unchanged(SECRETS, expired_token)
+    it can never cease for this uid         Victim.irrevocable(PODS, finished_pod)
+    in other objects                        await Victim.confirmed(PODS, pods, node_is_absent)
+
+Only the last form costs a request. Each use has a row in the table of the controllers' design page.
+"""
+
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from dataclasses import dataclass
+from typing import Any, Generic, Protocol, TypeVar
+
+from minik8s.api.errors import StatusError
+from minik8s.api.kind import Kind, T
+from minik8s.api.meta_v1 import ObjectMeta
+from minik8s.api.request import MERGE_PATCH, STRATEGIC_MERGE_PATCH
+from minik8s.client.client import Client
+from minik8s.client.controller import Writes
+
+
+class StoredObject(Protocol):
+    """An object of any kind that was read from the API server."""
+
+    @property
+    def metadata(self) -> ObjectMeta | None:
+        """The object's metadata, with its uid and resourceVersion."""
+
+
+Chosen = TypeVar("Chosen", bound=StoredObject)
+
+
+@dataclass(frozen=True, slots=True)
+class Victim(Generic[Chosen]):
+    """An object with a justified destructive write. Make it with one of the three static methods.
+
+    Its writes raise StatusError Conflict if the precondition fails. A victim that is gone is not an error.
+    """
+
+    kind: Kind[Any]
+    obj: Chosen
+    may_change: bool  # False: the precondition is the resourceVersion as well as the uid
+
+    @staticmethod
+    def unchanged(kind: Kind[Any], obj: Chosen) -> "Victim[Chosen]":
+        """Choose an object whose own fields are the whole reason. The server confirms it by the resourceVersion."""
+        return Victim(kind, obj, may_change=False)
+
+    @staticmethod
+    def irrevocable(kind: Kind[Any], obj: Chosen) -> "Victim[Chosen]":
+        """Choose an object for a reason that can never cease, as that a pod has finished. Only its uid must match."""
+        return Victim(kind, obj, may_change=True)
+
+    @staticmethod
+    async def confirmed(
+        kind: Kind[Any], chosen: Iterable[Chosen], reason: Callable[[], Awaitable[bool]], *, may_change: bool = False
+    ) -> "list[Victim[Chosen]]":
+        """Choose objects, and then call `reason`, which must ask the server. Returns no victims if it has ceased.
+
+        `reason` is called once for all objects, and not at all without any. Pass `may_change` if no change of a
+        victim could save it.
+        """
+        victims = [Victim(kind, obj, may_change) for obj in chosen]
+        return victims if victims and await reason() else []
+
+    async def delete(
+        self, writer: Writes | Client, *, grace_period_s: int | None = None, propagation: str = "Background"
+    ) -> None:
+        """Start the deletion of the victim."""
+        meta = _stored_metadata(self.obj)
+        try:
+            await writer.delete(
+                self.kind,
+                meta.name or "",
+                namespace=meta.namespace or "",
+                uid=meta.uid or "",
+                resource_version="" if self.may_change else meta.resourceVersion or "",
+                grace_period_s=grace_period_s,
+                propagation=propagation,
+            )
+        except StatusError as error:
+            if error.reason != "NotFound":
+                raise
+
+    async def patch(
+        self, writer: Writes | Client, patch: Mapping[str, Any], *, patch_type: str = MERGE_PATCH, subresource: str = ""
+    ) -> "Victim[Chosen] | None":
+        """Take something from the victim by a merge patch or a strategic one, as an owner or an allocation.
+
+        Returns the victim as it is afterwards, in the model of its kind, for a further write; None if it is gone.
+        """
+        meta = _stored_metadata(self.obj)
+        precondition = {"uid": meta.uid} | ({} if self.may_change else {"resourceVersion": meta.resourceVersion})
+        guarded = {**patch, "metadata": {**patch.get("metadata", {}), **precondition}}
+        try:
+            patched = await writer.patch(
+                self.kind,
+                meta.name or "",
+                guarded,
+                namespace=meta.namespace or "",
+                patch_type=patch_type,
+                subresource=subresource,
+            )
+        except StatusError as error:
+            if error.reason != "NotFound":
+                raise
+            return None
+        return Victim(self.kind, patched, self.may_change)
+
+    async def remove_finalizer(self, writer: Writes | Client, finalizer: str) -> "Victim[Chosen] | None":
+        """Remove a finalizer if the victim has it. Returns the same as `patch`.
+
+        A victim that may change must be of a built-in kind: only a strategic merge patch removes one item of a list.
+        """
+        finalizers = _stored_metadata(self.obj).finalizers or ()
+        if finalizer not in finalizers:
+            return self
+        if self.may_change:
+            patch = {"metadata": {"$deleteFromPrimitiveList/finalizers": [finalizer]}}
+            return await self.patch(writer, patch, patch_type=STRATEGIC_MERGE_PATCH)
+        left = [name for name in finalizers if name != finalizer]
+        return await self.patch(writer, {"metadata": {"finalizers": left or None}})
+
+
+async def read_live(client: Client, kind: Kind[T], name: str, *, namespace: str = "") -> T | None:
+    """Read the object that has this name at the server; None if there is none. Every other failure is raised."""
+    try:
+        return await client.get(kind, name, namespace=namespace)
+    except StatusError as error:
+        if error.reason != "NotFound":
+            raise
+        return None
+
+
+async def read_again(client: Client, kind: Kind[T], cached: StoredObject) -> T | None:
+    """Read a cached object from the server; None if it is gone, or if a successor has its name."""
+    meta = _stored_metadata(cached)
+    live: Any = await read_live(client, kind, meta.name or "", namespace=meta.namespace or "")
+    return live if live is not None and _stored_metadata(live).uid == meta.uid else None
+
+
+def _stored_metadata(obj: StoredObject) -> ObjectMeta:
+    meta = obj.metadata
+    assert meta is not None and meta.uid and meta.resourceVersion, "the object was not read from the API server"
+    return meta
