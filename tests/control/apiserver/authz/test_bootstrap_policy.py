@@ -2,7 +2,9 @@
 
 import pytest
 
+from minik8s.api.rbac_rules import parse_rule_documents, uncovered_rules
 from minik8s.api.request import Request
+from minik8s.control.apiserver.authz.bootstrap_policy import default_rbac_policy, parse_rule
 from minik8s.control.apiserver.request.authorization import attributes_from_request
 from minik8s.control.apiserver.request.users import User
 from tests.control.apiserver.authz.test_rbac import AUTHENTICATED, allowed
@@ -34,3 +36,31 @@ async def test_components_have_upstreams_roles(who, verb, group, resource, expec
         plural, _, subresource = resource.partition("/")
         request = Request(verb, group, "v1", plural, "default", "a", subresource)
         assert await allowed(core, attributes_from_request(User(who, (AUTHENTICATED,)), request)) is expected
+
+
+@pytest.mark.parametrize(
+    ("role", "rule", "expected"),
+    [
+        ("view", "read @events.k8s.io events", True),
+        ("view", "create @events.k8s.io events", False),
+        ("edit", "all @events.k8s.io events", True),
+        ("system:monitoring", "get nodes/metrics", True),
+        ("system:node", "event @events.k8s.io events", True),
+        ("system:node-proxier", "list,watch @networking.k8s.io servicecidrs", True),
+        ("system:kube-scheduler", "all @coordination.k8s.io leasecandidates", True),
+        ("system:service-account-issuer-discovery", "get /openid/v1/jwks/", True),
+        ("system::leader-locking-kube-scheduler", "create,update @coordination.k8s.io leases", True),
+        ("system::leader-locking-kube-scheduler", "watch configmaps", False),
+        ("system::leader-locking-kube-controller-manager", "create,update @coordination.k8s.io leases", True),
+        ("system::leader-locking-kube-controller-manager", "watch configmaps", False),
+        ("system:controller:persistent-volume-binder", "get nodes", False),
+        ("system:controller:pvc-protection-controller", "update persistentvolumeclaims/status", True),
+        ("system:controller:selinux-warning-controller", "read pods", True),
+        ("system:controller:statefulset-controller", "read persistentvolumeclaims", True),
+    ],
+)
+def test_default_roles_have_the_rules_of_1_36(role: str, rule: str, expected: bool) -> None:
+    policy = default_rbac_policy()
+    rules = {each["metadata"]["name"]: each["rules"] for each in policy.clusterroles + policy.roles}
+    granted, wanted = parse_rule_documents(rules.get(role, [])), parse_rule_documents([parse_rule(rule)])
+    assert (not uncovered_rules(granted, wanted)) is expected

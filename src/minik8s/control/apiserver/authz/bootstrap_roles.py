@@ -24,6 +24,7 @@ system:public-info-viewer
     get /livez /readyz /healthz /version /version/
 system:monitoring
     get /metrics /metrics/slis /livez /livez/* /readyz /readyz/* /healthz /healthz/* /flagz /statusz
+    get nodes/metrics
 system:basic-user
     create @authorization.k8s.io selfsubjectaccessreviews selfsubjectrulesreviews
     create @authentication.k8s.io selfsubjectreviews
@@ -38,7 +39,8 @@ system:aggregate-to-edit +edit
     impersonate serviceaccounts
     write pods pods/attach pods/exec pods/portforward pods/proxy
     create pods/eviction
-    write configmaps events persistentvolumeclaims replicationcontrollers replicationcontrollers/scale
+    write configmaps persistentvolumeclaims replicationcontrollers replicationcontrollers/scale
+    write @core,events.k8s.io events
     write secrets serviceaccounts services services/proxy
     create serviceaccounts/token
     write @apps daemonsets deployments deployments/rollback deployments/scale replicasets replicasets/scale
@@ -54,7 +56,8 @@ system:aggregate-to-edit +edit
 system:aggregate-to-view +view
     read configmaps endpoints persistentvolumeclaims persistentvolumeclaims/status pods
     read replicationcontrollers replicationcontrollers/scale serviceaccounts services services/status
-    read bindings events limitranges namespaces/status pods/log pods/status replicationcontrollers/status
+    read @core,events.k8s.io events
+    read bindings limitranges namespaces/status pods/log pods/status replicationcontrollers/status
     read resourcequotas resourcequotas/status
     read namespaces
     read @discovery.k8s.io endpointslices
@@ -79,7 +82,7 @@ system:node
     create,get,list,watch nodes
     update,patch nodes/status
     update,patch nodes
-    event events
+    event @core,events.k8s.io events
     read pods
     create,delete pods
     update,patch pods/status
@@ -134,7 +137,7 @@ system:persistent-volume-provisioner
     watch events
     event @core,events.k8s.io events
 system:service-account-issuer-discovery
-    get /.well-known/openid-configuration /openid/v1/jwks
+    get /.well-known/openid-configuration /.well-known/openid-configuration/ /openid/v1/jwks /openid/v1/jwks/
 system:volume-scheduler
     get,list,patch,update,watch persistentvolumes
     read @storage.k8s.io storageclasses
@@ -142,7 +145,8 @@ system:volume-scheduler
 system:kube-scheduler
     event @core,events.k8s.io events
     create @coordination.k8s.io leases
-    get,update @coordination.k8s.io leases =kube-scheduler
+    get,list,update,watch @coordination.k8s.io leases =kube-scheduler
+    all @coordination.k8s.io leasecandidates
     read nodes
     delete,get,list,watch pods
     create bindings pods/binding
@@ -170,6 +174,7 @@ system:node-proxier
     list,watch endpoints services
     read nodes
     event @core,events.k8s.io events
+    list,watch @networking.k8s.io servicecidrs
     list,watch @discovery.k8s.io endpointslices
 system:certificates.k8s.io:certificatesigningrequests:nodeclient
     create @certificates.k8s.io certificatesigningrequests/nodeclient
@@ -244,11 +249,9 @@ kube-system/system:controller:token-cleaner
     delete,get,list,watch secrets
     event @core,events.k8s.io events
 kube-system/system::leader-locking-kube-controller-manager
-    watch configmaps
-    get,update configmaps =kube-controller-manager
+    create,get,list,update,watch @coordination.k8s.io leases leasecandidates
 kube-system/system::leader-locking-kube-scheduler
-    watch configmaps
-    get,update configmaps =kube-scheduler
+    create,get,list,update,watch @coordination.k8s.io leases leasecandidates
 kube-public/system:controller:bootstrap-signer
     read configmaps
     update configmaps =cluster-info
@@ -268,6 +271,7 @@ system:kube-controller-manager system:kube-controller-manager
 system:kube-dns kube-system/kube-dns
 system:minik8s:node %system:nodes
 system:coredns system:coredns
+system:kubelet-api-admin kube-apiserver-kubelet-client as system:minik8s:apiserver-kubelet-client
 system:kube-scheduler system:kube-scheduler
 system:minik8s:kube-scheduler system:kube-scheduler
 system:minik8s:cloud-controller-manager system:cloud-controller-manager
@@ -280,7 +284,7 @@ system:service-account-issuer-discovery %system:serviceaccounts
 kube-system/extension-apiserver-authentication-reader system:kube-controller-manager system:kube-scheduler \
 as system::extension-apiserver-authentication-reader
 kube-system/system::leader-locking-kube-controller-manager system:kube-controller-manager \
-kube-system/kube-controller-manager
+kube-system/kube-controller-manager kube-system/leader-election-controller
 kube-system/system::leader-locking-kube-scheduler system:kube-scheduler kube-system/kube-scheduler
 kube-system/system:controller:bootstrap-signer kube-system/bootstrap-signer
 kube-system/system:controller:cloud-provider kube-system/cloud-provider

@@ -98,7 +98,7 @@ horizontal-pod-autoscaler
     update @autoscaling horizontalpodautoscalers/status
     get,update @* */scale
     list,watch pods
-    list @metrics.k8s.io pods
+    list,watch @metrics.k8s.io pods
     read @custom.metrics.k8s.io *
     read @external.metrics.k8s.io *
     event @core,events.k8s.io events
@@ -128,17 +128,19 @@ persistent-volume-binder
     update persistentvolumeclaims/status
     create,delete,get,list,watch pods
     read @storage.k8s.io storageclasses
-    get,list nodes
+    list,watch nodes
+    watch events
     event @core,events.k8s.io events
 pod-garbage-collector
     delete,list,watch pods
-    get,list nodes
+    read nodes
     patch pods/status
 pv-protection-controller
     get,list,update,watch persistentvolumes
     event @core,events.k8s.io events
 pvc-protection-controller
     get,list,update,watch persistentvolumeclaims
+    update persistentvolumeclaims/status
     read pods
     event @core,events.k8s.io events
 replicaset-controller
@@ -172,6 +174,10 @@ route-controller
     list,watch nodes
     patch nodes/status
     event @core,events.k8s.io events
+selinux-warning-controller
+    read persistentvolumeclaims persistentvolumes pods
+    read @storage.k8s.io csidrivers
+    event @core,events.k8s.io events
 service-account-controller
     create serviceaccounts
     event @core,events.k8s.io events
@@ -193,7 +199,7 @@ statefulset-controller
     update @apps statefulsets/finalizers
     create,delete,get,patch,update pods
     create,delete,get,list,patch,update,watch @apps controllerrevisions
-    create,get persistentvolumeclaims
+    create,get,list,watch persistentvolumeclaims
     update,delete persistentvolumeclaims
     update pods/finalizers
     event @core,events.k8s.io events
