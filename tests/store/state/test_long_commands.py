@@ -1,6 +1,7 @@
 """A command in steps has the result of one in a single step, and no reader sees a part of it."""
 
 import asyncio
+import gc
 import random
 
 import pytest
@@ -165,6 +166,28 @@ async def test_compaction_and_cancellation_do_not_spoil_a_large_revision_that_is
         counts = [(one.watch_id, sum(event.HasField("prev_kv") for event in one.events)) for one in responses]
         assert counts == [(0, 0), (1, 60), (2, 60)]
         assert not service.mvcc._pins
+
+
+@pytest.mark.parametrize("prev_kv", [False, True])
+@pytest.mark.parametrize("later_key", [b"11", b"new"])
+@scenario
+async def test_watch_that_stalls_within_a_large_revision_keeps_no_later_version(monkeypatch, prev_kv, later_key):
+    shorten_steps(monkeypatch)
+    async with serving() as (service, _):
+        machine, stream = filled(service.machine), service.open_watch_stream()
+        stream.create_watcher(rpc.WatchCreateRequest(**ALL, prev_kv=prev_kv))
+        machine.apply(DELETE_ALL)
+        stream.take_responses()
+        put = commands.PUT + rpc.PutRequest(key=later_key).SerializeToString()
+        machine.apply(put)
+        later_version = service.mvcc.get(later_key)
+        machine.apply(put)
+        machine.apply(put)
+        service.mvcc.compact(service.mvcc.revision)
+        assert not [holder for holder in gc.get_referrers(later_version) if isinstance(holder, list)]
+        events = rpc.WatchResponse.FromString(await anext(stream)).events
+        assert [event.HasField("prev_kv") for event in events] == [prev_kv] * 60
+        assert rpc.WatchResponse.FromString(await anext(stream)).compact_revision
 
 
 @pytest.mark.parametrize("permitted_end", [b"6", b"59"])

@@ -10,6 +10,7 @@ compact revision, as in etcd.
 from array import array
 from bisect import bisect_left
 from collections.abc import Hashable, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass, field
 from itertools import chain
 from typing import Protocol
@@ -178,11 +179,12 @@ class WatchHub:
         changes = self.mvcc.changes_at(revision)
         has_previous = watcher.prev_kv and revision > self.mvcc.compact_revision
         positions = self.candidate_positions(watcher, revision)
-        with self.mvcc.pin_range(b"", b"") as pin:  # Any pin keeps the versions of all keys.
+        # Any pin keeps the versions that all keys have now. Only previous values need them.
+        with self.mvcc.pin_range(b"", b"") if has_previous else nullcontext() as pin:
             yield
             for part in in_parts(sorted(positions)):
                 events = [
-                    _event_field(record, pin.version_at(record.key, revision - 1) if has_previous else None)
+                    _event_field(record, pin.version_at(record.key, revision - 1) if pin else None)
                     for position in part
                     if watcher.matches(record := changes[position])
                 ]

@@ -99,8 +99,13 @@ class PinnedRange:
         self._compact_revision = compact_revision
 
     def keep(self, key: bytes) -> None:
-        """Keep the versions of a key, before a compaction replaces their list."""
-        self._kept.setdefault(key, self._versions[key])
+        """Keep the versions that a key had at that moment, before a compaction replaces their list.
+
+        Later ones are left out, or a reader that has stalled would keep all that is ever written.
+        """
+        versions = self._versions[key]
+        if key not in self._kept and (count := bisect_right(versions, self.read_revision, key=_mod_revision)):
+            self._kept[key] = versions[:count]
 
     def resolve_revision(self, revision: int) -> int:
         """As `Mvcc.resolve_revision` at that moment."""
@@ -117,9 +122,10 @@ class PinnedRange:
 
     def version_at(self, key: bytes, revision: int) -> KeyVersion | None:
         """Return the version of one of `keys` at `revision`, or None if it did not exist then."""
-        return find_version(self._kept.get(key) or self._versions[key], revision)
+        versions = self._kept.get(key) or self._versions.get(key)
+        return find_version(versions, revision) if versions else None
 
     def uncompacted_versions(self, key: bytes) -> list[KeyVersion]:
         """Return the versions of one of `keys` that were not compacted at that moment, and perhaps later ones."""
-        versions = self._kept.get(key) or self._versions[key]
+        versions = self._kept.get(key) or self._versions.get(key, [])
         return versions[count_compactable_versions(versions, self._compact_revision) :]
