@@ -44,8 +44,9 @@ def test_a_backup_holds_the_whole_state_and_its_digest():
 
 def test_restore_resets_members_and_cluster_id_and_leases_still_expire():
     restored = backup.read(io.BytesIO(b"".join(backup.encode_backup(machine()))))
+    restored.apply(commands.ALARM + rpc.AlarmRequest(action="ACTIVATE", alarm="CORRUPT").SerializeToString())
     backup.clear_old_cluster_identity(restored)
-    assert (restored.members, restored.cluster_id) == ({}, 0)
+    assert (restored.members, restored.cluster_id, restored.raised_alarms) == ({}, 0, set())
     restored.apply(commands.restart_lease_timers_command(1))
     restored.apply(commands.expire_lease_command(commands.LeaseExpiration(1, 5, 0)))
     assert not len(restored.space.leases)

@@ -110,6 +110,10 @@ async def test_start_of_a_member_finds_a_difference_and_without_a_majority_stops
         with pytest.raises(EtcdError, match="corrupt cluster"):
             await service.range(LOCAL_READ)
 
+        await until(lambda: all(member.service.comparisons >= 1 + (name == "a") for name, member in members.items()))
+        await MaintenanceService(service).alarm(rpc.AlarmRequest(action="DEACTIVATE", alarm="CORRUPT"))
+        await until(service.list_alarms, "the alarm of another comparison", within_s=20)
+
 
 @scenario
 async def test_writes_and_compactions_raise_no_alarm(tmp_path):

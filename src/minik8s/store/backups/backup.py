@@ -71,13 +71,14 @@ def read(file: BinaryIO) -> StoreStateMachine:
 
 
 def clear_old_cluster_identity(machine: StoreStateMachine, *, skipped_revisions: int = 0) -> None:
-    """Remove the data of the old cluster from a restored state: its members, its id, and the age of leases.
+    """Remove the data of the old cluster from a restored state: its members, id and alarms, and the age of leases.
 
     `skipped_revisions` is added to the revision. Clients that watch from an earlier revision then get the error that it
     is compacted.
     """
     machine.members = {}
     machine.cluster_id = 0
+    machine.alarms.raised.clear()  # The new members check their states and their free space themselves.
     machine.space.leases.term = 0
     machine.space.leases.forget_checkpoints()
     if skipped_revisions:

@@ -79,8 +79,7 @@ def delete_ranges(machine: StoreStateMachine, selectors: Selectors) -> None:
 
 
 def _write_new_cluster_data(machine: StoreStateMachine, directories: Sequence[Path], without: Selectors) -> None:
-    # Alarms refer to members that are gone. The new members check their free space themselves.
-    machine.alarms.raised.clear()
+    machine.alarms.raised.clear()  # CORRUPT would forbid the deletions.
     delete_ranges(machine, without)
     backup.clear_old_cluster_identity(machine, skipped_revisions=LEAP)
     for directory in directories:

@@ -71,6 +71,7 @@ class CorruptionCheck:
         self._is_alarm_due = False  # This member differs, and the log does not say so yet.
         self._has_work = Event()
         service.machine.comparison_observers.append(self._on_comparison)
+        service.machine.disarm_observers.append(self._on_disarmed)
         service.machine.member_observers.append(self._update_damage)
         self._life.listeners.append(self._update_damage)
 
@@ -119,6 +120,10 @@ class CorruptionCheck:
             self._comparison = _OpenComparison(message.id, digest.digest_steps(self._service.machine))
             self._is_requested = False
         self._has_work.set()
+
+    def _on_disarmed(self, alarm: rpc_pb2.AlarmMember) -> None:
+        if alarm.alarm == rpc_pb2.CORRUPT:  # Disarming it repairs nothing.
+            self.request()
 
     async def _report_digest(self, comparison: _OpenComparison) -> None:
         for step in comparison.steps:

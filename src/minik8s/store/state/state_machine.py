@@ -64,6 +64,7 @@ class StoreStateMachine:
         self.observers: list[StateChangeObserver] = []
         self.token_observers: list[Callable[[commands.IssuedToken], None]] = []
         self.comparison_observers: list[Callable[[rpc_pb2.StateComparison], None]] = []
+        self.disarm_observers: list[Callable[[rpc_pb2.AlarmMember], None]] = []
         self.member_observers: list[Callable[[], None]] = []
         self.step_observers: list[Callable[[bool], None]] = []
         """Are called between two steps of a command, with True after the first one."""
@@ -252,6 +253,9 @@ class StoreStateMachine:
             for observer in self.comparison_observers:
                 observer(request.comparison)
         alarms = self.alarms.apply_request(request)
+        if alarms and request.action != request.ACTIVATE:
+            for on_disarmed in self.disarm_observers:
+                on_disarmed(alarms[0])
         return _serialize_message(rpc_pb2.AlarmResponse(alarms=alarms))
 
     def _notify_members_changed(self) -> None:
