@@ -55,3 +55,28 @@ async def test_member_that_is_behind_names_no_leader_that_has_resigned():
     store.consensus.read_index = catch_up
     with pytest.raises(EtcdError, match="election: no leader"):
         await election.leader(election_pb2.LeaderRequest(name=b"e"))
+
+
+@scenario
+async def test_slow_observer_gets_every_value_of_every_leader_and_none_of_a_candidate():
+    store = service()
+    election = ElectionService(store)
+
+    async def put(key: bytes, value: bytes) -> None:
+        await store.put(rpc.PutRequest(key=key, value=value).SerializeToString())
+
+    await put(b"e/a", b"a1")
+    seen = election.observe(election_pb2.LeaderRequest(name=b"e"))
+    assert (await anext(seen)).kv.value == b"a1"
+    for key, value in ((b"e/b", b"b1"), (b"e/a", b"a2"), (b"e/b", b"b2"), (b"e/a", b"a3"), (b"e/c", b"c1")):
+        await put(key, value)
+    for key in (b"e/a", b"e/b"):
+        await store.delete_range(rpc.DeleteRangeRequest(key=key).SerializeToString())
+    for value in (b"a2", b"a3", b"b2", b"c1"):
+        assert (await anext(seen)).kv.value == value
+
+    for value in (b"c2", b"c3"):
+        await put(b"e/c", value)
+    await store.compact(rpc.CompactionRequest(revision=store.mvcc.revision))
+    assert (await anext(seen)).kv.value == b"c3"
+    await seen.aclose()

@@ -6,7 +6,7 @@ client needs the permissions for these keys: it reads all of NAME/, and writes i
 """
 
 from asyncio import CancelledError
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, AsyncIterator
 
 import msgspec
 
@@ -20,6 +20,7 @@ from minik8s.store.errors import (
 )
 from minik8s.store.services.callers import ANONYMOUS, Caller
 from minik8s.store.services.service import KvWatchLeaseService
+from minik8s.store.services.watch_stream import WatchStream
 from minik8s.store.state import long_reads
 from minik8s.store.state.key_versions import KeyVersion
 from minik8s.wire.etcd import election_pb2, kv_pb2, lock_pb2, rpc_pb2
@@ -94,10 +95,10 @@ class LockQueues:
         records, _ = self._service.mvcc.range(name + b"/", name + b"0")
         return min(records, key=lambda record: record.create_revision, default=None)
 
-    async def read_leader(self, name: bytes) -> election_pb2.LeaderResponse | None:
-        """Return the key that is first in a queue, as far as this member knows; None if the queue is empty."""
-        header = self._service.response_header(self._service.mvcc.revision)
-        first = await self._read_one(name, rpc_pb2.RangeRequest(sort_order="ASCEND"))
+    async def read_leader(self, name: bytes, revision: int = 0) -> election_pb2.LeaderResponse | None:
+        """Return the key that is first in a queue at a revision (0: this member's newest); None if it is empty."""
+        header = self._service.response_header(revision or self._service.mvcc.revision)
+        first = await self._read_one(name, rpc_pb2.RangeRequest(sort_order="ASCEND", revision=revision))
         return election_pb2.LeaderResponse(header=header, kv=first) if first else None
 
     async def _join_queue(self, key: bytes, lease: int, value: bytes, caller: Caller) -> QueuePosition:
@@ -222,21 +223,15 @@ class ElectionService:
     async def observe(
         self, request: election_pb2.LeaderRequest, caller: Caller = ANONYMOUS
     ) -> AsyncGenerator[election_pb2.LeaderResponse, None]:
-        """Yield each new leader, and each value that it proclaims. Leaders that were replaced at once may be left
-        out."""
+        """Yield each new leader, and each value that it proclaims. Only a compaction can make it skip some."""
         await self._service.read_index()
         await self._lines.check_queue_readable(request.name, caller)
         self._service.check_room_for_watcher()
         stream = self._service.open_watch_stream()
-        queue = rpc_pb2.WatchCreateRequest(key=request.name + b"/", range_end=request.name + b"0")
         try:
-            stream.create_watcher(queue)
             reported: kv_pb2.KeyValue | None = None
-            async for encoded in stream:
-                if rpc_pb2.WatchResponse.FromString(encoded).canceled:  # by a compaction
-                    stream.create_watcher(queue)
-                leader = await self._lines.read_leader(request.name)
-                if leader and leader.kv != reported:
+            async for leader in self._follow_leaders(request.name, stream):
+                if leader.kv != reported:
                     reported = leader.kv
                     yield leader
         finally:
@@ -247,6 +242,32 @@ class ElectionService:
     ) -> election_pb2.ResignResponse:
         revision = await self._lines.leave_queue(_leader_position(request.leader), caller)
         return election_pb2.ResignResponse(header=self._service.response_header(revision))
+
+    async def _follow_leaders(self, name: bytes, stream: WatchStream) -> AsyncIterator[election_pb2.LeaderResponse]:
+        """Yield the leader after each change of its key. After a compaction, continue with the present one."""
+        mvcc = self._service.mvcc
+        queue = rpc_pb2.WatchCreateRequest(key=name + b"/", range_end=name + b"0")
+        stream.create_watcher(queue)
+        leader, read_revision = None, 0
+        async for encoded in stream:
+            response = rpc_pb2.WatchResponse.FromString(encoded)
+            if response.canceled:
+                stream.create_watcher(queue)
+            elif response.created:
+                read_revision = mvcc.revision
+                if leader := await self._lines.read_leader(name):
+                    yield leader
+            for event in response.events:
+                revision = event.kv.mod_revision
+                if revision <= read_revision or (leader and leader.kv.key != event.kv.key):
+                    continue
+                if leader and event.type == event.PUT:
+                    leader = election_pb2.LeaderResponse(header=self._service.response_header(revision), kv=event.kv)
+                else:
+                    read_revision = max(revision, mvcc.compact_revision)
+                    leader = await self._lines.read_leader(name, read_revision)
+                if leader:
+                    yield leader
 
     def _response_header(self) -> rpc_pb2.ResponseHeader:
         return self._service.response_header(self._service.mvcc.revision)
