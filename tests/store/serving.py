@@ -46,7 +46,7 @@ async def serving(
     server = Server(ServerConfig([("127.0.0.1", port)], identity), service)
     async with (
         http_endpoints.serve_endpoints(
-            [], None, {}, CollectorRegistry(), json_gateway.routes(server.method_resolver)
+            [], None, {}, CollectorRegistry(), json_gateway.routes(server.method_resolver), service=service
         ) as over_http,
         TaskGroup() as group,
     ):

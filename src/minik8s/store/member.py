@@ -128,6 +128,7 @@ class Member:
                 self.registry,
                 json_gateway.routes(self._server.method_resolver),
                 2 * config.request_bytes_max,  # for base64 and the JSON around it
+                self.service,
             ) as over_http,
         ):
             group.create_task(self._raft.run())

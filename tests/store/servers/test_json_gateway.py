@@ -9,6 +9,7 @@ import aiohttp
 import pytest
 from google.protobuf import json_format
 
+from tests.factories import scenario
 from tests.store.serving import serving
 from tests.waiting import until
 
@@ -100,3 +101,23 @@ def test_large_response_is_converted_beside_the_event_loop(monkeypatch):
     monkeypatch.setattr(json_format, "MessageToDict", convert_and_record)
     asyncio.run(main())
     assert [thread is threading.current_thread() for thread in threads] == [False]
+
+
+@scenario
+async def test_hashes_and_the_old_prefix_have_the_paths_of_etcd():
+    async with serving() as (_, address):
+        assert set((await ask(address, "maintenance/hash", {}))[1]) == {"hash"}
+        assert (await ask(address, "maintenance/hashkv", {}))[1]["hash_revision"] == "1"
+        async with aiohttp.request("POST", f"http://{address}/v3beta/kv/range", json={"key": A}) as response:
+            assert response.status == 200
+
+
+@pytest.mark.parametrize("alarm", ["NOSPACE", "CORRUPT"])
+@scenario
+async def test_health_reports_an_alarm_unless_it_is_excluded(alarm):
+    async with serving() as (_, address):
+        await ask(address, "maintenance/alarm", {"action": "ACTIVATE", "alarm": alarm})
+        async with aiohttp.request("GET", f"http://{address}/health") as response:
+            assert (response.status, await response.json()) == (503, {"health": "false", "reason": f"ALARM {alarm}"})
+        async with aiohttp.request("GET", f"http://{address}/health?exclude={alarm}") as response:
+            assert response.status == 200

@@ -7,6 +7,7 @@ the port for clients also serves the `json_gateway`: a client that may read metr
 from asyncio import Protocol
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
+from functools import partial
 
 from aiohttp import web
 from prometheus_client import CollectorRegistry
@@ -15,7 +16,8 @@ from minik8s.kit.crypto import tls
 from minik8s.kit.process import health
 from minik8s.kit.process.run import StartError
 from minik8s.store.initial_cluster import parse_url
-from minik8s.store.services.service import VERSION
+from minik8s.store.services.service import VERSION, KvWatchLeaseService
+from minik8s.wire.etcd import rpc_pb2
 
 
 @asynccontextmanager
@@ -26,14 +28,16 @@ async def serve_endpoints(
     registry: CollectorRegistry,
     gateway: Sequence[web.RouteDef] = (),
     body_bytes_max: int = 1 << 20,
+    service: KvWatchLeaseService | None = None,
 ) -> AsyncIterator[Callable[[], Protocol]]:
     """Serve the endpoints at `urls` during the context; https URLs use `identity`. Raises StartError.
 
     Yields the protocol factory for HTTP connections to the port for clients, which also serves `json_gateway`.
+    With `service`, /health also reports its alarms.
     """
     pages = [
         *health.health_routes(checks, registry),
-        web.get("/health", _health_handler(checks)),
+        web.get("/health", partial(_serve_health, checks, service)),
         web.get("/version", _serve_version),
     ]
     apps = web.Application(), web.Application(client_max_size=body_bytes_max)
@@ -60,13 +64,20 @@ async def serve_endpoints(
         await runner.cleanup()
 
 
-def _health_handler(checks: Mapping[str, health.Check]):  # type: ignore[no-untyped-def]  # aiohttp's handler type
-    async def answer(request: web.Request) -> web.Response:
-        reasons = [reason for check in checks.values() if (reason := check())]
-        body = {"health": "false" if reasons else "true", "reason": "; ".join(reasons)}
-        return web.json_response(body, status=503 if reasons else 200)
-
-    return answer
+async def _serve_health(
+    checks: Mapping[str, health.Check], service: KvWatchLeaseService | None, request: web.Request
+) -> web.Response:
+    """As in etcd, `exclude=NOSPACE` ignores an alarm, and `serializable=true` asks only about this member."""
+    excluded = request.query.getall("exclude", [])
+    alarms = service.machine.alarms.list_alarms() if service else []
+    alarm_names = {rpc_pb2.AlarmType.Name(alarm.alarm) for alarm in alarms}
+    reasons = [f"ALARM {name}" for name in sorted(alarm_names) if name not in excluded]
+    skipped_checks = {"data_corruption"}  # It is among the alarms.
+    if service and request.query.get("serializable") == "true" and not service.life.facts.damage:
+        skipped_checks |= {"leader", "state"}
+    reasons += [reason for name, check in checks.items() if name not in skipped_checks and (reason := check())]
+    body = {"health": "false" if reasons else "true", "reason": "; ".join(reasons)}
+    return web.json_response(body, status=503 if reasons else 200)
 
 
 async def _serve_version(request: web.Request) -> web.Response:

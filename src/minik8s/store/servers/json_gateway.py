@@ -50,7 +50,8 @@ _METHODS = {
     "maintenance/alarm": "etcdserverpb.Maintenance/Alarm",
     "maintenance/status": "etcdserverpb.Maintenance/Status",
     "maintenance/defragment": "etcdserverpb.Maintenance/Defragment",
-    "maintenance/hash": "etcdserverpb.Maintenance/HashKV",
+    "maintenance/hash": "etcdserverpb.Maintenance/Hash",
+    "maintenance/hashkv": "etcdserverpb.Maintenance/HashKV",
     "maintenance/snapshot": "etcdserverpb.Maintenance/Snapshot",
     "maintenance/transfer-leadership": "etcdserverpb.Maintenance/MoveLeader",
     "auth/enable": "etcdserverpb.Auth/AuthEnable",
@@ -100,7 +101,8 @@ _HTTP = {
 
 def routes(find: Resolve) -> list[web.RouteDef]:
     """Return the HTTP routes. `find` returns the method for a gRPC call."""
-    return [web.post(f"/v3/{path}", _route_handler(find, name)) for path, name in _METHODS.items()]
+    handlers = {path: _route_handler(find, name) for path, name in _METHODS.items()}
+    return [web.post(f"/{version}/{path}", handlers[path]) for version in ("v3", "v3beta") for path in handlers]
 
 
 def _route_handler(find: Resolve, name: str) -> Callable[[web.Request], Any]:
