@@ -7,8 +7,11 @@ import itertools
 import os
 import pkgutil
 import re
+from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
+
+from tests import destructive_calls
 
 ROOT = Path(__file__).resolve().parent.parent
 PACKAGE = ROOT / "src/minik8s"
@@ -432,6 +435,26 @@ def test_no_constant_is_defined_twice_in_a_module():
 def test_source_does_not_use_asyncio_wait_for_which_can_lose_cancellations():
     """Python 3.11's wait_for passes over one that comes as what it waits for does. asyncio.timeout does not."""
     assert not [str(path) for path in PACKAGE.rglob("*.py") if "asyncio.wait_for(" in path.read_text()]
+
+
+def test_each_destructive_call_has_a_row_on_the_design_page():
+    needed = Counter()
+    for place, tree in modules():
+        if place.startswith(destructive_calls.FOLDERS):
+            needed += destructive_calls.rows_needed(Path(place).stem, tree)
+    rows, page = destructive_calls.rows(), destructive_calls.PAGE.relative_to(ROOT)
+    assert list(needed - rows) == [], f"use client.victims.Victim, and give its reason and guard a row in {page}"
+    assert sorted(rows.keys() - needed.keys()) == [], f"remove these rows from {page}"
+
+
+def test_destructive_call_check_detects_each_form():
+    def needed(body: str) -> int:
+        return destructive_calls.rows_needed("module", ast.parse(f"def act():\n    {body}"))["module.act"]
+
+    assert needed("Victim.unchanged(PODS, pod); self._client.delete(PODS, name); writes.delete(PODS, name)") == 3
+    assert needed("client.create_subresource(PODS, name, 'eviction', body); csi.DeleteVolumeRequest()") == 2
+    assert needed("return {'metadata': {'finalizers': left or None}, 'spec': {'claimRef': None}}") == 1
+    assert needed("queue.delete(key); return {'finalizers': [*finalizers, FINALIZER]}") == 0
 
 
 def test_source_does_not_call_eval_exec_pickle_load_or_a_shell():
