@@ -15,7 +15,8 @@ from minik8s.client.controller import Controller
 from minik8s.client.informer import Informer
 from minik8s.client.workqueue import WorkQueue
 from minik8s.kit.time.clock import LoopClock
-from tests.control.apiserver.harness import ADMIN, local_api
+from tests.client.test_informer import ScriptedApi, configmap
+from tests.control.apiserver.harness import ADMIN, local_api, running
 from tests.sim.control.faulty import Faults, FaultyTransport
 from tests.sim.store.virtual_loop import run
 
@@ -142,5 +143,46 @@ def test_deleting_a_missing_object_succeeds():
             made.queue.add("k")
             await asyncio.sleep(1)
             assert outcomes == [None]
+
+    run(main())
+
+
+def test_key_is_reconciled_again_after_a_restore_has_undone_its_write():
+    async def main():
+        calls = 0
+
+        async def reconcile(informer, key, writes):
+            nonlocal calls
+            calls += 1
+            if calls == 1:
+                writes.floors["configmaps"] = 1_000_000  # The store had this revision before its restore.
+                return 0.0
+            return None
+
+        async with controller(reconcile, Faults(0, 0, 0, 0, 0, 0)) as (made, _):
+            made.queue.add("k")
+            await asyncio.sleep(60)
+            assert calls == 2
+
+    run(main())
+
+
+def test_restored_objects_are_not_reconciled_with_the_undone_state_of_another_kind():
+    async def main():
+        rng, seen = random.Random(1), []
+        apis = [ScriptedApi([configmap("undone", 9)], 10) for _ in range(2)]
+        first, second = (Informer(api, CONFIGMAPS, clock=LoopClock(), rng=rng) for api in apis)
+
+        async def reconcile(key, writes):
+            seen.append([*first.items, *second.items])
+
+        made = Controller("test", reconcile, queue=WorkQueue(rng), client=None, informers={"a": first, "b": second})
+        async with running(first.run()), running(second.run()), running(made.run()):
+            await asyncio.sleep(1)
+            first.add_handler(lambda *_: made.queue.add("k"))
+            for api in apis:
+                api.objects, api.revision, api.errors = [configmap("restored", 4)], 1000, [errors.expired("compacted")]
+                await asyncio.sleep(5)
+        assert seen == [["default/restored", "default/restored"]]
 
     run(main())

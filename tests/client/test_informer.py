@@ -3,13 +3,16 @@
 import asyncio
 import random
 
+import msgspec
 import pytest
 
 from minik8s.api import errors
 from minik8s.api.core_v1 import CONFIGMAPS, SERVICES, ConfigMap
 from minik8s.api.meta_v1 import ObjectMeta
+from minik8s.api.request import WatchEvent
 from minik8s.client.client import Client, ObjectList
 from minik8s.client.informer import Informer, Store, reach_all
+from minik8s.control.apiserver.reads.watch_cache import revision_too_large_error
 from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.harness import ADMIN, local_api, running
 from tests.sim.control.faulty import Faults, FaultyTransport
@@ -70,11 +73,102 @@ def test_events_are_delivered_once_and_in_order(type_, name, revision, expected)
     assert store.revision == max(10, revision)
 
 
-def test_stale_list_changes_nothing():
+@pytest.mark.parametrize(
+    ("object_revision", "list_revision"),
+    [(4, 1_000_000), (4, 5), (9, 10)],
+    ids=["bumped revision", "lower revision", "revision used again"],
+)
+def test_list_of_a_restored_store_replaces_newer_objects(object_revision, list_revision):
     store: Store[ConfigMap] = Store()
-    store.replace([configmap("a", 9)], 10)
-    assert store.replace([], 8) == []
-    assert list(store.items) == ["default/a"]
+    store.replace([configmap("a", 9, value="undone"), configmap("b", 10)], 10)
+    restored = configmap("a", object_revision, value="restored")
+    assert summary_of(store.replace([restored], list_revision)) == [("DELETED", "b"), ("MODIFIED", "a")]
+    assert (store.items, store.revision) == ({"default/a": restored}, list_revision)
+
+
+def test_each_event_of_one_revision_is_applied_once():
+    store: Store[ConfigMap] = Store()
+    store.replace([configmap("a", 8), configmap("b", 9)], 10)
+    events = [("MODIFIED", "a"), ("DELETED", "b"), ("ADDED", "c")]
+    assert summary_of(store.apply(type_, configmap(name, 11), 11) for type_, name in events * 2) == events
+
+
+class ScriptedApi:
+    """Answers lists with `objects` at `revision`, and watches with the events in `history`."""
+
+    def __init__(self, objects: list[ConfigMap], revision: int) -> None:
+        self.objects, self.revision, self.lists = objects, revision, 0
+        self.history: list[ConfigMap] = []
+        self.errors: list[errors.StatusError] = []  # of the next watches
+        self.events_max = [100]  # of the next watches; the last number stays
+
+    async def list(self, kind, **options):
+        self.lists += 1
+        return ObjectList(self.objects, self.revision)
+
+    async def current_revision(self, kind, **options):
+        return self.revision
+
+    async def watch(self, kind, *, revision, **options):
+        if self.errors:
+            raise self.errors.pop()
+        count = self.events_max.pop(0) if len(self.events_max) > 1 else self.events_max[0]
+        return ScriptedWatch([obj for obj in self.history if int(obj.metadata.resourceVersion) > revision][:count])
+
+
+class ScriptedWatch:
+    """Sends its objects as ADDED, and ends a second later."""
+
+    def __init__(self, objects: list[ConfigMap]) -> None:
+        self._objects = objects
+
+    async def __aiter__(self):
+        for obj in self._objects:
+            yield WatchEvent("ADDED", msgspec.json.encode(obj), int(obj.metadata.resourceVersion))
+        await asyncio.sleep(1)
+
+    async def request_progress(self) -> None:
+        pass
+
+    async def close(self) -> None:
+        pass
+
+
+def test_watch_that_breaks_within_a_revision_is_resumed_without_a_gap_or_a_repeat():
+    async def main():
+        api, added = ScriptedApi([], 10), []
+        api.history, api.events_max = [configmap("a", 11), configmap("b", 11)], [1, 2]
+        informer = Informer(api, CONFIGMAPS, clock=LoopClock(), rng=random.Random(1))
+        informer.add_handler(lambda type_, old, new: added.append(new.metadata.name))
+        async with running(informer.run()):
+            with pytest.raises(TimeoutError):
+                await informer.reach(11, timeout_s=0.5, expects_event=False)
+            await asyncio.sleep(10)
+        assert (added, api.lists) == (["a", "b"], 1)
+
+    run(main())
+
+
+@pytest.mark.parametrize(
+    ("error", "revision", "expected"),
+    [
+        (revision_too_large_error(10, 5), 5, "new"),
+        (revision_too_large_error(10, 5), 12, "old"),
+        (errors.unknown_path(), 12, "new"),
+    ],
+    ids=["restored store", "lagging server", "kind that is served again"],
+)
+def test_informer_lists_again_if_its_revision_may_belong_to_another_history(error, revision, expected):
+    async def main():
+        api = ScriptedApi([configmap("old", 9)], 10)
+        informer = Informer(api, CONFIGMAPS, clock=LoopClock(), rng=random.Random(1))
+        async with running(informer.run()):
+            await informer.synced.wait()
+            api.objects, api.revision, api.errors = [configmap("new", 4)], revision, [error]
+            await asyncio.sleep(10)
+        assert list(informer.items) == [f"default/{expected}"]
+
+    run(main())
 
 
 @pytest.mark.parametrize(

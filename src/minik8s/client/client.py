@@ -156,9 +156,10 @@ class Client:
             options["gracePeriodSeconds"] = grace_period_s
         return (await self._send_request("delete", kind, namespace, name, body=_encode(options))).revision
 
-    async def current_revision(self, kind: Kind[Any]) -> int:
+    async def current_revision(self, kind: Kind[Any], *, namespace: str = "", field_selector: str = "") -> int:
         """Return the newest revision of the whole store, from a consistent list of at most one `kind`."""
-        response = await self._send_request("list", kind, "", query={"limit": "1"})
+        query = _non_empty_parameters(limit="1", fieldSelector=field_selector)
+        response = await self._send_request("list", kind, namespace, query=query)
         return int(msgspec.json.decode(response.body, type=_RawList).metadata.resourceVersion)
 
     def _field_manager_query(self) -> dict[str, str]:

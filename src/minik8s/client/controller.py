@@ -151,6 +151,7 @@ class Controller:
     async def _process_key(self, key: str) -> None:
         try:
             await self._wait_for_own_writes(key)
+            await self._wait_for_relists()
         except (StatusError, TimeoutError) as error:
             self._retry_later(key, "cache is not up to date", error)
             return
@@ -190,6 +191,16 @@ class Controller:
         delay_s = self.queue.retry(key)
         log.info(why, controller=self.name, key=key, error=str(error), retry_s=round(delay_s, 2))
 
+    async def _wait_for_relists(self) -> None:
+        """Wait until no informer is older than the last list of another one.
+
+        After a restore of the store, the restored pods would otherwise meet a ReplicaSet in its undone state.
+        """
+        informers = tuple(self._informers.values())
+        revision = max((informer.relisted_revision for informer in informers), default=0)
+        for informer in informers:
+            await informer.reach(revision, expects_event=False)
+
     async def _wait_for_own_writes(self, key: str) -> None:
         writes = self._pending.get(key)
         if writes is None:
@@ -202,5 +213,11 @@ class Controller:
             writes.doubtful.discard(plural)
         for plural, revision in writes.floors.items():
             if plural in self._informers:
-                await self._informers[plural].reach(revision)
+                try:
+                    await self._informers[plural].reach(revision)
+                except TimeoutError:
+                    # A restored store may not reach this revision for days. Its current one is as good a barrier.
+                    del writes.floors[plural]
+                    writes.doubtful.add(plural)
+                    raise
         del self._pending[key]

@@ -3,12 +3,13 @@
 `Store` is pure: it contains the objects, and computes what a list, an event or a failure changes. `Informer` sends the
 requests and calls the handlers. The cycle depends on `Store.must_list`:
 
-    list → watch from its revision → (stream ends or breaks: watch again from the last revision)
-      ↑______________________________ history is gone (410): list again _____________________|
+    list → watch from its revision → (stream ends or breaks: watch again from the last complete revision)
+      ↑_______ the history is gone (410), the kind was not served (404), or the store was restored _______|
 
-Guarantees: handlers receive the states of each object in order, never an older state after a newer one, and each change
-at most once. Changes between two lists are combined. `revision` only grows. Objects are shared: do not modify them.
-Handlers are plain functions that must not block: let them add a key to a queue.
+Guarantees: handlers receive the states of each object in the store's order, and each change at most once. Changes
+between two lists are combined. A list replaces the copy, so `revision` and the versions of objects fall when the store
+is restored from a backup. Objects are shared: do not modify them. Handlers are plain functions that must not block: let
+them add a key to a queue.
 """
 
 import asyncio
@@ -39,6 +40,7 @@ log = get_logger(__name__)
 Handler = Callable[[str, Any, Any], None]
 """Called with (type, old, new). The type is ADDED (old is None), MODIFIED, or DELETED (new is the last known state)."""
 
+_REVISION_TOO_LARGE = "ResourceVersionTooLarge"  # the cause of an error
 _STEP_CHANGES = 1000  # of a list
 # How long `reach` waits for an event before it requests a bookmark, and between such requests.
 _PROGRESS_DELAY_S = 0.05
@@ -60,21 +62,21 @@ class Store(Generic[T]):
 
     def __init__(self) -> None:
         self.items: dict[str, T] = {}
-        self.revision = 0  # never decreases
+        self.revision = 0  # of the last list, event or bookmark
+        self.complete_revision = 0
+        """No event up to this revision is missing. One write can change several objects, so an event does not prove
+        that its own revision is complete."""
         self.must_list = True
         self._indexes: dict[str, Callable[[T], Iterable[str]]] = {}
         self._buckets: dict[str, dict[str, dict[str, T]]] = {}  # index → value → key → object
         self._prefixes: dict[str, str] = {}  # index → what is before the keys in its buckets
 
     def replace(self, items: Iterable[T], revision: int) -> list[Change[T]]:
-        """Replace all objects by those of a list. Returns the changes; none if the list is older than the current
-        state."""
+        """Replace all objects by those of a consistent list, whatever its revision is. Returns the changes."""
         return [change for changes in self.replace_in_steps(items, revision) for change in changes]
 
     def replace_in_steps(self, items: Iterable[T], revision: int) -> Iterator[list[Change[T]]]:
         """Do as `replace`, and yield the changes of each step. The store reaches `revision` with the last one."""
-        if revision < self.revision:
-            return
         listed = {key_of(obj): obj for obj in items}
         changes = [Change("DELETED", key, old, old) for key, old in self.items.items() if key not in listed]
         for key, new in listed.items():
@@ -83,23 +85,26 @@ class Store(Generic[T]):
                 changes.append(Change("ADDED", key, None, new))
             elif _object_uid(old) != _object_uid(new):
                 changes += [Change("DELETED", key, old, old), Change("ADDED", key, None, new)]
-            elif _object_revision(old) < _object_revision(new):
+            elif old != new:  # A restored store can give another content the same resourceVersion.
                 changes.append(Change("MODIFIED", key, old, new))
         for start in range(0, len(changes) or 1, _STEP_CHANGES):
             step = changes[start : start + _STEP_CHANGES]
             for change in step:
                 self._apply_change(change)
             if start + _STEP_CHANGES >= len(changes):
-                self.revision, self.must_list = revision, False
+                self.revision = self.complete_revision = revision
+                self.must_list = False
             yield step
 
     def apply(self, type_: str, obj: T, revision: int) -> Change[T] | None:
-        """Apply a watch event. Returns None if it changes nothing. (The API server writes one object per revision.)"""
-        if revision <= self.revision:
+        """Apply a watch event. Returns None if it changes nothing."""
+        if revision <= self.complete_revision:
             return None
-        self.revision = revision
         key = key_of(obj)
         old = self.items.get(key)
+        if revision == self.revision and old is not None and _object_revision(old) == revision:
+            return None  # A resumed watch repeats the events of an incomplete revision.
+        self.revision, self.complete_revision = revision, revision - 1
         if type_ == "DELETED":
             if old is None:
                 return None
@@ -112,11 +117,12 @@ class Store(Generic[T]):
     def advance(self, revision: int) -> None:
         """Process a bookmark: no object of this kind has changed up to `revision`."""
         self.revision = max(self.revision, revision)
+        self.complete_revision = max(self.complete_revision, revision)
 
     def fail(self, error: StatusError) -> None:
-        """Process an error of the watch: if the server's history is gone, a new list is needed; otherwise watch
-        again."""
-        if error.reason in ("Expired", "Gone") or error.code == 410:
+        """Process an error of the watch: a new list is needed if the server's history is gone, or if the kind was not
+        served, as it may return with another history. Otherwise watch again."""
+        if error.reason in ("Expired", "Gone") or error.code in (404, 410):
             self.must_list = True
 
     def add_index(
@@ -199,6 +205,7 @@ class Informer(Generic[T]):
         """
         self.kind = kind
         self.synced = asyncio.Event()  # set once the first list is in; stays set
+        self.relisted_revision = 0  # of the last list, unless that was the first one
         self.store: Store[T] = Store()
         self.items: Mapping[str, T] = MappingProxyType(self.store.items)
         self._client = client
@@ -211,11 +218,11 @@ class Informer(Generic[T]):
         self._handlers = list(self.observers)
         self._decode = model_decoder(kind.model)
         self._stream: WatchStream | None = None
-        self._moved = LightweightAsyncEvent()  # set and replaced whenever `revision` grows
+        self._moved = LightweightAsyncEvent()  # set and replaced whenever `revision` changes
 
     @property
     def revision(self) -> int:
-        """`items` contains all changes up to this revision."""
+        """The revision of the last list, event or bookmark. `items` contains all changes before it."""
         return self.store.revision
 
     def get(self, key: str) -> T | None:
@@ -229,6 +236,7 @@ class Informer(Generic[T]):
     def clear(self) -> None:
         """Report all objects as deleted, because their kind was deleted. Call it after `run`."""
         self._notify_handlers(self.store.replace([], self.revision))
+        self.store.must_list = True
 
     def add_index(self, name: str, values: Callable[[T], Iterable[str]], **shared: Any) -> None:
         """Make `by_index(name, value)` find objects for which `values(obj)` has `value`. `shared` as in Store."""
@@ -241,15 +249,16 @@ class Informer(Generic[T]):
     async def reach(self, revision: int, *, timeout_s: float = 10.0, expects_event: bool = True) -> None:
         """Wait until `items` contains all changes up to `revision`. Raises TimeoutError.
 
-        Without `expects_event`, it requests a bookmark at once.
+        With `expects_event`, `revision` is that of a write to one object of this kind, whose event ends the wait.
+        Without it, a bookmark is requested at once.
         """
-        if self.revision >= revision:
+        if self._has_reached(revision, expects_event):
             return
         async with asyncio.timeout(timeout_s):
             if not expects_event and self._stream is not None:
                 await self._stream.request_progress()
             delay_s = _PROGRESS_DELAY_S
-            while self.revision < revision:
+            while not self._has_reached(revision, expects_event):
                 moved = self._moved
                 try:
                     async with asyncio.timeout(delay_s):
@@ -266,7 +275,7 @@ class Informer(Generic[T]):
             try:
                 if self.store.must_list:
                     await self._list_and_replace()
-                await self._watch_events()
+                await self._watch_until_restored()
             except StatusError as error:
                 self.store.fail(error)
                 self.store.must_list |= self._relists
@@ -274,6 +283,10 @@ class Informer(Generic[T]):
                 if self._backoff.attempts > 3:
                     log.warning("watch interrupted", kind=self.kind.name, reason=error.reason, error=error.message)
                 await sleep(delay_s)
+
+    def _has_reached(self, revision: int, expects_event: bool) -> bool:
+        reached = self.store.revision if expects_event else self.store.complete_revision
+        return reached >= revision and not self.store.must_list
 
     async def _list_and_replace(self) -> None:
         listed = await self._client.list(
@@ -283,9 +296,8 @@ class Informer(Generic[T]):
             field_selector=self._field_selector,
             page_size=_PAGE_OBJECTS,
         )
-        if listed.revision < self.revision:
-            # This happens when etcd was restored from an old backup, or a cache in front of it is stale.
-            raise errors.timeout(f"the list is at revision {listed.revision}, but {self.revision} has been seen")
+        if self.synced.is_set():
+            self.relisted_revision = listed.revision
         for changes in self.store.replace_in_steps(listed.items, listed.revision):
             self._notify_handlers(changes)
             if self.store.must_list:
@@ -293,12 +305,28 @@ class Informer(Generic[T]):
         self._wake_revision_waiters()
         self.synced.set()
 
+    async def _watch_until_restored(self) -> None:
+        """Apply the events of one watch, and request a list if the store has lost the revision that it began at."""
+        try:
+            await self._watch_events()
+        except StatusError as error:
+            # A server that merely lags gives the same error. A list would only add to its work.
+            if any(cause.reason == _REVISION_TOO_LARGE for cause in error.causes):
+                self.store.must_list = await self._current_revision() < self.revision
+            raise
+
+    async def _current_revision(self) -> int:
+        """Return the store's revision. The selectors are part of the request, as they may be all that is allowed."""
+        return await self._client.current_revision(
+            self.kind, namespace=self._namespace, field_selector=self._field_selector
+        )
+
     async def _watch_events(self) -> None:
         """Apply the events of one watch until it ends."""
         stream = await self._client.watch(
             self.kind,
             namespace=self._namespace,
-            revision=self.revision,
+            revision=self.store.complete_revision,
             label_selector=self._label_selector,
             field_selector=self._field_selector,
         )

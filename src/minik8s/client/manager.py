@@ -126,6 +126,7 @@ class Manager:
                 return await informer.reach(revision, expects_event=False)
             except (StatusError, TimeoutError) as error:
                 log.info("waiting for a cache", kind=informer.kind.name, error=str(error))
+            revision = min(revision, await self._fetch_current_revision())  # It falls if the store is restored.
 
     def _build_controller(self, reconciler: Reconciler) -> Controller:
         """Create the queue and workers of a controller, and the handlers that fill the queue."""
