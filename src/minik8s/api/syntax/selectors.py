@@ -5,7 +5,7 @@ Parsing raises StatusError BadRequest; matching never fails.
 """
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 import msgspec
@@ -119,15 +119,20 @@ def parse_field_selector(text: str, allowed: Iterable[str] = (), *, is_custom: b
     """
     supported = {"metadata.name", "metadata.namespace", *allowed}
     terms = []
+    for name, is_equal, value in field_selector_terms(text):
+        if name not in supported:
+            raise _unknown_field_error(name, is_known_by_kind=is_custom or len(supported) > 2)
+        terms.append((name, is_equal, value))
+    return ParsedFieldSelector(tuple(terms))
+
+
+def field_selector_terms(text: str) -> Iterator[tuple[str, bool, str]]:
+    """Returns the terms of a field selector, for any fields. Raises StatusError BadRequest."""
     for part in re.findall(r"(?:\\.|[^,\\])+", text):
         match = re.match(r"((?:\\.|[^=!\\])*)(==|!=|=)(.*)", part, re.DOTALL)
         if match is None:
             raise bad_request(f"invalid selector: '{text}'; can't understand '{part}'")
-        name, operator, value = match[1], match[2], _unescape_value(match[3])
-        if name not in supported:
-            raise _unknown_field_error(name, is_known_by_kind=is_custom or len(supported) > 2)
-        terms.append((name, operator != "!=", value))
-    return ParsedFieldSelector(tuple(terms))
+        yield match[1], match[2] != "!=", _unescape_value(match[3])
 
 
 def from_label_selector(selector: Any) -> ParsedLabelSelector | None:

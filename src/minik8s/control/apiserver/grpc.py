@@ -13,6 +13,7 @@ from functools import lru_cache
 from typing import Protocol
 
 import msgspec
+from msgspec.structs import replace
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import JSON, Request, Response
@@ -22,8 +23,8 @@ from minik8s.control.apiserver.authn.credentials import RequestCredentials
 from minik8s.control.apiserver.handler import KubernetesApi
 from minik8s.control.apiserver.reads.watch_conversion import VersionConvertingWatcher
 from minik8s.control.apiserver.reads.watchers import Watcher
-from minik8s.control.apiserver.request.authorization import attributes_from_request
-from minik8s.control.apiserver.request.users import ANONYMOUS, User
+from minik8s.control.apiserver.request.authorization import Attributes, attributes_from_request
+from minik8s.control.apiserver.request.users import ANONYMOUS
 from minik8s.control.apiserver.request_lifecycle import RequestContext, RequestLifecycle
 from minik8s.kit.data import ids
 from minik8s.kit.rpc.limits import RpcLimits
@@ -146,10 +147,11 @@ class GrpcServer:
 
     async def serve_request(self, request: Request, caller: GrpcCaller) -> Response:
         """Serves a request that is not a watch. Raises StatusError."""
-        user, serving = await self._authenticate(request, caller)
+        intent, serving = await self._authenticate(request, caller)
         async with serving as exchange:
+            await self._api.authorize(intent, exchange.annotations)
             exchange.record_request(request)
-            response = await self._api.as_user(user).call(request)
+            response = await self._api.as_authorized_user(intent.user).call(request)
             exchange.record_response(response.code, response.body)
             return response
 
@@ -158,9 +160,10 @@ class GrpcServer:
         self, request: Request, caller: GrpcCaller
     ) -> AsyncIterator[Watcher | VersionConvertingWatcher]:
         """Serves a watch within the block. Raises StatusError."""
-        user, serving = await self._authenticate(request, caller)
+        intent, serving = await self._authenticate(request, caller)
         async with serving as exchange:
-            watcher = await self._api.as_user(user).watch(request)
+            await self._api.authorize(intent, exchange.annotations)
+            watcher = await self._api.as_authorized_user(intent.user).watch(request)
             exchange.record_response_start(200)
             try:
                 yield watcher
@@ -191,20 +194,20 @@ class GrpcServer:
 
     async def _authenticate(
         self, request: Request, stream: GrpcCaller
-    ) -> tuple[User, contextlib.AbstractAsyncContextManager[RequestContext]]:
-        """Returns the user of a call, and the context that applies limits, metrics and audit. Raises StatusError."""
+    ) -> tuple[Attributes, contextlib.AbstractAsyncContextManager[RequestContext]]:
+        """Returns the attributes of a call, and the context for limits, metrics and audit. Raises StatusError."""
         origin = RequestOrigin(f"/{SERVICE}/{request.verb}", (stream.peer_host,), request.user_agent)
         audit_id = ids.new_uuid(self._rng) if self._calls.is_audited else ""
+        credentials = RequestCredentials(stream.peer_certificate, stream.metadata)
+        intent = attributes_from_request(ANONYMOUS, request)
         try:
-            user = await self._authenticator.authenticate(RequestCredentials(stream.peer_certificate, stream.metadata))
+            intent = replace(intent, user=await self._authenticator.authenticate(credentials))
+            intent = await self._authenticator.impersonate(intent, credentials)
         except StatusError as error:
-            self._calls.audit_failed_authentication(
-                attributes_from_request(ANONYMOUS, request), origin, audit_id, error
-            )
+            self._calls.audit_failed_authentication(intent, origin, audit_id, error)
             raise
-        intent = attributes_from_request(user, request)
         flow = self._calls.flow_for_request(intent, request)
-        return user, self._calls.serving(intent, request, origin, audit_id, flow=flow)
+        return intent, self._calls.serving(intent, request, origin, audit_id, flow=flow)
 
 
 async def _serve_reflection(stream: ServerCall) -> None:

@@ -1,7 +1,8 @@
 """Handles an API request after authentication: authorizes it, finds its resource, and reads or writes objects.
 
-Called by `rest.http` and `grpc`, and within the process through `KubernetesApi.as_user`, which implements the client's
-Transport. The result is a Response, a watch, or a StatusError.
+Called within the process through `KubernetesApi.as_user`, which implements the client's Transport. `rest.http` and
+`grpc` authorize a request before they read its body, and use `as_authorized_user`. The result is a Response, a watch,
+or a StatusError.
 """
 
 import asyncio
@@ -69,6 +70,10 @@ class KubernetesApi:
         """Returns the API with the rights of one user, as a client Transport."""
         return UserRequestHandler(self, user)
 
+    def as_authorized_user(self, user: User) -> "UserRequestHandler":
+        """Returns the handler for one request of a user, for which `authorize` has succeeded."""
+        return UserRequestHandler(self, user, is_authorized=True)
+
     async def authorize(self, intent: authz.Attributes, annotations: dict[str, str] | None = None) -> None:
         """Raises StatusError Forbidden unless the user may make the request.
 
@@ -107,15 +112,16 @@ class KubernetesApi:
 class UserRequestHandler:
     """Handles the API requests of one user: authorizes them, and reads or writes the objects."""
 
-    def __init__(self, api: KubernetesApi, user: User) -> None:
+    def __init__(self, api: KubernetesApi, user: User, *, is_authorized: bool = False) -> None:
         self._api = api
         self._user = user
+        self._is_authorized = is_authorized
 
     async def call(self, request: Request) -> Response:
         """Handles one request other than a watch. Raises StatusError."""
         elsewhere = self._api.remote_reads
         if elsewhere and (remote := elsewhere.find_server(request)):
-            await self._api.authorize(authz.attributes_from_request(self._user, request), request.annotations)
+            await self._authorize(request)
             return await elsewhere.read(remote, self._user, request)
         resource = await self.authorize_and_resolve(request)
         response = await self._dispatch_request(resource, request)
@@ -155,7 +161,7 @@ class UserRequestHandler:
         if runs_commands and request.verb != "create":
             # As upstream since 1.35: a WebSocket begins with a GET, but the right to read must not allow commands.
             # Kubelets run commands too; for `nodes/proxy`, upstream only requires `get`.
-            await self._api.authorize(authz.attributes_from_request(self._user, replace(request, verb="create")))
+            await self._authorize_create(request)
         call = WriteCall(
             self._user, version_conversion.stored_version(resource), replace(request, verb="connect"), resource
         )
@@ -167,10 +173,14 @@ class UserRequestHandler:
 
     async def authorize_and_resolve(self, request: Request) -> Resource:
         """Authorizes a request and returns its resource. Raises StatusError Forbidden, NotFound."""
-        await self._api.authorize(authz.attributes_from_request(self._user, request), request.annotations)
+        await self._authorize(request)
         resource = await self._api.find_resource_after_sync(request.group, request.version, request.resource)
         endpoints_and_verbs.check_verb_supported(resource, request)
         return resource
+
+    async def _authorize(self, request: Request) -> None:
+        if not self._is_authorized:
+            await self._api.authorize(authz.attributes_from_request(self._user, request), request.annotations)
 
     async def _serve_read(self, resource: Resource, request: Request) -> Response:
         if not resource.is_stored:

@@ -116,6 +116,17 @@ async def test_impersonating_and_impersonated_users_are_both_logged(tmp_path):
 
 
 @scenario
+async def test_the_policy_selects_the_caller_and_the_event_names_the_constraint(tmp_path):
+    async def work(log):
+        user = User("alice", impersonator=BOB, impersonation_constraint="impersonate:user-info")
+        trail = log.begin_request_audit(Attributes(user, "get", path="/version"), ORIGIN, "id")
+        log.record_stage(trail, "ResponseComplete", 200)
+
+    (event,) = await lines(tmp_path, parsed({"level": "None", "users": ["alice"]}, {"level": "Metadata"}), work)
+    assert event["authenticationMetadata"] == {"impersonationConstraint": "impersonate:user-info"}
+
+
+@scenario
 async def test_a_full_queue_makes_requests_wait_and_loses_nothing(tmp_path):
     async def work(log):
         async def one(number):

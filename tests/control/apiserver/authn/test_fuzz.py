@@ -10,6 +10,7 @@ from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.authn.authenticator_builder import AuthenticationConfig, build_authenticator
 from minik8s.control.apiserver.authn.credentials import RequestCredentials
 from minik8s.control.apiserver.authz.chain import AlwaysDenyAuthorizer
+from minik8s.control.apiserver.request.authorization import Attributes
 from minik8s.control.apiserver.request.users import ANONYMOUS
 from minik8s.kit.time.clock import SystemClock
 from tests.control.apiserver.authn.tokens import ISSUER, accounts, bearing, signing_key
@@ -53,8 +54,13 @@ LEGACY = {
 
 def outcome(credentials):
     """The user's name, or 401."""
+
+    async def user():
+        intent = Attributes(await AUTHENTICATOR.authenticate(credentials), "get", path="/")
+        return (await AUTHENTICATOR.impersonate(intent, credentials)).user
+
     try:
-        return asyncio.run(AUTHENTICATOR.authenticate(credentials)).name
+        return asyncio.run(user()).name
     except StatusError as error:
         return error.code
 

@@ -84,7 +84,7 @@ async def test_webhook_can_allow_deny_or_have_no_opinion(answer, expected):
 async def test_contradictory_webhook_response_is_an_error():
     async with webhook({"allowed": True, "denied": True}) as (authorizer, _, _):
         verdict = await authorizer.authorize(pods())
-        assert verdict.decision is Decision.NO_OPINION
+        assert verdict.decision is Decision.DENY  # No later mode may allow the request.
         assert "both allow and deny" in verdict.error
 
 
@@ -133,3 +133,23 @@ async def test_webhook_is_not_called_if_an_earlier_authorizer_allows_the_request
             with pytest.raises(StatusError, match=r'in the namespace "default": not you$') as caught:
                 await core.api.as_user(BOB).call(Request("list", "", "v1", "pods", "default"))
             assert (caught.value.code, len(asked)) == (403, 1)
+
+
+@pytest.mark.parametrize(
+    ("fields", "labels", "expected"),
+    [
+        ("", "b!=1,a", {"labelSelector": [("a", "Exists", None), ("b", "NotIn", ["1"])]}),
+        ("", "a in (x,y),!b,c>1", {"labelSelector": [("a", "In", ["x", "y"]), ("b", "DoesNotExist", None)]}),
+        ("a=1\\,2", "", {"fieldSelector": [("a", "In", ["1,2"])]}),
+        ("a=1,nonsense", "a in", {}),
+    ],
+)
+def test_valid_selectors_reach_the_webhook_as_requirements(fields, labels, expected):
+    intent = Attributes(BOB, "list", "", "v1", "pods", field_selector=fields, label_selector=labels)
+    attributes = build_subject_access_review(intent)["spec"]["resourceAttributes"]
+    selectors = {
+        name: [(each["key"], each["operator"], each.get("values")) for each in attributes[name]["requirements"]]
+        for name in ("fieldSelector", "labelSelector")
+        if name in attributes
+    }
+    assert selectors == expected

@@ -16,6 +16,7 @@ BOB = User("bob")
         ("spec.nodeName=n,metadata.name==a", "a"),
         ("metadata.name!=a", ""),
         ("spec.x=1\\,metadata.name=a", ""),
+        ("metadata.name=a/b", ""),
         ("", ""),
     ],
 )
@@ -24,6 +25,12 @@ def test_list_with_a_name_selector_is_authorized_as_that_object(selector, value)
         BOB, Request("list", "", "v1", "pods", "default", query={"fieldSelector": selector})
     )
     assert intent.name == value
+
+
+def test_deletecollection_has_no_name_whatever_its_selector():
+    request = Request("deletecollection", "", "v1", "pods", "default", query={"fieldSelector": "metadata.name=a"})
+    intent = attributes_from_request(BOB, request)
+    assert (intent.name, intent.field_selector) == ("", "metadata.name=a")
 
 
 def test_namespace_object_is_authorized_within_its_own_namespace():

@@ -67,6 +67,8 @@ def encode_audit_event(note: AuditedRequest) -> bytes:
     }
     if caller is not intent.user:
         document["impersonatedUser"] = _user_info(intent.user)
+        if constraint := intent.user.impersonation_constraint:
+            document["authenticationMetadata"] = {"impersonationConstraint": constraint}
     document["sourceIPs"] = list(note.origin.source_ips)
     if note.origin.user_agent:
         document["userAgent"] = note.origin.user_agent

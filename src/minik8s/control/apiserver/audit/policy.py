@@ -113,7 +113,7 @@ class AuditRule(msgspec.Struct, frozen=True):
 
     def matches(self, intent: Attributes) -> bool:
         """Whether the rule applies to this request."""
-        user = intent.user
+        user = intent.user.impersonator or intent.user  # Impersonation must not hide a caller.
         if self.users and user.name not in self.users:
             return False
         if self.groups and not any(user.is_in_group(group) for group in self.groups):

@@ -17,6 +17,7 @@ from minik8s.control.apiserver.authn.authentication_methods import (
     VerifiedToken,
 )
 from minik8s.control.apiserver.authn.credentials import RequestCredentials, bearer_token
+from minik8s.control.apiserver.request.authorization import Attributes
 from minik8s.control.apiserver.request.users import ANONYMOUS, User
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
@@ -27,8 +28,8 @@ log = get_logger(__name__)
 class Impersonation(Protocol):
     """Changes the user of a request by its Impersonate-* headers."""
 
-    async def apply(self, user: User, credentials: RequestCredentials, /) -> User:
-        """Returns the impersonated user, or `user`. Raises StatusError Forbidden, InternalError."""
+    async def apply(self, intent: Attributes, credentials: RequestCredentials, /) -> Attributes:
+        """Returns the attributes with the impersonated user, if there is one. Raises StatusError Forbidden."""
         ...
 
 
@@ -46,31 +47,7 @@ class Authenticator(msgspec.Struct, frozen=True):
     closing: Sequence[Callable[[], Awaitable[None]]] = ()  # called when the API server stops
 
     async def authenticate(self, credentials: RequestCredentials) -> User:
-        """Returns the user of a request. Raises StatusError Unauthorized; for impersonation Forbidden, BadRequest."""
-        user = await self._identify_caller(credentials)
-        return await self.impersonation.apply(user, credentials) if self.impersonation else user
-
-    async def close(self) -> None:
-        """Closes the connections to webhooks."""
-        for close in self.closing:
-            await close()
-
-    async def review_token(self, token: str, audiences: Sequence[str] = ()) -> VerifiedToken:
-        """Returns the user of a token for any of `audiences`, by default those of this API. Raises
-        InvalidCredentials.
-        """
-        reasons = []
-        for reader in self.tokens:
-            try:
-                verified = await reader.authenticate(token, tuple(audiences) or self.audiences)
-            except InvalidCredentials as refused:
-                reasons.append(str(refused))
-                continue
-            if verified:
-                return VerifiedToken(verified.user.with_authenticated_group(), verified.audiences)
-        raise InvalidCredentials(", ".join(reasons))  # Without reasons, no reader recognized the token.
-
-    async def _identify_caller(self, credentials: RequestCredentials) -> User:
+        """Returns the caller of a request. Raises StatusError Unauthorized."""
         reasons = []
         for reader in (self.front_proxy, self.certificates):
             try:
@@ -91,3 +68,27 @@ class Authenticator(msgspec.Struct, frozen=True):
         if not (self.is_anonymous_allowed and is_open):
             raise unauthorized()
         return ANONYMOUS
+
+    async def impersonate(self, intent: Attributes, credentials: RequestCredentials) -> Attributes:
+        """Returns the caller's attributes with the user whom they act as. Raises StatusError Forbidden, BadRequest."""
+        return await self.impersonation.apply(intent, credentials) if self.impersonation else intent
+
+    async def close(self) -> None:
+        """Closes the connections to webhooks."""
+        for close in self.closing:
+            await close()
+
+    async def review_token(self, token: str, audiences: Sequence[str] = ()) -> VerifiedToken:
+        """Returns the user of a token for any of `audiences`, by default those of this API. Raises
+        InvalidCredentials.
+        """
+        reasons = []
+        for reader in self.tokens:
+            try:
+                verified = await reader.authenticate(token, tuple(audiences) or self.audiences)
+            except InvalidCredentials as refused:
+                reasons.append(str(refused))
+                continue
+            if verified:
+                return VerifiedToken(verified.user.with_authenticated_group(), verified.audiences)
+        raise InvalidCredentials(", ".join(reasons))  # Without reasons, no reader recognized the token.

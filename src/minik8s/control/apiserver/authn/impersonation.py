@@ -1,23 +1,31 @@
 """User impersonation by the Impersonate-User, -Group, -Uid and -Extra-* headers, which `kubectl --as` sends.
 
-The caller needs the verb `impersonate` for the user or ServiceAccount, each group, the uid, and each extra value. Then
-the request has the rights of the impersonated user. The audit log shows both users.
+The caller needs a permission for each part of the other user: the name, the uid, each group and each extra value. With
+the verb `impersonate`, that suffices for every request. With a constrained verb such as `impersonate:user-info`, the
+caller also needs `impersonate-on:user-info:VERB` for the request itself. The request then has the rights of the
+impersonated user. The audit log shows both users.
 """
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from urllib.parse import unquote
 
 import msgspec
+from msgspec import structs
 
-from minik8s.api.errors import bad_request
+from minik8s.api.errors import StatusError, bad_request, service_unavailable
+from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors
 from minik8s.control.apiserver.authn.credentials import RequestCredentials
 from minik8s.control.apiserver.authn.service_account_tokens import PREFIX, service_account_user
-from minik8s.control.apiserver.request.authorization import Attributes, Authorizer, require_authorized
+from minik8s.control.apiserver.request.authorization import NOT_READ, Attributes, Authorizer, forbidden_error
 from minik8s.control.apiserver.request.users import ANONYMOUS, UNAUTHENTICATED, User
+from minik8s.control.apiserver.rules.domain_prefixed_path import validate_domain_path
 
 _GROUP = "authentication.k8s.io"
+_NODE_PREFIX = "system:node:"
+_NODE_NAME = "authentication.kubernetes.io/node-name"
+_ASSOCIATED_NODE = "associated-node"
 
 
 class Impersonator(msgspec.Struct, frozen=True):
@@ -25,14 +33,35 @@ class Impersonator(msgspec.Struct, frozen=True):
 
     authorizer: Authorizer
 
-    async def apply(self, user: User, credentials: RequestCredentials) -> User:
-        """Returns the impersonated user. Raises StatusError Forbidden; BadRequest for a group without a user."""
-        impersonated = _impersonated_user(credentials)
-        if impersonated is None:
-            return user
-        for intent in _required_permissions(user, impersonated):
-            await require_authorized(self.authorizer, intent)
-        return replace(_add_default_groups(impersonated), impersonator=user)
+    async def apply(self, intent: Attributes, credentials: RequestCredentials) -> Attributes:
+        """Returns the attributes of a request with the impersonated user, if there is one.
+
+        Raises StatusError Forbidden; BadRequest for a group without a user.
+        """
+        wanted = _impersonated_user(credentials)
+        if wanted is None:
+            return intent
+        caller = intent.user
+        for mode in _constrained_modes(caller, wanted):
+            if await self._first_refusal(_constrained_permissions(mode, intent, wanted)) is None:
+                groups = ("system:nodes",) if _node_name(wanted.name) else wanted.groups
+                wanted = replace(wanted, groups=groups, impersonation_constraint=f"impersonate:{mode}")
+                break
+        else:
+            if refusal := await self._first_refusal(_required_permissions(caller, wanted, "impersonate", "")):
+                raise refusal
+        return structs.replace(intent, user=replace(_add_default_groups(wanted), impersonator=caller))
+
+    async def _first_refusal(self, permissions: Iterable[Attributes]) -> StatusError | None:
+        """Returns the error for the first permission that is missing, or None."""
+        for permission in permissions:
+            verdict = await self.authorizer.authorize(permission)
+            if verdict.is_allowed:
+                continue
+            if verdict.error == NOT_READ:
+                return service_unavailable(NOT_READ)
+            return forbidden_error(permission, ": ".join(filter(None, (verdict.error, verdict.reason))))
+        return None
 
 
 def _impersonated_user(credentials: RequestCredentials) -> User | None:
@@ -63,19 +92,55 @@ def _format_go_string_slice(values: Sequence[str]) -> str:
     return f"[]string{{{', '.join(map(json.dumps, values))}}}" if values else "[]string(nil)"
 
 
-def _required_permissions(user: User, impersonated: User) -> Iterator[Attributes]:
-    """Returns the permissions that the caller needs."""
-    if account := _split_service_account_name(impersonated.name):
-        yield Attributes(user, "impersonate", "", "v1", "serviceaccounts", "", *account)
+def _constrained_modes(caller: User, wanted: User) -> list[str]:
+    """Returns the constrained modes that can allow the caller to act as a user, in upstream's order."""
+    node = _node_name(wanted.name)
+    if not node and not _split_service_account_name(wanted.name):
+        return ["user-info"] if _is_valid_user_info(wanted) else []
+    if wanted.uid or wanted.groups or wanted.extra:
+        return []
+    if not node:
+        return ["serviceaccount"]
+    if _split_service_account_name(caller.name) and caller.extra.get(_NODE_NAME) == (node,):
+        return [_ASSOCIATED_NODE, "arbitrary-node"]
+    return ["arbitrary-node"]
+
+
+def _is_valid_user_info(user: User) -> bool:
+    """Whether the groups and extra fields of a user are fit for constrained impersonation."""
+    if "" in user.groups or "system:masters" in user.groups:
+        return False
+    return all("" not in values and not validate_domain_path(key, "extra") for key, values in user.extra.items())
+
+
+def _constrained_permissions(mode: str, intent: Attributes, wanted: User) -> Iterator[Attributes]:
+    """Returns the permissions that the caller needs in a mode: for the request, and for the other user."""
+    caller, node = intent.user, _node_name(wanted.name)
+    if mode == _ASSOCIATED_NODE:  # As upstream, the permission must hold for every node and pod.
+        caller = replace(
+            caller, extra={"authentication.kubernetes.io/associated-node-keys": tuple(sorted(caller.extra))}
+        )
+        node = "*"
+    yield structs.replace(intent, user=caller, verb=f"impersonate-on:{mode}:{intent.verb}")
+    if node:
+        yield Attributes(caller, f"impersonate:{mode}", _GROUP, "v1", "nodes", name=node)
     else:
-        yield Attributes(user, "impersonate", "", "v1", "users", name=impersonated.name)
-    for group in impersonated.groups:
-        yield Attributes(user, "impersonate", "", "v1", "groups", name=group)
-    for key, values in impersonated.extra.items():
+        yield from _required_permissions(caller, wanted, f"impersonate:{mode}", _GROUP)
+
+
+def _required_permissions(caller: User, wanted: User, verb: str, api_group: str) -> Iterator[Attributes]:
+    """Returns a permission for each part of a user. `api_group` is that of users, ServiceAccounts and groups."""
+    if account := _split_service_account_name(wanted.name):
+        yield Attributes(caller, verb, api_group, "v1", "serviceaccounts", "", *account)
+    else:
+        yield Attributes(caller, verb, api_group, "v1", "users", name=wanted.name)
+    if wanted.uid:
+        yield Attributes(caller, verb, _GROUP, "v1", "uids", name=wanted.uid)
+    for group in wanted.groups:
+        yield Attributes(caller, verb, api_group, "v1", "groups", name=group)
+    for key, values in wanted.extra.items():
         for value in values:
-            yield Attributes(user, "impersonate", _GROUP, "v1", "userextras", key, name=value)
-    if impersonated.uid:
-        yield Attributes(user, "impersonate", _GROUP, "v1", "uids", name=impersonated.uid)
+            yield Attributes(caller, verb, _GROUP, "v1", "userextras", key, name=value)
 
 
 def _add_default_groups(impersonated: User) -> User:
@@ -93,6 +158,14 @@ def _add_default_groups(impersonated: User) -> User:
 
 
 def _split_service_account_name(name: str) -> tuple[str, str] | None:
-    """Returns (namespace, name) if the user is a ServiceAccount."""
+    """Returns (namespace, name) if a ServiceAccount can have this user name."""
     namespace, _, account = name.removeprefix(PREFIX).partition(":")
-    return (namespace, account) if name.startswith(PREFIX) and namespace and account else None
+    if not name.startswith(PREFIX) or dns_label_errors(namespace) or dns_subdomain_errors(account):
+        return None
+    return namespace, account
+
+
+def _node_name(name: str) -> str:
+    """Returns the name of the node that can have this user name, or ""."""
+    node = name.removeprefix(_NODE_PREFIX)
+    return node if name.startswith(_NODE_PREFIX) and not dns_subdomain_errors(node) else ""

@@ -5,12 +5,13 @@ all retries, this authorizer has no opinion, and only another mode can allow the
 """
 
 import random
-from collections.abc import Iterator
 from typing import Any
 
 import msgspec
 
+from minik8s.api.errors import StatusError
 from minik8s.api.rbac_rules import ParsedPolicyRule
+from minik8s.api.syntax.selectors import field_selector_terms, parse_label_selector
 from minik8s.control.apiserver.request.authorization import Attributes, AuthorizationResult, Decision
 from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.webhooks.kubeconfig_webhook import KubeconfigWebhook, WebhookConfig, WebhookUnavailable
@@ -22,6 +23,15 @@ log = get_logger(__name__)
 
 REMEMBERED_MAX = 8192
 _REMEMBERED_BYTES_MAX = 10_000  # larger reviews are not cached
+_OPERATORS = {
+    "=": "In",
+    "==": "In",
+    "in": "In",
+    "!=": "NotIn",
+    "notin": "NotIn",
+    "exists": "Exists",
+    "!": "DoesNotExist",
+}
 
 _encode = msgspec.json.Encoder().encode
 
@@ -70,8 +80,10 @@ def build_subject_access_review(intent: Attributes) -> dict[str, Any]:
     if intent.is_resource_request:
         names = ("namespace", "verb", "group", "version", "resource", "subresource", "name")
         attributes: dict[str, Any] = {name: getattr(intent, name) for name in names}
-        if requirements := list(_field_selector_requirements(intent.field_selector)):
+        if requirements := _field_selector_requirements(intent.field_selector):
             attributes["fieldSelector"] = {"requirements": requirements}
+        if requirements := _label_selector_requirements(intent.label_selector):
+            attributes["labelSelector"] = {"requirements": requirements}
         spec["resourceAttributes"] = {key: value for key, value in attributes.items() if value}
     else:
         spec["nonResourceAttributes"] = {"path": intent.path, "verb": intent.verb}
@@ -83,15 +95,31 @@ def build_subject_access_review(intent: Attributes) -> dict[str, Any]:
     }
 
 
-def _field_selector_requirements(selector: str) -> Iterator[dict[str, Any]]:
-    """Splits a field selector into requirements. Selectors with escapes are omitted.
+def _field_selector_requirements(selector: str) -> list[dict[str, object]]:
+    """Splits a field selector into requirements. An invalid one has none, so the review is about more objects."""
+    try:
+        terms = sorted(field_selector_terms(selector))
+    except StatusError:
+        return []
+    return [
+        {"key": key, "operator": "In" if is_equal else "NotIn", "values": [value]} for key, is_equal, value in terms
+    ]
 
-    Without them, the review is about more objects.
-    """
-    for part in selector.split(",") if selector and "\\" not in selector else ():
-        name, _, value = part.partition("=")
-        operator = "NotIn" if name.endswith("!") else "In"
-        yield {"key": name.removesuffix("!"), "operator": operator, "values": [value.removeprefix("=")]}
+
+def _label_selector_requirements(selector: str) -> list[dict[str, object]]:
+    """Does the same for a label selector. A review cannot express `<` and `>`."""
+    try:
+        parsed = parse_label_selector(selector)
+    except StatusError:
+        return []
+    requirements = []
+    for requirement in parsed.requirements:
+        if operator := _OPERATORS.get(requirement.operator):
+            document: dict[str, object] = {"key": requirement.key, "operator": operator}
+            if requirement.values:
+                document["values"] = list(requirement.values)
+            requirements.append(document)
+    return requirements
 
 
 def _parse_decision(answer: Any) -> AuthorizationResult:
@@ -105,7 +133,7 @@ def _parse_decision(answer: Any) -> AuthorizationResult:
     reason = str(status.get("reason") or "")
     if allowed and denied:
         error = "webhook subject access review returned both allow and deny response"
-        return AuthorizationResult(Decision.NO_OPINION, error=error)
+        return AuthorizationResult(Decision.DENY, reason, error)
     if denied:
         return AuthorizationResult(Decision.DENY, reason)
     return AuthorizationResult(Decision.ALLOW if allowed else Decision.NO_OPINION, reason)

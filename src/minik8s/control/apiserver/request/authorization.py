@@ -1,6 +1,6 @@
 """The interface of authorizers: the attributes of a request, and the decision whether it is allowed. Pure.
 
-Used for every request by `handler` and `rest/http`, and by components that check further permissions of a user:
+Used for every request by `rest/http` and `grpc`, and by components that check further permissions of a user:
 impersonation, admission and access reviews. `authz/chain` calls authorizers in order until one has an opinion.
 """
 
@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from minik8s.api import errors
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
+from minik8s.api.syntax.names import path_segment_name_error
 from minik8s.control.apiserver.request.users import User
 
 
@@ -103,15 +104,17 @@ def attributes_from_request(user: User, request: Request) -> Attributes:
         request.resource,
         request.subresource,
         # As upstream: a namespace counts as being in itself, so a Role in it can grant access to it.
-        request.name if request.resource == "namespaces" and not request.group else request.namespace,
+        request.namespace or (request.name if request.resource == "namespaces" else ""),
         request.name,
     )
     if request.query and request.verb in _OF_COLLECTIONS:
         fields, labels = (request.query.get(name, "") for name in ("fieldSelector", "labelSelector"))
         if fields or labels:
             intent = replace(intent, field_selector=fields, label_selector=labels)
-            if not request.name:  # As upstream: metadata.name in the field selector counts as the name.
-                intent = replace(intent, name=intent.field_selector_value("metadata.name"))
+            name = intent.field_selector_value("metadata.name")
+            # As upstream: for lists and watches, metadata.name in the field selector counts as the name.
+            if name and not request.name and request.verb != "deletecollection" and not path_segment_name_error(name):
+                intent = replace(intent, name=name)
     return intent
 
 

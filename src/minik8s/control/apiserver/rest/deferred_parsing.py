@@ -13,13 +13,13 @@ from typing import NamedTuple, cast
 from urllib.parse import parse_qsl, unquote
 
 from aiohttp import web
+from msgspec.structs import replace
 
-from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.control.apiserver.fairness.priority_and_fairness import FairQueueing
 from minik8s.control.apiserver.fairness.priority_level import QueuedRequest
 from minik8s.control.apiserver.metrics import Metrics
-from minik8s.control.apiserver.request.authorization import Attributes, attributes_from_request
+from minik8s.control.apiserver.request.authorization import Attributes
 from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.request_lifecycle import is_long_running, requested_timeout_s
 from minik8s.control.apiserver.rest import flood_rejection, routes
@@ -235,9 +235,8 @@ def _parse_request_attributes(user: User, data: bytes) -> tuple[Attributes, Requ
         return None
     method, (path, _, query) = words[0], words[1].partition("?")
     try:
-        request = routes.parse(method, unquote(path), dict(parse_qsl(query, keep_blank_values=True)) if query else {})
-    except (StatusError, ValueError):
+        parameters = dict(parse_qsl(query, keep_blank_values=True)) if query else {}
+    except ValueError:
         return None
-    return (
-        attributes_from_request(user, request) if request else Attributes(user, method.lower(), path=unquote(path))
-    ), request
+    info = routes.request_info(method, unquote(path), parameters)
+    return replace(info.attributes, user=user), info.request

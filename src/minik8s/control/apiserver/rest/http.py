@@ -1,10 +1,10 @@
 """The HTTP server of the REST API: authenticates and routes requests, and sends their responses.
 
 Each request passes these steps: parse the path (`routes`) → authenticate (`authn`) → queue, limit and audit
-(`request_lifecycle`) → handle (`handler`) → format the response (`content_negotiation`). An error in any step becomes a
-Status document. Only this module, `responses`, `non_resource_paths`, `proxy_subresources` and `streams` use aiohttp's
-server. Limits: a body of 3 MB (413), those of `request_lifecycle`, and the queue of a watch (`reads/watchers`). A
-client that reads slowly delays only its own stream.
+(`request_lifecycle`) → authorize → handle (`handler`) → format the response (`content_negotiation`). An error in any
+step becomes a Status document. Only this module, `responses`, `non_resource_paths`, `proxy_subresources` and `streams`
+use aiohttp's server. Limits: a body of 3 MB (413), those of `request_lifecycle`, and the queue of a watch
+(`reads/watchers`). A client that reads slowly delays only its own stream.
 """
 
 import asyncio
@@ -44,9 +44,9 @@ from minik8s.control.apiserver.handler import KubernetesApi, UserRequestHandler
 from minik8s.control.apiserver.metrics import Metrics
 from minik8s.control.apiserver.reads.watch_conversion import VersionConvertingWatcher
 from minik8s.control.apiserver.reads.watchers import Watcher
-from minik8s.control.apiserver.request.authorization import Attributes, attributes_from_request
-from minik8s.control.apiserver.request.users import ANONYMOUS, SERVER, User
-from minik8s.control.apiserver.request_lifecycle import RequestContext, RequestLifecycle
+from minik8s.control.apiserver.request.authorization import Attributes
+from minik8s.control.apiserver.request.users import SERVER, User
+from minik8s.control.apiserver.request_lifecycle import LONG_SUBRESOURCES, RequestContext, RequestLifecycle
 from minik8s.control.apiserver.rest import (
     content_negotiation,
     proxy_subresources,
@@ -166,15 +166,9 @@ class _RestHandlers:
         origin, audit_id = _request_origin(http), http[_AUDIT_ID]
         # As in Go, the first value of a repeated parameter counts.
         query = {name: http.query[name] for name in http.query} if http.query_string else {}
-        request = routes.parse(http.method, http.path, query)
-        try:
-            user = await self._authenticate(http)
-        except StatusError as error:
-            self._parts.calls.audit_failed_authentication(
-                _authorization_attributes(ANONYMOUS, http, request), origin, audit_id, error
-            )
-            raise
-        intent = _authorization_attributes(user, http, request)
+        info = routes.request_info(http.method, http.path, query)
+        intent = await self._authenticate(http, info.attributes, origin)
+        user, request = intent.user, info.request
         if http.path.startswith(("/apis", "/openapi")):  # Otherwise custom and aggregated APIs would seem not to exist.
             await self._parts.api.reader.wait_until_started()
         remote = self._find_extension_server(http.path)
@@ -195,22 +189,21 @@ class _RestHandlers:
             timeout=query.get("timeout", ""),
         ) as exchange:
             http[_EXCHANGE] = exchange
+            await self._parts.api.authorize(intent, exchange.annotations)
             response: web.StreamResponse
             if remote:
-                await self._parts.api.authorize(intent, exchange.annotations)
                 response = await self._proxy_to_extension_server(http, user, remote, exchange)
             elif request is None:
-                response = await self._serve_non_resource(http, intent, exchange)
+                response = await self._serve_non_resource(http)
+            elif info.unserved:
+                raise info.unserved()
             else:
                 response = await self._serve_resource(http, user, request, exchange)
             exchange.code = response.status
         return response
 
-    async def _serve_non_resource(
-        self, http: web.Request, intent: Attributes, exchange: RequestContext
-    ) -> web.Response:
+    async def _serve_non_resource(self, http: web.Request) -> web.Response:
         """Serves non-resource paths: discovery, OpenAPI, /version, health checks and metrics."""
-        await self._parts.api.authorize(intent, exchange.annotations)
         for name, probe in self._parts.probes.items():
             if health.runs_check(http.path, http.query.getall("exclude", ()), name):
                 await probe()
@@ -265,12 +258,18 @@ class _RestHandlers:
                 _abort_connection(http, error)
         return response
 
-    async def _authenticate(self, http: web.Request) -> User:
-        """Authenticates a request.
+    async def _authenticate(self, http: web.Request, intent: Attributes, origin: RequestOrigin) -> Attributes:
+        """Returns the attributes of a request with its user.
 
-        Raises StatusError Unauthorized; Forbidden if the user may not impersonate another.
+        Raises StatusError Unauthorized; Forbidden if the caller may not impersonate another user.
         """
-        return await self._parts.authenticator.authenticate(_request_credentials(http))
+        authenticator, credentials = self._parts.authenticator, _request_credentials(http)
+        try:
+            intent = replace(intent, user=await authenticator.authenticate(credentials))
+            return await authenticator.impersonate(intent, credentials)
+        except StatusError as error:
+            self._parts.calls.audit_failed_authentication(intent, origin, http[_AUDIT_ID], error)
+            raise
 
     async def _serve_resource(
         self, http: web.Request, user: User, request: Request, exchange: RequestContext
@@ -280,8 +279,10 @@ class _RestHandlers:
             request = replace(request, user_agent=http.headers.get("User-Agent", ""))
         if isinstance(handler, FaultInjectingHandler) and request.subresource in PASSED_ON:
             await handler.inject_request_faults(request)
+        if request.subresource in LONG_SUBRESOURCES:
+            await handler.authorize_and_resolve(request)  # Only some kinds have these subresources.
         if request.subresource == "log":
-            return await self._serve_pod_log(http, user, request, exchange)
+            return await self._serve_pod_log(http, request, exchange)
         if request.subresource == "proxy":
             result = await proxy_subresources.serve_proxy_request(
                 http, user, request, exchange, self._parts.api, self._parts.proxies
@@ -314,7 +315,7 @@ class _RestHandlers:
         return answer
 
     def _handler_for_user(self, user: User) -> UserRequestHandler | FaultInjectingHandler:
-        handler = self._parts.api.as_user(user)
+        handler = self._parts.api.as_authorized_user(user)
         return FaultInjectingHandler(handler, self._parts.faults, user) if self._parts.faults else handler
 
     def _negotiate_format(self, http: web.Request, request: Request) -> content_negotiation.ResponseFormat:
@@ -368,13 +369,9 @@ class _RestHandlers:
         finally:
             await watcher.close()
 
-    async def _serve_pod_log(
-        self, http: web.Request, user: User, request: Request, exchange: RequestContext
-    ) -> web.StreamResponse:
-        api = self._parts.api
-        await api.as_user(user).authorize_and_resolve(request)
+    async def _serve_pod_log(self, http: web.Request, request: Request, exchange: RequestContext) -> web.StreamResponse:
         check_log_options(request.name, request.query)
-        async with open_log(self._parts.kubelets, api.as_user(SERVER), request) as chunks:
+        async with open_log(self._parts.kubelets, self._parts.api.as_user(SERVER), request) as chunks:
             if chunks is None:
                 return web.Response(status=204)
             if upgrade_protocol(http.headers) == "websocket":
@@ -434,10 +431,6 @@ def _abort_connection(http: web.Request, error: Exception) -> None:
     log.debug("response aborted", path=http.path, error=str(error))
     if http.transport:
         http.transport.close()
-
-
-def _authorization_attributes(user: User, http: web.Request, request: Request | None) -> Attributes:
-    return attributes_from_request(user, request) if request else Attributes(user, http.method.lower(), path=http.path)
 
 
 def _request_origin(http: web.Request) -> RequestOrigin:

@@ -54,7 +54,7 @@ async def serve_proxy_request(
     path = http.path.removeprefix(prefix)
     protocol = upgrade_protocol(http.headers)
     options = {"kind": f"{_KINDS[request.resource]}ProxyOptions", "apiVersion": "v1", "path": path}
-    await api.as_user(user).admit_connect(request, options, is_stream=protocol != "")
+    await api.as_authorized_user(user).admit_connect(request, options, is_stream=protocol != "")
     if not path and not protocol and http.method in ("GET", "HEAD"):
         query = f"?{http.rel_url.raw_query_string}" if http.query_string else ""
         # As upstream: redirect to a path with a slash, so that relative links work.

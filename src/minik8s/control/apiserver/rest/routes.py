@@ -1,49 +1,64 @@
-"""Parses paths of the REST API into Requests. Pure; called by `http`.
+"""Derives what a request of the REST API asks for from its method and path. Pure; called by `http`.
 
 /api/v1/…                 the core group        /apis/GROUP/VERSION/…     every other group
 …/namespaces/NS/RESOURCE/NAME/SUBRESOURCE       …/RESOURCE/NAME/SUBRESOURCE for cluster-scoped resources
 …/watch/…                 the older form of ?watch=true
+
+As upstream's RequestInfo, every path below a group version belongs to a resource, whether or not it is served here. An
+aggregated API server reads the path by the same rules, so it serves what was authorized.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+
+import msgspec
+from msgspec.structs import replace
 
 from minik8s.api import errors
+from minik8s.api.errors import StatusError
 from minik8s.api.request import JSON, Request
 from minik8s.control.apiserver.reads.list_options import parse_boolean_parameter
+from minik8s.control.apiserver.request.authorization import Attributes, attributes_from_request
+from minik8s.control.apiserver.request.users import ANONYMOUS
 from minik8s.control.apiserver.resources import is_builtin_group
 
 _VERBS = {"GET": "get", "HEAD": "get", "POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
+_VERBS_IN_PATHS = ("watch", "proxy")
 # Subresources of namespaces: /namespaces/NS/status is not a resource in the namespace.
 _NAMESPACE_SUBRESOURCES = frozenset({"status", "finalize"})
 
 
-def parse(method: str, path: str, query: Mapping[str, str]) -> Request | None:
-    """Returns the Request for a method and path, without its body; None if the path does not belong to a resource.
+class RequestInfo(msgspec.Struct, frozen=True):
+    """What a request asks for. Impersonation, limits, audit and authorization all use these attributes."""
 
-    Raises StatusError MethodNotAllowed for unsupported methods.
-    """
+    attributes: Attributes  # with the anonymous user
+    request: Request | None = None  # without its body; None for a non-resource path
+    # Makes the error for a method or path that only an aggregated API server could serve.
+    unserved: Callable[[], StatusError] | None = None
+
+
+def request_info(method: str, path: str, query: Mapping[str, str]) -> RequestInfo:
+    """Returns what a request asks for."""
     place = _split_api_path(path)
     if place is None:
-        return None
+        return RequestInfo(Attributes(ANONYMOUS, method.lower(), path=path))
     group, version, steps = place
-    is_watch = "watch" in query and parse_boolean_parameter(query["watch"])
-    is_old = steps[0] == "watch"
-    if is_old:
-        is_watch, steps = True, steps[1:]
-        if not steps:
-            return None
+    path_verb = steps.pop(0) if steps[0] in _VERBS_IN_PATHS else ""
     namespace = ""
-    if steps[0] == "namespaces" and len(steps) > 2 and steps[2] not in _NAMESPACE_SUBRESOURCES:
+    if len(steps) > 2 and steps[0] == "namespaces" and steps[2] not in _NAMESPACE_SUBRESOURCES:
         namespace, steps = steps[1], steps[2:]
-    resource, name, *rest = [*steps, ""] if len(steps) == 1 else steps
-    subresource = rest[0] if rest else ""
-    if len(rest) > 1 and subresource != "proxy":  # After `proxy` follows the path for the backend.
-        return None
-    if method not in _VERBS and not (method == "OPTIONS" and subresource == "proxy"):
-        raise errors.method_not_allowed()
-    # As upstream: for a single object, the `watch` parameter is ignored; only /watch/ works.
-    verb = _request_verb(method, name, is_watch=is_watch and (is_old or not name) and not subresource)
-    return Request(verb, group, version, resource, namespace, name, subresource, query, b"", JSON)
+    resource, name, subresource = (*steps, "", "", "")[:3]
+    if path_verb == "proxy":
+        subresource = ""
+    verb = path_verb or _request_verb(method, name, query)
+    request = Request(verb, group, version, resource, namespace, name, subresource, query, b"", JSON)
+    # As upstream, selectors do not count for authorization if the verb is in the path.
+    attributes = attributes_from_request(ANONYMOUS, replace(request, query={}) if path_verb else request)
+    return RequestInfo(attributes, request, _unserved_error(method, path_verb, steps))
+
+
+def parse(method: str, path: str, query: Mapping[str, str]) -> Request | None:
+    """Returns the Request for a method and path, without its body; None if the path does not belong to a resource."""
+    return request_info(method, path, query).request
 
 
 def group_version(path: str) -> str | None:
@@ -60,16 +75,28 @@ def is_builtin_group_path(path: str) -> bool:
     return len(steps) > 1 and (steps[0] == "api" or (steps[0] == "apis" and is_builtin_group(steps[1])))
 
 
-def _request_verb(method: str, name: str, *, is_watch: bool) -> str:
-    verb = _VERBS.get(method, "")  # As upstream: OPTIONS has no verb, so only users with all permissions may use it.
-    if verb == "get":
-        return "watch" if is_watch else ("get" if name else "list")
+def _request_verb(method: str, name: str, query: Mapping[str, str]) -> str:
+    verb = _VERBS.get(method, "")  # As upstream: other methods have no verb, so they need a rule for all verbs.
+    if verb == "get" and not name:
+        return "watch" if "watch" in query and parse_boolean_parameter(query["watch"]) else "list"
     return "deletecollection" if verb == "delete" and not name else verb
+
+
+def _unserved_error(method: str, path_verb: str, steps: list[str]) -> Callable[[], StatusError] | None:
+    """Returns what makes the error, if no built-in or custom resource has such a route. `steps` begin with its name."""
+    if path_verb:
+        if path_verb == "proxy" or len(steps) > 2:
+            return errors.unknown_path
+        return None if _VERBS.get(method) == "get" else errors.method_not_allowed
+    is_proxy = len(steps) > 2 and steps[2] == "proxy"  # After `proxy` follows the path for the backend.
+    if len(steps) > 3 and not is_proxy:
+        return errors.unknown_path
+    return None if method in _VERBS or (is_proxy and method == "OPTIONS") else errors.method_not_allowed
 
 
 def _split_api_path(path: str) -> tuple[str, str, list[str]] | None:
     """Returns the group, the version and the remaining path segments (at least one), or None."""
-    steps = [step for step in path.split("/") if step]
+    steps = path.strip("/").split("/")
     if len(steps) > 2 and steps[0] == "api":
         return "", steps[1], steps[2:]
     if len(steps) > 3 and steps[0] == "apis":

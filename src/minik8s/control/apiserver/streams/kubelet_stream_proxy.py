@@ -48,9 +48,9 @@ class KubeletStreamProxy:
     async def serve(
         self, http: web.Request, user: User, request: Request, exchange: RequestContext
     ) -> web.StreamResponse:
-        """Handles one stream from authorization to its end. Raises StatusError if it cannot start."""
+        """Handles one authorized stream from admission to its end. Raises StatusError if it cannot start."""
         options = stream_options.parse(request.subresource, http.query)
-        await self._api.as_user(user).admit_connect(request, options.admission_document())
+        await self._api.as_authorized_user(user).admit_connect(request, options.admission_document())
         place = await self._find_kubelet_target(request, options)
         is_ports = request.subresource == "portforward"
         try:
