@@ -22,7 +22,7 @@ from minik8s.control.apiserver import resources
 from minik8s.control.apiserver.admission.dynamic.metrics import WebhookMetrics
 from minik8s.control.apiserver.audit.log import AuditConfig, AuditLog
 from minik8s.control.apiserver.authn import openid_discovery
-from minik8s.control.apiserver.core import ApiServerCore, CoreConfig
+from minik8s.control.apiserver.core import ApiServerCore, CoreConfig, removed_resources_for_release
 from minik8s.control.apiserver.encryption.keyring import Keyring
 from minik8s.control.apiserver.encryption.store import EncryptedStore, keyrings_by_prefix
 from minik8s.control.apiserver.fairness.flow_schema_controller import FlowSchemaController as FairnessKeeper
@@ -97,7 +97,9 @@ class ApiServer:
         self._etcd = store if isinstance(store, EtcdStore) else None
         store = MeteredStore(store, self._metrics, clock=clock)
         if config.keyrings:
-            store = EncryptedStore(store, keyrings_by_prefix(config.keyrings, resources.STORED))
+            older = removed_resources_for_release(config.core.kubernetes_release)
+            removed = [resource for resource in older if resource.is_stored and not resource.conversion]
+            store = EncryptedStore(store, keyrings_by_prefix(config.keyrings, resources.STORED, removed))
         self.core = ApiServerCore(config.core, store, clock=clock, rng=rng)
         self.core.hook_observers.append(WebhookMetrics(self.registry).record_call)
         self.core.aggregator.identity = config.front_proxy_identity

@@ -10,9 +10,11 @@ from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.control.apiserver import resources
 from minik8s.control.apiserver.encryption import keyring
-from minik8s.control.apiserver.encryption.store import keyrings_by_prefix
+from minik8s.control.apiserver.encryption.store import EncryptedStore, keyrings_by_prefix
+from minik8s.control.apiserver.storage.stored_object import key_prefix
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.control.apiserver.encryption.test_ciphers import KEY, configuration, sealed
+from tests.control.apiserver.extensions.samples import GADGETS, call, define, gadget
 from tests.control.apiserver.harness import ADMIN, local_core, local_store, scenario
 
 SECRET = {"metadata": {"name": "a"}, "data": {"password": base64.b64encode(b"hunter2").decode()}}
@@ -95,3 +97,25 @@ def test_named_resources_take_precedence_over_wildcards():
     found = keyrings_by_prefix(keyring.parse_keyrings(both, os.urandom), resources.STORED)
     assert {b"/registry/secrets/", b"/registry/deployments/", b"/registry/example.com/widgets/"} <= set(found)
     assert b"/registry/pods/" not in found
+
+
+@pytest.mark.parametrize("wildcard", ["*.*", "*.example.com"])
+@scenario
+async def test_a_wildcard_encrypts_custom_objects_and_still_reads_those_in_plain_text(wildcard):
+    where = {"namespace": "default"}
+    async with local_store() as below:
+        # As release 0.3.0 left the store: a wildcard had an effect only on built-in kinds.
+        keyrings = keyring.parse_keyrings(configuration(GCM1, names=(wildcard,)), os.urandom)
+        prefixes = keyrings_by_prefix(keyrings, resources.STORED)
+        builtin = {key_prefix(resource) for resource in resources.STORED} & prefixes.keys()
+        async with local_core(store=EncryptedStore(below, {prefix: prefixes[prefix] for prefix in builtin})) as core:
+            await define(core.api.as_user(ADMIN))
+            await call(core.api.as_user(ADMIN), "create", GADGETS, document=gadget("old"), **where)
+        async with local_core(store=EncryptedStore(below, prefixes)) as core:
+            handler = core.api.as_user(ADMIN)
+            (old,) = (await call(handler, "list", GADGETS))["items"]
+            await call(handler, "update", GADGETS, name="old", document=old, **where)
+            await call(handler, "create", GADGETS, document=gadget("new"), **where)
+        for name in (b"old", b"new"):
+            value = await stored(below, b"/registry/example.com/gadgets/default/" + name)
+            assert value.startswith(b"k8s:enc:aesgcm:v1:key1:")

@@ -43,6 +43,10 @@ class Keyring(msgspec.Struct, frozen=True):
 
     providers: tuple[EncryptionProvider, ...]
 
+    def with_plain_text_reader(self) -> "Keyring":
+        """Returns a keyring that also reads values that are not encrypted."""
+        return Keyring((*self.providers, EncryptionProvider(b"", None)))
+
     def encrypt(self, place: bytes, value: bytes) -> bytes:
         """Encrypts a value that is stored under the key `place`."""
         first = self.providers[0]

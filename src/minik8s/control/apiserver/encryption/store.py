@@ -13,18 +13,20 @@ from minik8s.control.apiserver.encryption.ciphers import DecryptionFailed
 from minik8s.control.apiserver.encryption.keyring import Keyring
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.storage.store import Store, StoreError, StoreWatch
-from minik8s.control.apiserver.storage.stored_object import ROOT, ROOT_END, STALE_MARK, UNREADABLE
+from minik8s.control.apiserver.storage.stored_object import ROOT, ROOT_END, STALE_MARK, UNREADABLE, key_prefix
 from minik8s.kit.process.log import get_logger
 from minik8s.wire.etcd import rpc_pb2 as rpc
 
 log = get_logger(__name__)
+
+_ANY_GROUP = ROOT + b"*/"  # stands for the prefixes of all custom kinds
 
 
 class EncryptedStore:
     """A Store that encrypts values on write and decrypts them on read."""
 
     def __init__(self, store: Store, keyrings: Mapping[bytes, Keyring]) -> None:
-        """`keyrings` by key prefix in the store."""
+        """`keyrings` are the result of `keyrings_by_prefix`."""
         self._store = store
         self._keyrings = dict(keyrings)
         self.close = store.close
@@ -68,7 +70,13 @@ class EncryptedStore:
             self._decrypt_or_mark_unreadable(event.prev_kv)
 
     def _keyring_for_key(self, key: bytes) -> Keyring | None:
-        return next((keyring for prefix, keyring in self._keyrings.items() if key.startswith(prefix)), None)
+        """Returns the keyring of the longest prefix. Below the root, a prefix has one segment or two."""
+        first, _, rest = key.removeprefix(ROOT).partition(b"/")
+        second = rest.partition(b"/")[0]
+        for prefix in (ROOT + first + b"/" + second + b"/", ROOT + first + b"/"):
+            if keyring := self._keyrings.get(prefix):
+                return keyring
+        return self._keyrings.get(_ANY_GROUP) if b"." in first else None  # The group of a custom kind has a dot.
 
     def _decrypt_or_mark_unreadable(self, kv: Any) -> None:
         try:
@@ -104,19 +112,35 @@ class _EncryptedWatch:
             yield response
 
 
-def keyrings_by_prefix(keyrings: Mapping[str, Keyring], resources: Sequence[Resource]) -> dict[bytes, Keyring]:
+def keyrings_by_prefix(
+    keyrings: Mapping[str, Keyring], resources: Sequence[Resource], removed: Sequence[Resource] = ()
+) -> dict[bytes, Keyring]:
     """Converts keyrings by resource to keyrings by key prefix in the store.
 
-    Exact names take precedence over wildcards (`*.apps`, `*.`, `*.*`).
+    A name takes precedence over the wildcard of its group (`*.apps`, `*.`), and that over `*.*`. `resources` are the
+    built-in kinds, and `removed` those that only older releases of Kubernetes have.
+
+    Release 0.3.0 stored the objects of removed kinds in plain text, and those of custom kinds that only a wildcard
+    names. They stay readable without the provider `identity`, and are encrypted with their next write.
     """
-    prefixes = {qualified(each.plural, each.group): each.storage_prefix for each in resources if each.storage_prefix}
     by_prefix = {}
+    for resource in resources:
+        if keyring := _keyring_of_resource(keyrings, resource):
+            by_prefix[key_prefix(resource)] = keyring
+    for resource in removed:
+        if keyring := _keyring_of_resource(keyrings, resource):
+            by_prefix[key_prefix(resource)] = keyring.with_plain_text_reader()
     for name, keyring in keyrings.items():
-        if not name.startswith("*"):
-            plural, _, group = name.partition(".")
-            by_prefix[ROOT + f"{prefixes.get(name, f'{group}/{plural}')}/".encode()] = keyring
-    for name, keyring in keyrings.items():
-        for each in resources:
-            if name == "*.*" or name == f"*.{each.group}":
-                by_prefix.setdefault(ROOT + f"{each.storage_prefix}/".encode(), keyring)
+        plural, _, group = name.partition(".")
+        if name == "*.*":
+            by_prefix[_ANY_GROUP] = keyring.with_plain_text_reader()
+        elif plural == "*" and "." in group:
+            by_prefix[ROOT + f"{group}/".encode()] = keyring.with_plain_text_reader()
+        elif "." in group:
+            by_prefix[ROOT + f"{group}/{plural}/".encode()] = keyring
     return by_prefix
+
+
+def _keyring_of_resource(keyrings: Mapping[str, Keyring], resource: Resource) -> Keyring | None:
+    names = (qualified(resource.plural, resource.group), f"*.{resource.group}", "*.*")
+    return next((keyrings[name] for name in names if name in keyrings), None)
