@@ -98,7 +98,7 @@ ORDER = {
         request cel rules schemas resources removed_versions resource_registry
         version_conversion fields reads
         webhooks authn authz
-        extensions admission writes handler
+        admission writes extensions handler
         fairness audit request_lifecycle streams faults
         virtual_resources aggregation rest grpc
         builtin_objects core server in_process

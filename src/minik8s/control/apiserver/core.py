@@ -208,9 +208,9 @@ class ApiServerCore:
             self.definitions.converter = self._custom_resource_converter
             group.create_task(self.cache.run())
             group.create_task(self._compactor.run())
-            group.create_task(
-                CrdController(self.definitions, self.api.as_user(SERVER), clock=self.clock, rng=self._rng).run()
-            )
+            server = self.api.as_user(SERVER)
+            crd_controller = CrdController(self.definitions, server, self.registry, clock=self.clock, rng=self._rng)
+            group.create_task(crd_controller.run())
             group.create_task(self._read_store_version())
             await self._bootstrap()
             for run in self.companions:

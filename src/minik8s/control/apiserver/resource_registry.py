@@ -5,7 +5,9 @@ changes it, while the watch cache applies a CustomResourceDefinition: in the ord
 """
 
 import re
-from collections.abc import Iterable, Sequence
+from collections import Counter
+from collections.abc import Sequence
+from functools import lru_cache
 
 from minik8s.control.apiserver.resource import Resource
 
@@ -21,13 +23,23 @@ class ServedResources:
 
     def __init__(self, builtin: Sequence[Resource]) -> None:
         self._builtin = tuple(builtin)
-        self._custom: dict[str, tuple[Resource, ...]] = {}
-        self.generation = 0
-        self._rebuild_index()
+        self._builtin_paths = {_path(resource): resource for resource in reversed(builtin)}
+        self._builtin_prefixes = {resource.storage_prefix for resource in builtin}
+        self._builtin_versions: dict[tuple[str, str], list[Resource]] = {}
+        for resource in builtin:
+            self._builtin_versions.setdefault(_stored_group_and_plural(resource), []).append(resource)
+        self._custom: dict[str, list[Resource]] = {}  # by definition, the preferred version first
+        self._by_path = dict(self._builtin_paths)
+        self._group_versions = Counter(resource.api_version for resource in builtin)
+        self._all: tuple[Resource, ...] | None = None  # sorted when it is needed
+        self.generation = 1
 
     @property
     def all(self) -> tuple[Resource, ...]:
         """All resources: the built-in ones, then custom ones by group, version (newest stable first) and plural."""
+        if self._all is None:
+            custom = [resource for resources in self._custom.values() for resource in resources]
+            self._all = (*self._builtin, *sorted(custom, key=_discovery_order))
         return self._all
 
     def find(self, group: str, version: str, plural: str) -> Resource | None:
@@ -36,12 +48,14 @@ class ServedResources:
 
     def served_versions(self, resource: Resource) -> Sequence[Resource]:
         """Returns the served versions of a kind, the preferred one first. They may be in several groups."""
-        return self._versions.get(_stored_group_and_plural(resource), ())
+        if resource.custom:
+            return self._custom.get(f"{resource.plural}.{resource.group}", ())
+        return self._builtin_versions.get(_stored_group_and_plural(resource), ())
 
     def find_by_kind(self, group: str, version: str, kind: str) -> Resource | None:
         """Returns the resource with this group and kind, in any version if `version` is empty."""
         return next(
-            (each for each in self._all if (each.group, each.kind) == (group, kind) and version in ("", each.version)),
+            (each for each in self.all if (each.group, each.kind) == (group, kind) and version in ("", each.version)),
             None,
         )
 
@@ -49,29 +63,39 @@ class ServedResources:
         """Whether any resource of a group version such as `v1` or `apps/v1` is served."""
         return group_version in self._group_versions
 
+    def is_builtin_storage_prefix(self, prefix: str) -> bool:
+        """Whether a built-in kind is stored under this key below /registry/."""
+        return prefix in self._builtin_prefixes
+
     def set_custom_resources(self, name: str, resources: Sequence[Resource]) -> None:
-        """Sets the resources of the CustomResourceDefinition `name`. An empty sequence removes them."""
-        if resources:
-            self._custom[name] = tuple(resources)
-        else:
-            self._custom.pop(name, None)
-        self._rebuild_index()
+        """Sets the resources of the CustomResourceDefinition `name`. An empty sequence removes them.
+
+        A resource with the path of a built-in one is not served.
+        """
+        before = self._custom.get(name, [])
+        after = sorted((each for each in resources if _path(each) not in self._builtin_paths), key=_discovery_order)
+        if len(before) == len(after) and all(old is new for old, new in zip(before, after, strict=True)):
+            return
+        for resource in self._custom.pop(name, ()):
+            self._by_path.pop(_path(resource), None)
+            self._group_versions[resource.api_version] -= 1
+            if not self._group_versions[resource.api_version]:
+                del self._group_versions[resource.api_version]
+        for resource in after:
+            self._custom.setdefault(name, []).append(resource)
+            self._by_path[_path(resource)] = resource
+            self._group_versions[resource.api_version] += 1
+        self._all = None
+        self.generation += 1
 
     def clear_custom_resources(self) -> None:
         """Removes the resources of all CustomResourceDefinitions."""
-        self._custom.clear()
-        self._rebuild_index()
+        for name in list(self._custom):
+            self.set_custom_resources(name, ())
 
-    def _rebuild_index(self) -> None:
-        custom = (each for resources in self._custom.values() for each in resources)
-        self._all = (*self._builtin, *_sort_resources(custom))
-        # A built-in kind takes precedence over a definition with the same path.
-        self._by_path = {(each.group, each.version, each.plural): each for each in reversed(self._all)}
-        self._versions: dict[tuple[str, str], list[Resource]] = {}
-        for each in self._all:
-            self._versions.setdefault(_stored_group_and_plural(each), []).append(each)
-        self._group_versions = {each.api_version for each in self._all}
-        self.generation += 1
+
+def _path(resource: Resource) -> tuple[str, str, str]:
+    return resource.group, resource.version, resource.plural
 
 
 def _stored_group_and_plural(resource: Resource) -> tuple[str, str]:
@@ -80,6 +104,7 @@ def _stored_group_and_plural(resource: Resource) -> tuple[str, str]:
     return stored.group, stored.plural
 
 
+@lru_cache(maxsize=256)
 def version_sort_key(version: str) -> tuple[int, int, int, int, str]:
     """The sort key of versions in Kubernetes' order: v2, v1, v1beta2, v1beta1, v1alpha1, then others by name."""
     match = _VERSION.fullmatch(version)
@@ -89,7 +114,5 @@ def version_sort_key(version: str) -> tuple[int, int, int, int, str]:
     return (0, -_STABILITY[stability], -int(major), -int(minor or 0), "")
 
 
-def _sort_resources(resources: Iterable[Resource]) -> list[Resource]:
-    by_plural = sorted(resources, key=lambda each: each.plural)
-    by_version = sorted(by_plural, key=lambda each: version_sort_key(each.version))
-    return sorted(by_version, key=lambda each: each.group)
+def _discovery_order(resource: Resource) -> tuple[str, tuple[int, int, int, int, str], str]:
+    return resource.group, version_sort_key(resource.version), resource.plural

@@ -18,7 +18,7 @@ from minik8s.control.apiserver.bodies import decoding
 from minik8s.control.apiserver.request.subresource_views import SubresourceView
 from minik8s.control.apiserver.resource import CustomKindDetails, Document, Resource, VersionConversion
 from minik8s.control.apiserver.storage.registry import ObjectChangedSinceRead, Registry, RelatedObjectWrite
-from minik8s.control.apiserver.storage.stored_object import StoredObject
+from minik8s.control.apiserver.storage.stored_object import RevisionGuard, StoredObject
 
 _encode = msgspec.json.Encoder().encode
 _decode = msgspec.json.Decoder().decode
@@ -107,7 +107,7 @@ class VersionConvertingRegistry(msgspec.Struct, frozen=True):
         lease: int = 0,
         acquire: Iterable[str] = (),
         also_write: Sequence[RelatedObjectWrite] = (),
-        guards: Sequence[StoredObject] = (),
+        guards: Sequence[RevisionGuard] = (),
     ) -> StoredObject:
         """As Registry.create."""
         written = await self.custom.write(document)

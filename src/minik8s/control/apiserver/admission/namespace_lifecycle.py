@@ -6,7 +6,7 @@ It also rejects the deletion of the namespaces default, kube-system and kube-pub
 from minik8s.api.errors import NAMESPACE_TERMINATING, Cause, not_found
 from minik8s.control.apiserver.request.admission import EVERYTHING, AdmissionAttributes, AdmissionPlugin
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.storage.stored_object import StoredObject
+from minik8s.control.apiserver.storage.stored_object import RevisionGuard, StoredObject
 
 IMMORTAL = frozenset({"default", "kube-system", "kube-public"})
 # Reviews, which are not stored.
@@ -36,7 +36,7 @@ class NamespaceLifecycle(AdmissionPlugin):
             recent = await attributes.reader.stored("namespaces", "", attributes.namespace)
             if recent and not (_may_be_terminating(recent) and _is_terminating(recent.document())):
                 if not attributes.subresource:
-                    attributes.upon.append(recent)
+                    attributes.upon.append(RevisionGuard(recent.key, recent.revision))
                 return
         namespace = await attributes.reader.get("namespaces", "", attributes.namespace)
         if namespace is None:

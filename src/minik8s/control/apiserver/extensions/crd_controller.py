@@ -1,20 +1,24 @@
 """The controller for CustomResourceDefinitions: sets their status, and deletes the objects of deleted definitions.
 
-It runs in every API server, as upstream. All instances compute the same status from the same definitions. Each write is
-guarded by the resourceVersion that it was computed from, so only the first one succeeds; the others are dropped.
+It runs in every API server, as upstream. Each write is guarded by the resourceVersion of the definition that it was
+computed from, so a server whose cache is outdated changes nothing.
+
+Each definition has its own key in a work queue, and each key its own task. So a definition that waits for a webhook
+delays no other one.
 """
 
 import asyncio
 import random
-from asyncio import sleep
 
 import msgspec
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.client.transport import Transport
+from minik8s.client.workqueue import WorkQueue
 from minik8s.control.apiserver.extensions import crd_name_status
-from minik8s.control.apiserver.extensions.definitions import CrdTracker, served_versions
+from minik8s.control.apiserver.extensions.crd_finalizer import DeletionFailed, delete_custom_objects
+from minik8s.control.apiserver.extensions.definitions import CrdTracker
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.customresourcedefinition import (
     CLEANUP_FINALIZER,
@@ -24,53 +28,65 @@ from minik8s.control.apiserver.resources.customresourcedefinition import (
     find_condition,
     is_condition_true,
 )
-from minik8s.kit.data.backoff import Backoff
+from minik8s.control.apiserver.storage.registry import Registry
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock, timestamp
 
 log = get_logger(__name__)
 
 _PLACE = (CUSTOMRESOURCEDEFINITIONS.group, CUSTOMRESOURCEDEFINITIONS.version, CUSTOMRESOURCEDEFINITIONS.plural)
-_REFUSED = frozenset({"Conflict", "NotFound"})  # Another API server was faster; its change triggers a reconciliation.
+_OUTDATED = frozenset({"Conflict", "NotFound"})  # Usually another API server was faster.
 
-
-class _DeletionFailed(Exception):
-    """Objects of a definition cannot be deleted. The message says why."""
+# The reasons of the condition Terminating with which a definition loses its finalizer, and their messages.
+_FINAL_MESSAGES = {
+    "InstanceDeletionCompleted": "removed all instances",
+    "NeverEstablished": "resource was never established",
+    "OverlappingBuiltInResource": "instances overlap with built-in resources in storage",
+}
 
 
 class CrdController:
-    """Sets the status of CustomResourceDefinitions, and deletes the objects of deleted definitions.
+    """Sets the status of CustomResourceDefinitions, and deletes the objects of deleted definitions."""
 
-    It reconciles all definitions after each change of one.
-    """
-
-    def __init__(self, definitions: CrdTracker, api: Transport, *, clock: Clock, rng: random.Random) -> None:
+    def __init__(
+        self, definitions: CrdTracker, api: Transport, registry: Registry, *, clock: Clock, rng: random.Random
+    ) -> None:
         self._definitions = definitions
         self._api = api
+        self._registry = registry
         self._clock = clock
-        self._rng = rng
-        self._changed = asyncio.Event()
-        definitions.listeners.append(self._changed.set)
+        self._queue = WorkQueue(rng, retry_first_s=0.2, retry_max_s=5.0)
+        definitions.change_handlers.append(self._enqueue_affected_definitions)
 
     async def run(self) -> None:
         """Reconciles definitions until cancelled."""
-        backoff = Backoff(self._rng, first_s=0.2, max_s=5.0)
-        while True:
-            await self._changed.wait()
-            self._changed.clear()
-            is_done = True
-            for name in list(self._definitions.current):
-                try:
-                    is_done = await self._reconcile_definition(name) and is_done
-                except StatusError as error:
-                    if error.reason not in _REFUSED:
-                        log.info("will retry the CustomResourceDefinition", name=name, error=error.message)
-                        is_done = False
-            if is_done:
-                backoff.reset()
-            else:
-                await sleep(backoff.next_delay_s())
-                self._changed.set()
+        try:
+            async with asyncio.TaskGroup() as tasks:
+                while True:
+                    tasks.create_task(self._process_key(await self._queue.get()))
+        finally:
+            self._queue.close()
+
+    def _enqueue_affected_definitions(self, before: Document | None, after: Document | None) -> None:
+        if after and not (before and _is_same_deletion(before, after)):
+            self._queue.add(after["metadata"]["name"])
+        if before:  # It may have released a name that another definition waits for.
+            for other in self._definitions.in_group(before["spec"]["group"]):
+                if crd_name_status.is_waiting_for_names(other):
+                    self._queue.add(other["metadata"]["name"])
+
+    async def _process_key(self, name: str) -> None:
+        try:
+            is_done = await self._reconcile_definition(name)
+        except StatusError as error:
+            if error.reason not in _OUTDATED:
+                log.info("will retry the CustomResourceDefinition", name=name, error=error.message)
+            is_done = False
+        if is_done:
+            self._queue.forget(name)
+        else:
+            self._queue.retry(name)
+        self._queue.done(name)
 
     async def _reconcile_definition(self, name: str) -> bool:
         """Reconciles one definition. Returns False if it must be retried even if the definition does not change."""
@@ -81,72 +97,67 @@ class CrdController:
             if CLEANUP_FINALIZER not in (definition["metadata"].get("finalizers") or ()):
                 return True
             return await self._finalize_definition(definition)
-        judged = crd_name_status.with_naming_status(
-            definition, self._definitions.current.values(), timestamp(self._clock)
-        )
-        if judged != definition:
-            await self._update_definition(judged, "status")
+        same_group = self._definitions.in_group(definition["spec"]["group"])
+        judged = crd_name_status.with_naming_status(definition, same_group, timestamp(self._clock))
+        crd_name_status.set_approval_condition(judged, timestamp(self._clock))
+        if judged["status"] != definition.get("status"):
+            await self._update_status(judged)
         return True
 
     async def _finalize_definition(self, definition: Document) -> bool:
-        """Deletes the custom objects of a definition that is being deleted.
-
-        Removes its finalizer when none are left.
-        """
-        now = timestamp(self._clock)
+        """Deletes the objects of a definition that is being deleted, then its finalizer. Returns whether it is done."""
         terminating = find_condition(definition, TERMINATING)
-        if terminating is None or terminating["reason"] == "InstanceDeletionPending":
-            marked = msgspec.json.decode(msgspec.json.encode(definition))
+        if terminating is None or terminating.get("reason") == "InstanceDeletionPending":
             message = "CustomResource deletion is in progress"
-            crd_name_status.set_condition(marked, TERMINATING, "True", "InstanceDeletionInProgress", message, now)
-            await self._update_definition(marked, "status")
-            return True  # This write triggers the next reconciliation.
+            marked = self._with_terminating_condition(definition, "True", "InstanceDeletionInProgress", message)
+            definition = await self._update_status(marked)
         try:
-            left = await self._delete_custom_objects(definition) if is_condition_true(definition, ESTABLISHED) else 0
-        except _DeletionFailed as error:
-            marked = msgspec.json.decode(msgspec.json.encode(definition))
-            crd_name_status.set_condition(marked, TERMINATING, "True", "InstanceDeletionFailed", str(error), now)
-            if marked != definition:
-                await self._update_definition(marked, "status")
+            reason = await self._delete_objects(definition)
+        except DeletionFailed as error:
+            marked = self._with_terminating_condition(definition, "True", "InstanceDeletionFailed", str(error))
+            if marked["status"] != definition["status"]:
+                await self._update_status(marked)
             return False
-        if left:
-            log.info("waiting for custom objects to be deleted", definition=definition["metadata"]["name"], left=left)
+        if reason is None:
+            log.info("waiting for custom objects to be deleted", definition=definition["metadata"]["name"])
             return False
-        freed = msgspec.json.decode(msgspec.json.encode(definition))
-        freed["metadata"]["finalizers"] = [
-            each for each in freed["metadata"]["finalizers"] if each != CLEANUP_FINALIZER
-        ]
-        await self._update_definition(freed, "")
+        finished = self._with_terminating_condition(definition, "False", reason, _FINAL_MESSAGES[reason])
+        finalizers = [name for name in definition["metadata"].get("finalizers", ()) if name != CLEANUP_FINALIZER]
+        finished["metadata"] = definition["metadata"] | {"finalizers": finalizers}
+        await self._update_status(finished)
         return True
 
-    async def _delete_custom_objects(self, definition: Document) -> int:
-        """Deletes every object of a definition. Returns how many still exist. Raises _DeletionFailed."""
-        spec = definition["spec"]
-        place = (spec["group"], served_versions(definition)[0], spec["names"]["plural"])
-        errors: dict[str, None] = {}
-        for item in await self._list_objects(Request("list", *place)):
-            metadata = item["metadata"]
-            if "deletionTimestamp" in metadata:
-                continue
-            where = metadata.get("namespace", ""), metadata["name"]
-            try:
-                await self._api.call(Request("delete", *place, *where))
-            except StatusError as error:
-                if error.reason != "NotFound":
-                    errors[error.message] = None
-        if errors:
-            raise _DeletionFailed(f"could not issue all deletes: {', '.join(errors)}")
-        return len(await self._list_objects(Request("list", *place, query={"limit": "1"})))
+    async def _delete_objects(self, definition: Document) -> str | None:
+        """Returns a key of `_FINAL_MESSAGES`, or None while objects are left. Raises DeletionFailed."""
+        if self._definitions.overlaps_builtin_kind(definition):
+            return "OverlappingBuiltInResource"
+        if not is_condition_true(definition, ESTABLISHED):
+            return "NeverEstablished"
+        resource = self._definitions.storage_resource(definition["metadata"]["name"])
+        if resource is None:  # The definition has gone meanwhile.
+            return None
+        is_empty = await delete_custom_objects(self._registry, resource, definition, self._clock)
+        return "InstanceDeletionCompleted" if is_empty else None
 
-    async def _list_objects(self, request: Request) -> list[Document]:
-        try:
-            listed = await self._api.call(request)
-        except StatusError as error:
-            raise _DeletionFailed(f"could not list instances: {error.message}") from error
-        items: list[Document] = msgspec.json.decode(listed.body)["items"]
-        return items
+    def _with_terminating_condition(self, definition: Document, status: str, reason: str, message: str) -> Document:
+        marked = definition | {"status": dict(definition.get("status", {}))}
+        crd_name_status.set_condition(marked, TERMINATING, status, reason, message, timestamp(self._clock))
+        return marked
 
-    async def _update_definition(self, definition: Document, subresource: str) -> None:
+    async def _update_status(self, definition: Document) -> Document:
+        """Writes the status and the finalizers, and returns the stored definition. Raises StatusError."""
         body = msgspec.json.encode(definition)
         name = definition["metadata"]["name"]
-        await self._api.call(Request("update", *_PLACE, name=name, subresource=subresource, body=body))
+        response = await self._api.call(Request("update", *_PLACE, name=name, subresource="status", body=body))
+        written: Document = msgspec.json.decode(response.body)
+        return written
+
+
+def _is_same_deletion(before: Document, after: Document) -> bool:
+    """Whether a change of a definition that is being deleted is no reason to try again before the back-off has passed.
+
+    Otherwise each report of a failure in the status would start the next attempt at once.
+    """
+    old, new = before["metadata"], after["metadata"]
+    is_same = all(old.get(field) == new.get(field) for field in ("uid", "generation", "finalizers"))
+    return is_same and "deletionTimestamp" in old

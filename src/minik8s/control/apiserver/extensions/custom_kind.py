@@ -32,6 +32,12 @@ def build_resources(definition: Document, converter: Converter, memory: Conversi
     return [_build_version_resource(definition, version, nodes, converter, memory) for version in versions]
 
 
+def storage_prefix(definition: Document) -> str:
+    """Returns the key below /registry/ under which the objects of a definition are stored."""
+    spec = definition["spec"]
+    return f"{spec['group']}/{spec['names']['plural']}"
+
+
 def _version_schema_node(spec: Document, version: Document) -> SchemaNode:
     root = structural.build_schema_tree((version.get("schema") or {}).get("openAPIV3Schema") or _OPEN)
     if spec.get("preserveUnknownFields"):  # Only definitions that were written in v1beta1 can have this.
@@ -62,7 +68,7 @@ def _build_version_resource(
     reading = CustomObjectDecoder(f"{group}/{version['name']}", nodes, converter, memory)
     return Resource(
         Kind(CustomObject, group, version["name"], plural, spec["scope"] == "Namespaced", spec["names"]["kind"]),
-        storage_prefix=f"{group}/{plural}",
+        storage_prefix=storage_prefix(definition),
         needs_revision=True,
         singular=names.get("singular", ""),
         short_names=tuple(names.get("shortNames") or ()),

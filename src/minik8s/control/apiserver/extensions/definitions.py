@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Mapping
 import msgspec
 
 from minik8s.control.apiserver.extensions.conversion import Converter, NoConversion
-from minik8s.control.apiserver.extensions.custom_kind import build_resources
+from minik8s.control.apiserver.extensions.custom_kind import build_resources, storage_prefix
 from minik8s.control.apiserver.extensions.custom_object_decoding import ConversionCache
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.resource_registry import ServedResources
@@ -37,49 +37,77 @@ class CrdTracker:
     def __init__(self, served: ServedResources) -> None:
         self.current: dict[str, Document] = {}
         self.listeners: list[Callable[[], None]] = []  # called after every change
+        # Called with a definition before and after its change. None: it does not exist.
+        self.change_handlers: list[Callable[[Document | None, Document | None], None]] = []
         self.converter: Callable[[Document], Converter] = lambda _: NoConversion()  # set before definitions are applied
         self._served = served
         self._memory = ConversionCache()
         self._resources: dict[str, list[Resource]] = {}
+        self._by_group: dict[str, dict[str, Document]] = {}
 
     def reset(self, bodies: Mapping[str, bytes]) -> None:
         """Replaces all definitions by these."""
         self.current.clear()
+        self._by_group.clear()
         self._resources.clear()
         self._served.clear_custom_resources()
         for name, body in bodies.items():
-            self._register_definition(name, _decode(body))
+            self._replace_definition(name, _decode(body))
         self._notify_listeners()
 
     def apply(self, name: str, body: bytes | None) -> None:
         """Applies the change of one definition; `body` is None if it was deleted."""
-        if body is None:
-            self.current.pop(name, None)
-            self._resources.pop(name, None)
-            self._served.set_custom_resources(name, ())
-        else:
-            self._register_definition(name, _decode(body))
+        self._replace_definition(name, None if body is None else _decode(body))
         self._notify_listeners()
 
     def resources_to_cache(self) -> Iterable[Resource]:
         """Returns the storage version of each custom kind, even if it is not served, because objects may exist."""
         return [resources[0] for resources in self._resources.values()]
 
-    def _register_definition(self, name: str, definition: Document) -> None:
-        before, self.current[name] = self.current.get(name), definition
+    def storage_resource(self, name: str) -> Resource | None:
+        """Returns the storage version of a definition's kind, or None if the definition is not in effect."""
         resources = self._resources.get(name)
+        return resources[0] if resources else None
+
+    def in_group(self, group: str) -> Iterable[Document]:
+        """Returns the definitions of an API group."""
+        return self._by_group.get(group, {}).values()
+
+    def overlaps_builtin_kind(self, definition: Document) -> bool:
+        """Whether the objects of a definition would have the keys of a built-in kind. It has no effect then."""
+        return self._served.is_builtin_storage_prefix(storage_prefix(definition))
+
+    def _replace_definition(self, name: str, definition: Document | None) -> None:
+        before = self.current.pop(name, None)
         try:
-            if not resources or not before or _definition_fingerprint(before) != _definition_fingerprint(definition):
-                resources = build_resources(definition, self.converter(definition), self._memory)
+            resources = self._resources_of(name, before, definition) if definition else []
         except (KeyError, TypeError, ValueError, AttributeError, IndexError) as error:
             log.error("ignoring an invalid definition", name=name, error=f"{type(error).__name__}: {error}")
+            definition, resources = None, []
+        group = name.partition(".")[2]
+        members = self._by_group.setdefault(group, {})
+        if definition:
+            self.current[name] = members[name] = definition
+        else:
+            members.pop(name, None)
+        if not members:
+            del self._by_group[group]
+        if resources:
+            self._resources[name] = resources
+        else:
             self._resources.pop(name, None)
-            self._served.set_custom_resources(name, ())
-            return
-        self._resources[name] = resources
-        shown = served_versions(definition)
-        is_served = is_condition_true(definition, ESTABLISHED)
-        self._served.set_custom_resources(name, [each for each in resources if is_served and each.version in shown])
+        versions = served_versions(definition) if definition and is_condition_true(definition, ESTABLISHED) else []
+        self._served.set_custom_resources(name, [resource for resource in resources if resource.version in versions])
+        for handler in self.change_handlers:
+            handler(before, definition)
+
+    def _resources_of(self, name: str, before: Document | None, definition: Document) -> list[Resource]:
+        """Returns the Resources of all versions: the existing ones if the change does not concern them."""
+        if self.overlaps_builtin_kind(definition):
+            return []
+        if before and _definition_fingerprint(before) == _definition_fingerprint(definition):
+            return self._resources[name]
+        return build_resources(definition, self.converter(definition), self._memory)
 
     def _notify_listeners(self) -> None:
         for listener in self.listeners:
@@ -87,18 +115,12 @@ class CrdTracker:
 
 
 def served_versions(definition: Document) -> list[str]:
-    """Returns the names of the versions that are served.
-
-    If there is none, the storage version is served while the definition is being deleted, so that its objects can be.
-    """
-    versions = definition["spec"]["versions"]
-    served = [version["name"] for version in versions if version["served"]]
-    if served or "deletionTimestamp" not in definition["metadata"]:
-        return served
-    return [version["name"] for version in versions if version["storage"]]
+    """Returns the names of the versions that are served."""
+    return [version["name"] for version in definition["spec"]["versions"] if version.get("served")]
 
 
 def _definition_fingerprint(definition: Document) -> bytes:
     """Returns the parts of a definition that its Resources depend on. Most writes change only its conditions."""
+    metadata = definition["metadata"]
     accepted = definition.get("status", {}).get("acceptedNames")
-    return _encode([definition["spec"], accepted, "deletionTimestamp" in definition["metadata"]])
+    return _encode([metadata.get("uid"), definition["spec"], accepted, "deletionTimestamp" in metadata])

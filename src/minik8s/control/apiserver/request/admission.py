@@ -13,7 +13,7 @@ from minik8s.control.apiserver.request.subresource_views import OBJECT, Subresou
 from minik8s.control.apiserver.request.users import SERVER
 from minik8s.control.apiserver.request.warnings import Warnings
 from minik8s.control.apiserver.resource import Document, Resource
-from minik8s.control.apiserver.storage.stored_object import StoredObject
+from minik8s.control.apiserver.storage.stored_object import RevisionGuard, StoredObject
 
 _BOOTSTRAPPED = ("namespaces", "priorityclasses", "servicecidrs", "services", "endpointslices", "ipaddresses")
 _OPERATIONS = {"delete": "DELETE", "deletecollection": "DELETE", "connect": "CONNECT"}
@@ -70,8 +70,8 @@ class AdmissionAttributes(msgspec.Struct, frozen=True):
     asked: Resource | None = None  # the requested version; None: `resource`, the storage version
     view: SubresourceView = OBJECT  # the object as this version or subresource shows it
     size_bytes: int = 0  # approximate size of the document; large ones are not for the event loop
-    # Objects that a create depends on. If one changes, admission runs again.
-    upon: list[StoredObject] = msgspec.field(default_factory=list)
+    # Objects that a create depends on. If one changes, it is checked again.
+    upon: list[RevisionGuard] = msgspec.field(default_factory=list)
 
     @property
     def operation(self) -> str:

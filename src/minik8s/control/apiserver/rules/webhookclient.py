@@ -30,7 +30,7 @@ def validate_client_config(client: Document, path: str, *, checks_bundle: bool =
     else:
         causes = _validate_service(service or {}, f"{path}.service")
     if checks_bundle and (bundle := client.get("caBundle")):
-        causes += _validate_ca_bundle(bundle, f"{path}.caBundle")
+        causes += validate_ca_bundle(bundle, f"{path}.caBundle")
     return causes
 
 
@@ -76,7 +76,8 @@ def _validate_path(text: str, path: str) -> list[Cause]:
     return causes
 
 
-def _validate_ca_bundle(bundle: str, path: str) -> list[Cause]:
+def validate_ca_bundle(bundle: str, path: str) -> list[Cause]:
+    """Returns an error if a caBundle does not have valid certificates."""
     try:
         context_trusting_ca(cadata=base64.b64decode(bundle).decode("ascii"))
     except (ValueError, ssl.SSLError):

@@ -7,6 +7,7 @@ rejected for errors that the stored definition already has.
 
 import json
 from collections.abc import Iterator
+from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from minik8s.api.errors import Cause
@@ -21,7 +22,11 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     validate_immutable,
 )
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.rules.webhookclient import validate_client_config, validate_review_versions
+from minik8s.control.apiserver.rules.webhookclient import (
+    validate_ca_bundle,
+    validate_client_config,
+    validate_review_versions,
+)
 from minik8s.control.apiserver.schemas import field_paths
 from minik8s.control.apiserver.schemas.internal_version import crd_version_for_error_message, hoist_common_fields
 from minik8s.control.apiserver.schemas.keyword_validation import check_keywords
@@ -148,9 +153,8 @@ def _spec_errors(spec: Document, old: Document | None) -> list[Cause]:
         is_known = bool(versions) and stored_schemas.get(versions[0].get("name", "")) == _openapi_schema(schema)
         causes += _schema_errors(schema, _COMMON_SCHEMA, has_status=has_status, is_known=is_known)
     causes += _common_field_errors(spec, "spec", _openapi_schema(spec.get("validation")))
-    return causes + _conversion_errors(
-        spec.get("conversion", {}), is_established=old is not None and _is_established(old)
-    )
+    checks_bundle = old is not None and _is_established(old) and not has_invalid_ca_bundle(old)
+    return causes + _conversion_errors(spec.get("conversion", {}), checks_bundle=checks_bundle)
 
 
 def _stored_schemas_by_version(old: Document | None) -> dict[str, Document]:
@@ -315,7 +319,7 @@ def _selectable_field_errors(fields: list[Document], schema: Document, path: str
     return causes + ([too_many(path, len(seen), _SELECTABLE_MAX)] if len(seen) > _SELECTABLE_MAX else [])
 
 
-def _conversion_errors(conversion: Document, *, is_established: bool) -> list[Cause]:
+def _conversion_errors(conversion: Document, *, checks_bundle: bool) -> list[Cause]:
     path = "spec.conversion"
     causes = _enum_errors(f"{path}.strategy", conversion.get("strategy", ""), ("None", "Webhook"))
     webhook = conversion.get("webhook") or {}
@@ -327,7 +331,7 @@ def _conversion_errors(conversion: Document, *, is_established: bool) -> list[Ca
     if client is None:
         causes.append(required(f"{path}.webhookClientConfig", "required when strategy is set to Webhook"))
     else:
-        causes += validate_client_config(client, f"{path}.webhookClientConfig", checks_bundle=is_established)
+        causes += validate_client_config(client, f"{path}.webhookClientConfig", checks_bundle=checks_bundle)
     return causes + validate_review_versions(versions, f"{path}.conversionReviewVersions")
 
 
@@ -359,40 +363,56 @@ def _preserve_unknown_fields_errors(spec: Document) -> list[Cause]:
     return [invalid("spec.preserveUnknownFields", True, why)]
 
 
-def _api_approval_errors(spec: Document, metadata: Document, old: Document | None) -> list[Cause]:
-    """Returns errors for the approval annotation, which groups of Kubernetes need.
+class ApiApproval(NamedTuple):
+    """What the approval annotation of a definition says, as the reason and the message of a condition."""
 
-    If it was missing, it may stay missing.
-    """
+    reason: str
+    message: str
+
+
+def api_approval(spec: Document, metadata: Document) -> ApiApproval | None:
+    """Returns the state of the approval annotation; None for a group that needs none, unlike those of Kubernetes."""
     group = spec.get("group", "")
     if not group.endswith(tuple(f".{each}" for each in _PROTECTED)) and group not in _PROTECTED:
-        return []
+        return None
     text = (metadata.get("annotations") or {}).get(_APPROVAL) or ""
-    state = _approval_state(text)
-    if state in ("approved", "bypassed"):
-        return []
-    if old is not None and _approval_state((old.get("annotations") or {}).get(_APPROVAL) or "") == state:
-        return []
-    path, why = (
-        f"metadata.annotations[{_APPROVAL}]",
-        f"protected groups must have approval annotation {json.dumps(_APPROVAL)}",
-    )
+    why = f"protected groups must have approval annotation {json.dumps(_APPROVAL)}"
     see = "see https://github.com/kubernetes/enhancements/pull/1111"
-    if state == "missing":
-        return [required(path, f"{why}, {see}")]
-    return [invalid(path, text, f'{why} with either a URL or a reason starting with "unapproved", {see}')]
-
-
-def _approval_state(text: str) -> str:
     if not text:
-        return "missing"
+        return ApiApproval("MissingAnnotation", f"{why}, {see}")
     if text.startswith("unapproved"):
-        return "bypassed"
+        return ApiApproval("UnapprovedAnnotation", f"not approved: {json.dumps(text, ensure_ascii=False)}")
+    if _is_absolute_url(text):
+        return ApiApproval("ApprovedAnnotation", f"approved in {text}")
+    return ApiApproval("InvalidAnnotation", f'{why} with either a URL or a reason starting with "unapproved", {see}')
+
+
+def _api_approval_errors(spec: Document, metadata: Document, old: Document | None) -> list[Cause]:
+    """Returns errors for the approval annotation. If it was missing or invalid, it may stay so."""
+    approval = api_approval(spec, metadata)
+    if approval is None or (old is not None and api_approval(spec, old) == approval):
+        return []
+    path = f"metadata.annotations[{_APPROVAL}]"
+    if approval.reason == "MissingAnnotation":
+        return [required(path, approval.message)]
+    if approval.reason == "InvalidAnnotation":
+        return [invalid(path, metadata["annotations"][_APPROVAL], approval.message)]
+    return []
+
+
+def _is_absolute_url(text: str) -> bool:
     try:
         parts = urlsplit(text)
     except ValueError:
-        return "invalid"
-    return "approved" if parts.scheme and parts.netloc else "invalid"
+        return False
+    return bool(parts.scheme and parts.netloc)
+
+
+def has_invalid_ca_bundle(definition: Document) -> bool:
+    """Whether the conversion webhook of a definition has a caBundle without valid certificates."""
+    webhook = definition["spec"].get("conversion", {}).get("webhook") or {}
+    bundle = (webhook.get("clientConfig") or {}).get("caBundle")
+    return bool(bundle and validate_ca_bundle(bundle, "caBundle"))
 
 
 def _enum_errors(path: str, value: str, supported: tuple[str, ...]) -> list[Cause]:

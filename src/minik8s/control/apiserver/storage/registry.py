@@ -19,6 +19,7 @@ from minik8s.control.apiserver.storage.store import Store, StoreError
 from minik8s.control.apiserver.storage.stored_object import (
     CLAIMS,
     ROOT,
+    RevisionGuard,
     StoredObject,
     encode,
     prefix_end,
@@ -125,7 +126,7 @@ class Registry:
         lease: int = 0,
         acquire: Iterable[str] = (),
         also_write: Sequence[RelatedObjectWrite] = (),
-        guards: Sequence[StoredObject] = (),
+        guards: Sequence[RevisionGuard] = (),
     ) -> StoredObject:
         """Creates an object, and returns it. Raises ObjectChangedSinceRead if it exists, UniqueValueTaken,
         RelatedObjectChanged.
@@ -136,9 +137,7 @@ class Registry:
         acquire = tuple(acquire)
         txn = _build_txn(key, 0, put=value, lease=lease, acquire=acquire)
         values = self._add_related_writes_to_txn(also_write, txn)
-        for each in guards:
-            _add_revision_guard(txn, each.key, each.revision)
-            txn.failure.add(request_range={"key": each.key})
+        _add_guards(guards, txn)
         response = await self._commit(txn)
         if response.succeeded:
             revision = response.header.revision
@@ -172,6 +171,7 @@ class Registry:
         release: Iterable[str] = (),
         also_write: Sequence[RelatedObjectWrite] = (),
         also_delete: Iterable[bytes] = (),
+        guards: Sequence[RevisionGuard] = (),
     ) -> StoredObject:
         """Replaces `old` by `document`, and returns the new object. Raises ObjectChangedSinceRead, UniqueValueTaken,
         RelatedObjectChanged.
@@ -185,16 +185,24 @@ class Registry:
         also_delete = tuple(also_delete)
         _add_deletions(also_delete, txn)
         values = self._add_related_writes_to_txn(also_write, txn)
+        _add_guards(guards, txn)
         response = await self._commit(txn)
         if response.succeeded:
             self._record_deletions(also_delete, response.header.revision)
             self._cache_related_writes(also_write, values, response.header.revision)
             updated = StoredObject(old.key, value, response.header.revision, old.created, old.version + 1)
             return self._recent.record_write(updated)
-        self._cache_state_from_failed_txn(also_write, response)
+        self._cache_state_from_failed_txn((*also_write, *guards), response)
         raise _failed_txn_error(response, acquire, expected=old)
 
-    async def delete(self, old: StoredObject, *, release: Iterable[str] = (), also_delete: Iterable[bytes] = ()) -> int:
+    async def delete(
+        self,
+        old: StoredObject,
+        *,
+        release: Iterable[str] = (),
+        also_delete: Iterable[bytes] = (),
+        guards: Sequence[RevisionGuard] = (),
+    ) -> int:
         """Deletes `old`, and the objects at the keys in `also_delete`. Returns the revision.
 
         Raises ObjectChangedSinceRead.
@@ -202,11 +210,12 @@ class Registry:
         txn = _build_txn(old.key, old.revision, put=None, release=release)
         also_delete = tuple(also_delete)
         _add_deletions(also_delete, txn)
+        _add_guards(guards, txn)
         response = await self._commit(txn)
         if response.succeeded:
             self._record_deletions((old.key, *also_delete), response.header.revision)
             return response.header.revision
-        raise ObjectChangedSinceRead(_current_object(response))
+        raise _failed_txn_error(response, (), expected=old)
 
     def _add_related_writes_to_txn(self, also_write: Sequence[RelatedObjectWrite], txn: rpc.TxnRequest) -> list[bytes]:
         """Adds the replacement of other objects to a transaction. Returns their encoded values."""
@@ -232,7 +241,7 @@ class Registry:
             self._recent.record_deletion(key, revision)
 
     def _cache_state_from_failed_txn(
-        self, objects: Sequence[StoredObject | RelatedObjectWrite], response: rpc.TxnResponse
+        self, objects: Sequence[RevisionGuard | RelatedObjectWrite], response: rpc.TxnResponse
     ) -> None:
         """Records the state of other objects that a rejected transaction returned, so that a retry uses it."""
         for each, answer in zip(reversed(objects), reversed(response.responses), strict=False):
@@ -284,6 +293,12 @@ def _build_txn(
     for claim in map(_unique_value_key, release):
         txn.success.add(request_delete_range={"key": claim})
     return txn
+
+
+def _add_guards(guards: Sequence[RevisionGuard], txn: rpc.TxnRequest) -> None:
+    for guard in guards:
+        _add_revision_guard(txn, guard.key, guard.revision)
+        txn.failure.add(request_range={"key": guard.key})
 
 
 def _add_deletions(keys: Iterable[bytes], txn: rpc.TxnRequest) -> None:

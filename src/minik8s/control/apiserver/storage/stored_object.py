@@ -64,6 +64,13 @@ def _move_keys_first(mapping: dict[str, Any], names: Sequence[str]) -> dict[str,
     return {name: mapping[name] for name in names if name in mapping} | mapping
 
 
+class RevisionGuard(msgspec.Struct, frozen=True):
+    """A condition of a write: another object is still at this revision."""
+
+    key: bytes
+    revision: int
+
+
 class StoredObject(msgspec.Struct, frozen=True):
     """An object in the store: its key, encoded value and revisions."""
 
