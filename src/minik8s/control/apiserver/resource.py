@@ -166,6 +166,11 @@ class Resource:
         return self.singular or self.kind.lower()
 
     @property
+    def list_kind(self) -> str:
+        """The kind of a list of these objects, such as `PodList`."""
+        return (self.custom and self.custom.list_kind) or f"{self.kind}List"
+
+    @property
     def is_stored(self) -> bool:
         """Whether objects of the kind are stored, unlike reviews such as TokenReview."""
         return self.of.is_stored

@@ -1,4 +1,4 @@
-"""Processes large request bodies in a thread, so that the event loop can serve other requests.
+"""Processes large documents in a thread, and long lists in parts, so that the event loop can serve other requests.
 
 Called by the write path for work that visits a whole document: decoding, defaulting, managedFields, validation. Small
 documents take a few milliseconds at most and are processed in the event loop. There are two threads, which share the
@@ -8,7 +8,7 @@ the request.
 
 import asyncio
 import sys
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable, Iterable, Sized
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import TypeVar
@@ -22,6 +22,7 @@ _TURN_S = 0.0005
 _threads = ThreadPoolExecutor(2, "documents", initializer=partial(sys.setswitchinterval, _TURN_S))
 
 T = TypeVar("T")
+Body = TypeVar("Body", bound=Sized)
 
 
 async def run_in_thread_if_large(resource: Resource | None, size_bytes: int, work: Callable[[], T]) -> T:
@@ -33,3 +34,18 @@ async def run_in_thread_if_large(resource: Resource | None, size_bytes: int, wor
     if size_bytes <= limit:
         return work()
     return await asyncio.get_running_loop().run_in_executor(_threads, work)
+
+
+async def in_parts(bodies: Iterable[Body], size_bytes: int) -> AsyncIterator[list[Body]]:
+    """Yields the items of a list in parts of about `size_bytes`. Other requests run between two parts."""
+    part: list[Body] = []
+    part_bytes = 0
+    for body in bodies:
+        if part_bytes >= size_bytes:
+            yield part
+            await asyncio.sleep(0)
+            part, part_bytes = [], 0
+        part.append(body)
+        part_bytes += len(body)
+    if part:
+        yield part

@@ -6,7 +6,7 @@ written, also with a zero value, so a Go client decodes the same object from bot
 
 import base64
 import struct
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from datetime import UTC, datetime, timedelta
 from functools import cache, partial
 from typing import Any
@@ -27,7 +27,7 @@ _ONE_BYTE = tuple(bytes([number]) for number in range(128))
 _ValueEncoder = Callable[[Any], bytes]
 
 
-class _DocumentHead(msgspec.Struct, frozen=True):
+class DocumentHead(msgspec.Struct, frozen=True):
     """The top level of a document. The items of a list are decoded one at a time, which saves memory."""
 
     apiVersion: str
@@ -35,20 +35,43 @@ class _DocumentHead(msgspec.Struct, frozen=True):
     metadata: Any = None
     items: list[msgspec.Raw] | None = None
 
+    @property
+    def is_list(self) -> bool:
+        """Whether the document is a list."""
+        return self.kind.endswith("List")
+
+    @property
+    def message(self) -> str:
+        """The name of the protobuf message of the object, or of the items of the list."""
+        kind = self.kind.removesuffix("List")
+        return f"meta.v1.{kind}" if kind in _META_KINDS else message_name(self.apiVersion, kind)
+
 
 _decode = msgspec.json.Decoder().decode
-_decode_head = msgspec.json.Decoder(_DocumentHead).decode
+decode_head = msgspec.json.Decoder(DocumentHead).decode
 _encode_json = msgspec.json.Encoder().encode
 
 
 def from_json(body: bytes) -> bytes:
     """Converts an object, a list or a Status to protobuf: `k8s\\0`, and a runtime.Unknown with the kind and message."""
-    head = _decode_head(body)
-    kind = head.kind.removesuffix("List")
-    message = f"meta.v1.{kind}" if kind in _META_KINDS else message_name(head.apiVersion, kind)
-    raw = _encode_message(message, _decode(body)) if kind == head.kind else _encode_list(message, head)
-    type_meta = _encode_message("runtime.TypeMeta", {"apiVersion": head.apiVersion, "kind": head.kind})
-    return MAGIC + _bytes_field(1, type_meta) + _bytes_field(2, raw)
+    head = decode_head(body)
+    if head.is_list:
+        return encode_list(head, [encode_items(head, head.items or ())])
+    return _envelope(head, _encode_message(head.message, _decode(body)))
+
+
+def encode_items(head: DocumentHead, items: Iterable[msgspec.Raw]) -> bytes:
+    """Converts some items of a list to a part for `encode_list`."""
+    _, number = _list_field_numbers(head)
+    message = head.message
+    return b"".join(_bytes_field(number, _encode_message(message, _decode(item))) for item in items)
+
+
+def encode_list(head: DocumentHead, parts: Iterable[bytes]) -> bytes:
+    """Returns a list in protobuf, with the items that `encode_items` has converted."""
+    number, _ = _list_field_numbers(head)
+    metadata = _bytes_field(number, _encode_message("meta.v1.ListMeta", head.metadata or {}))
+    return _envelope(head, b"".join([metadata, *parts]))
 
 
 def watch_event_frame(event_type: str, body: bytes) -> bytes:
@@ -57,12 +80,14 @@ def watch_event_frame(event_type: str, body: bytes) -> bytes:
     return FRAME_LENGTH.pack(len(event)) + event
 
 
-def _encode_list(item_message: str, head: _DocumentHead) -> bytes:
-    # All lists have the same two fields, but this one has them in the other order.
-    metadata_number, item_number = (2, 1) if head.apiVersion == "meta.k8s.io/v1beta1" else (1, 2)
-    fields = [_bytes_field(metadata_number, _encode_message("meta.v1.ListMeta", head.metadata or {}))]
-    fields += (_bytes_field(item_number, _encode_message(item_message, _decode(item))) for item in head.items or ())
-    return b"".join(fields)
+def _envelope(head: DocumentHead, raw: bytes) -> bytes:
+    type_meta = _encode_message("runtime.TypeMeta", {"apiVersion": head.apiVersion, "kind": head.kind})
+    return MAGIC + _bytes_field(1, type_meta) + _bytes_field(2, raw)
+
+
+def _list_field_numbers(head: DocumentHead) -> tuple[int, int]:
+    """Returns the numbers of `metadata` and `items`. All lists have these two fields, but one has another order."""
+    return (2, 1) if head.apiVersion == "meta.k8s.io/v1beta1" else (1, 2)
 
 
 def _encode_message(message: str, document: dict[str, Any]) -> bytes:

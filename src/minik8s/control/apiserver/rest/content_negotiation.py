@@ -153,7 +153,7 @@ def render_response(shape: ResponseFormat, resource: Resource, request: Request,
         return body
     document = _decode(body)
     kind = document.get("kind")
-    is_list = kind == f"{resource.kind}List"
+    is_list = kind == resource.list_kind
     if shape.form == (PARTIAL if is_list else PARTIAL_LIST) and (is_list or kind == resource.kind):
         what = "a list" if is_list else "not a list"
         message = (

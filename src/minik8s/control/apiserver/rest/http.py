@@ -49,6 +49,7 @@ from minik8s.control.apiserver.request.users import SERVER, User
 from minik8s.control.apiserver.request_lifecycle import LONG_SUBRESOURCES, RequestContext, RequestLifecycle
 from minik8s.control.apiserver.rest import (
     content_negotiation,
+    long_lists,
     proxy_subresources,
     responses,
     routes,
@@ -308,7 +309,7 @@ class _RestHandlers:
         response = await handler.call(request)
         exchange.record_response(response.code, response.body)
         resource = self._parts.api.find_resource(request.group, request.version, request.resource)
-        body = content_negotiation.render_response(shape, resource, request, response.body, self._clock.now_s())
+        body = await long_lists.render(shape, resource, request, response.body, self._clock.now_s())
         answer = await responses.document_response(http, body, response.code, shape)
         for warning in response.warnings:
             responses.add_warning_header(answer, warning)

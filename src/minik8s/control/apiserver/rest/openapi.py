@@ -191,12 +191,8 @@ def _has_list_kind(resource: Resource) -> bool:
     return resource.is_stored or "list" in resource.verbs
 
 
-def _list_kind_name(resource: Resource) -> str:
-    return (resource.custom and resource.custom.list_kind) or f"{resource.kind}List"
-
-
 def _list_kind_component_name(resource: Resource) -> str:
-    return f"{_resource_component_name(resource).rpartition('.')[0]}.{_list_kind_name(resource)}"
+    return f"{_resource_component_name(resource).rpartition('.')[0]}.{resource.list_kind}"
 
 
 def _list_kind_schema(resource: Resource) -> Document:
@@ -210,7 +206,7 @@ def _list_kind_schema(resource: Resource) -> Document:
         "type": "object",
         "required": ["items"],
         "properties": _model_schema(core_v1.PodList)["properties"] | {"items": items},
-        "x-kubernetes-group-version-kind": [_gvk(resource) | {"kind": _list_kind_name(resource)}],
+        "x-kubernetes-group-version-kind": [_gvk(resource) | {"kind": resource.list_kind}],
     }
 
 

@@ -14,10 +14,9 @@ from aiohttp import web
 from minik8s.api.errors import StatusError
 from minik8s.api.request import WatchEvent
 from minik8s.control.apiserver.bodies import protobuf_responses
-from minik8s.control.apiserver.rest import content_negotiation
+from minik8s.control.apiserver.rest import content_negotiation, long_lists
 
 _GZIP_BYTES_MIN = 128 * 1024
-_CONVERT_IN_LOOP_BYTES_MAX = 64 * 1024
 _WHOLE_BYTES_MAX = 4 * 1024 * 1024
 _PART_BYTES = 512 * 1024
 _BROWSERS = ("curl/", "Wget/", "Mozilla/")
@@ -31,12 +30,9 @@ async def document_response(
     """Returns a response in the requested format."""
     ending = b""
     if shape.is_yaml:
-        body = content_negotiation.to_yaml(body)
-    elif shape.is_protobuf and len(body) > _CONVERT_IN_LOOP_BYTES_MAX:
-        # A long list takes seconds. The thread takes turns with the event loop, so other requests go on.
-        body = await asyncio.to_thread(protobuf_responses.from_json, body)
+        body = await long_lists.to_yaml(body)
     elif shape.is_protobuf:
-        body = protobuf_responses.from_json(body)
+        body = await long_lists.to_protobuf(body)
     elif wants_pretty(http):
         body = indent_json(body)
     else:
