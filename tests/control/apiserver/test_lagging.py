@@ -11,7 +11,7 @@ import pytest
 from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.request.users import ADMIN, User
 from minik8s.control.apiserver.storage.store import StoreError
-from minik8s.control.apiserver.storage.stored_object import ROOT_END
+from minik8s.control.apiserver.storage.stored_object import LAST_BYTE, ROOT
 from minik8s.kit.time.clock import LoopClock
 from minik8s.wire.etcd.rpc_pb2 import CompactionRequest, WatchResponse
 from tests.control.apiserver.authn import tokens
@@ -49,7 +49,7 @@ class SlowStore(CuttableStore):
         super().mend()
 
     async def range(self, query):
-        if query.range_end == ROOT_END:
+        if query.range_end == ROOT + LAST_BYTE:
             await self.may_load.wait()
         if not (query.serializable and self.member_revision):
             return await self._store.range(query)

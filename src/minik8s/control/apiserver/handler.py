@@ -132,7 +132,11 @@ class UserRequestHandler:
     async def _dispatch_request(self, resource: Resource, request: Request) -> Response:
         match request.verb:
             case "get" | "list":
-                return await self._serve_read(resource, request)
+                response = await self._serve_read(resource, request)
+                while redefined := self._redefined(resource):
+                    resource = redefined
+                    response = await self._serve_read(resource, request)
+                return response
             case "create" | "update" | "patch" | "delete" | "deletecollection":
                 try:
                     response = await self._serve_write(resource, request)
@@ -149,7 +153,19 @@ class UserRequestHandler:
         if request.subresource:
             raise errors.method_not_allowed()
         watcher = await self._api.reader.watch(resource, request)
+        if resource.custom and self._api.served.find(resource.group, resource.version, resource.plural) is not resource:
+            await watcher.close()  # A change of the definition ends its watches, and the client opens another one.
         return watch_conversion.convert_watch(resource, watcher)
+
+    def _redefined(self, resource: Resource) -> Resource | None:
+        """Returns the new definition of a custom kind, if it has changed while a read waited for the watch cache.
+
+        The old one would prune the new fields from objects. Raises StatusError NotFound.
+        """
+        if not resource.custom:
+            return None
+        current = self._api.find_resource(resource.group, resource.version, resource.plural)
+        return None if current is resource else current
 
     async def admit_connect(self, request: Request, options: Document, *, is_stream: bool = False) -> list[str]:
         """Authorizes and admits a request that is proxied to a pod, node or Service. Returns warnings for the client.

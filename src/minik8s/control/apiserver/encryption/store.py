@@ -13,7 +13,7 @@ from minik8s.control.apiserver.encryption.ciphers import DecryptionFailed
 from minik8s.control.apiserver.encryption.keyring import Keyring
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.storage.store import Store, StoreError, StoreWatch
-from minik8s.control.apiserver.storage.stored_object import ROOT, ROOT_END, STALE_MARK, UNREADABLE, key_prefix
+from minik8s.control.apiserver.storage.stored_object import LAST_BYTE, ROOT, STALE_MARK, UNREADABLE, key_prefix
 from minik8s.kit.process.log import get_logger
 from minik8s.wire.etcd import rpc_pb2 as rpc
 
@@ -38,9 +38,9 @@ class EncryptedStore:
     async def range(self, request: rpc.RangeRequest) -> rpc.RangeResponse:
         response = await self._store.range(request)
         if not request.keys_only:
-            is_everything = request.range_end == ROOT_END  # The watch cache reads everything.
+            is_for_watch_cache = request.range_end.endswith(LAST_BYTE)
             for kv in response.kvs:
-                if is_everything:
+                if is_for_watch_cache:
                     self._decrypt_or_mark_unreadable(kv)
                 else:
                     self._decrypt_value(kv)

@@ -2,7 +2,7 @@
 
 Called by `reader` for a watch from a revision that the cache no longer has (or, after a restart of the API server, does
 not have yet), so that the client can resume instead of listing everything again. Revisions that the store has compacted
-lead to 410 Expired. More than `changes_max` changes, or a read longer than `timeout_s`, do so too.
+lead to 410 Expired. More than `changes_max` changes or 64 MiB, or a read longer than `timeout_s`, do so too.
 """
 
 import asyncio
@@ -17,6 +17,7 @@ from minik8s.control.apiserver.storage.stored_object import key_prefix, prefix_e
 from minik8s.wire.etcd import rpc_pb2 as rpc
 
 _CHANGES_MAX = 5_000
+_BYTES_MAX = 64 * 1024 * 1024
 _READERS_MAX = 4
 _TIMEOUT_S = 2.0
 _PROGRESS_INTERVAL_S = 0.05
@@ -45,6 +46,7 @@ class StoreHistoryReader:
             rpc.WatchCreateRequest(key=prefix, range_end=prefix_end(prefix), start_revision=after + 1, prev_kv=True)
         )
         changes: list[ObjectChange] = []
+        size_bytes = 0
         asking = None
         try:
             async for response in stream:
@@ -57,7 +59,8 @@ class StoreHistoryReader:
                     if event.kv.mod_revision > to:
                         return changes
                     changes.append(_change_from_event(resource, prefix, event, after, to))
-                if len(changes) > self._changes_max:
+                    size_bytes += len(event.kv.value) + len(event.prev_kv.value)
+                if len(changes) > self._changes_max or size_bytes > _BYTES_MAX:
                     raise revision_too_old_error(after, to)
                 if not response.events and response.header.revision >= to:
                     return changes

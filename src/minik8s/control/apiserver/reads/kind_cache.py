@@ -19,7 +19,8 @@ from minik8s.kit.process.log import get_logger
 
 log = get_logger(__name__)
 
-_OBJECTS_PER_CHANGE = 4  # A large kind keeps one change for so many objects.
+_OBJECTS_PER_CHANGE = 4  # A large kind keeps one change for so many objects, and likewise for their bytes.
+HISTORY_BYTES = 32 * 1024 * 1024
 
 _decode_json = msgspec.json.Decoder().decode
 
@@ -27,14 +28,17 @@ _decode_json = msgspec.json.Decoder().decode
 class KindCache:
     """The cached objects, recent changes and open watches of one kind."""
 
-    def __init__(self, resource: Resource, history_changes: int) -> None:
+    def __init__(self, resource: Resource, history_changes: int, history_bytes: int = HISTORY_BYTES) -> None:
         self.resource = resource
         self.entries: SortedDict[str, CachedObject] = SortedDict()
         self.history: deque[ObjectChange] = deque()
-        self.unreadable: set[str] = set()  # keys of invalid objects
+        self.unreadable: set[str] = set()  # keys of invalid values; `entries` may have their last valid state
         self.oldest = 0  # every change after this revision is in `history`
         self.watchers = WatcherIndex()
         self._history_changes = history_changes
+        self._history_bytes = history_bytes
+        self._entries_size_bytes = 0
+        self._history_size_bytes = 0  # of the states before the changes: the others are in `entries`, or among these
         self._keys_by_node: dict[str, set[str]] = {}
 
     def select(self, namespace: str, exact: tuple[str, str] | None = None) -> Iterable[CachedObject]:
@@ -104,19 +108,56 @@ class KindCache:
     def apply_change(self, key: str, entry: CachedObject | None, revision: int) -> None:
         """Records one change, and sends it to the watches that it may concern."""
         before = self.put(key, entry)
+        if key in self.unreadable:
+            self.unreadable.remove(key)
+            self._skip_change(key, revision)
+            return
         if before is None and entry is None:
             return
         change = ObjectChange(revision, entry, before)
         self.history.append(change)
+        self._history_size_bytes += _size_bytes(before)
         # The longer a list takes, the more changes its client needs when it starts to watch.
-        while len(self.history) > max(self._history_changes, len(self.entries) // _OBJECTS_PER_CHANGE):
-            self.oldest = self.history.popleft().revision
+        changes_max = max(self._history_changes, len(self.entries) // _OBJECTS_PER_CHANGE)
+        size_bytes_max = max(self._history_bytes, self._entries_size_bytes // _OBJECTS_PER_CHANGE)
+        while len(self.history) > changes_max or self._history_size_bytes > size_bytes_max:
+            self._forget_oldest_change()
         self.watchers.deliver(change)
+
+    def apply_unreadable_change(self, key: str, revision: int) -> None:
+        """Records that an object has got a value that cannot be decoded or decrypted.
+
+        The object still exists. So authorization and admission keep its last valid state, as upstream's informers do.
+        """
+        self.unreadable.add(key)
+        self._skip_change(key, revision)
+
+    def _skip_change(self, key: str, revision: int) -> None:
+        """Ends the watches that may need a change that cannot be reported. Their clients have to list again."""
+        while self.history:
+            self._forget_oldest_change()
+        self.oldest = revision
+        namespace = key.rpartition("/")[0]
+        for watcher in self.watchers.all():
+            if watcher.selection.namespace in ("", namespace):
+                watcher.end(errors.expired(f"too old resource version: {revision - 1} ({revision})"))
+
+    def _forget_oldest_change(self) -> None:
+        change = self.history.popleft()
+        self.oldest = change.revision
+        self._history_size_bytes -= _size_bytes(change.before)
 
     def forget_changes(self, revision: int, *, keep: int) -> None:
         """Drops the changes up to `revision` from the history, except for the last `keep` ones."""
         while len(self.history) > keep and self.history[0].revision <= revision:
-            self.oldest = self.history.popleft().revision
+            self._forget_oldest_change()
+
+    def load(self, key: str, entry: CachedObject | None) -> None:
+        """Adds an object that was read from the store. `entry` is None if its value is not valid."""
+        if entry is None:
+            self.unreadable.add(key)
+        else:
+            self.put(key, entry)
 
     def put(self, key: str, entry: CachedObject | None) -> CachedObject | None:
         """Stores or removes an object without recording a change. Returns its previous state."""
@@ -125,6 +166,7 @@ class KindCache:
             self.entries.pop(key, None)
         else:
             self.entries[key] = entry
+        self._entries_size_bytes += _size_bytes(entry) - _size_bytes(before)
         old_node, new_node = _node_name(before), _node_name(entry)
         if old_node != new_node:
             if old_node:
@@ -134,6 +176,10 @@ class KindCache:
             if new_node:
                 self._keys_by_node.setdefault(new_node, set()).add(key)
         return before
+
+
+def _size_bytes(entry: CachedObject | None) -> int:
+    return len(entry.body) if entry else 0
 
 
 def _node_name(entry: CachedObject | None) -> str:
@@ -154,7 +200,7 @@ def make_cache_entry(
         labels = _intern_strings(document["metadata"].get("labels") or {})
         return CachedObject(intern_string(namespace), name, labels, fields, body, revision, created, version)
     except (ValueError, KeyError, msgspec.DecodeError) as error:
-        log.error("ignoring an invalid object in the store", kind=resource.kind, key=key, error=str(error))
+        log.error("cannot read an object in the store", kind=resource.kind, key=key, error=str(error))
         return None
 
 

@@ -18,6 +18,7 @@ from minik8s.api.errors import StatusError
 from minik8s.api.request import Request, Response, WatchEvent
 from minik8s.api.syntax.selectors import ParsedFieldSelector, parse_field_selector, parse_label_selector
 from minik8s.control.apiserver import version_conversion
+from minik8s.control.apiserver.bodies.background_processing import in_parts
 from minik8s.control.apiserver.reads.history import StoreHistoryReader, revision_too_old_error
 from minik8s.control.apiserver.reads.kind_cache import KindCache
 from minik8s.control.apiserver.reads.list_options import (
@@ -56,8 +57,12 @@ _CONTINUE_EXPIRED = (
     "results. Continuing with the provided token results in an inconsistent list - objects that were created, "
     "modified, or deleted between the time the first chunk was returned and now may show up in the list."
 )
+_CONVERTED_AT_ONCE_BYTES = 256 * 1024
 _SETTLE_S = 1.0
 _SHARED_LIST_S = 1.0  # how long a list is kept for other clients
+
+# The cache of a kind is replaced after a restore, when a revision may get another meaning.
+_ListKey = tuple[KindCache, str, str, bool]
 
 
 class Reader:
@@ -69,7 +74,7 @@ class Reader:
         self._newest = CoalescedRead(registry.current_revision)
         self._history = StoreHistoryReader(registry.store)
         self._rng = rng
-        self._lists: dict[tuple[str, ...], Response] = {}  # whole lists of a moment ago
+        self._lists: dict[_ListKey, Response] = {}  # whole lists of a moment ago
 
     async def wait_for_revision(self, revision: int) -> None:
         """Waits briefly until the cache has a write, so that decisions based on the cache take it into account."""
@@ -183,15 +188,25 @@ class Reader:
         """
         if not self._cache.filled.is_set():
             return False
-        newest = await self._newest.get()
+        newest = await self._newest_revision_unless_restored()
+        if newest is None:
+            return False
         return await self._cache.wait_for_revision(newest, _GET_PATIENCE_S) and self._cache.filled.is_set()
+
+    async def _newest_revision_unless_restored(self) -> int | None:
+        """Returns the revision of the store, or None if the cache has writes that a restore has undone."""
+        cached = self._cache.revision
+        newest = await self._newest.get()
+        return newest if newest >= cached else None
 
     async def _wait_for_revision(self, revision: int | None) -> bool:
         """Waits until the cache has the requested resourceVersion.
 
         Returns False if the request must be served from the store.
         """
-        target = await self._newest.get() if revision is None else revision
+        target = await self._newest_revision_unless_restored() if revision is None else revision
+        if target is None:
+            return False
         while True:
             if not self._cache.filled.is_set():
                 await self._wait_until_cache_filled()
@@ -235,18 +250,18 @@ class Reader:
 
     async def _shared_full_list(self, resource: Resource, selection: WatchSelection) -> Response:
         """Returns all objects. Clients that list at the same revision share one response, which can be large."""
-        bare = "bare" if selection.has_bare_items else ""
-        key = (resource.group, resource.version, resource.plural, selection.namespace, bare)
+        kind = self._cache.kind_cache(resource)
+        key = (kind, resource.api_version, selection.namespace, selection.has_bare_items)
         response = self._lists.get(key)
         if response is None or response.revision != self._cache.revision:
-            entries = self._select_objects(self._cache.kind_cache(resource), selection)
+            entries = self._select_objects(kind, selection)
             revision = self._cache.revision
             response = await _list_response(resource, selection, [entry.body for entry in entries], revision)
             self._lists[key] = response
             asyncio.get_running_loop().call_later(_SHARED_LIST_S, self._evict_cached_list_response, key, revision)
         return response
 
-    def _evict_cached_list_response(self, key: tuple[str, ...], revision: int) -> None:
+    def _evict_cached_list_response(self, key: _ListKey, revision: int) -> None:
         """Forgets a list, unless a newer one has replaced it, which freed its memory."""
         if (response := self._lists.get(key)) and response.revision == revision:
             del self._lists[key]
@@ -319,15 +334,23 @@ async def _list_response(
         metadata["continue"] = token.encode()
     if remaining:
         metadata["remainingItemCount"] = remaining
-    shown = await version_conversion.convert_from_stored(resource, bodies)
-    if selection.shown:
-        shown = [body for body in shown if matches_field_selector(resource, selection.shown, body)]
+    shown = await _convert_and_select(resource, selection, bodies) if resource.custom or resource.conversion else bodies
     if selection.has_bare_items and not resource.custom:
         prefix = f'{{"kind":"{resource.kind}","apiVersion":"{resource.api_version}",'.encode()  # as in `stored.encode`
         shown = [body.replace(prefix, b"{", 1) for body in shown]
-    kind = (resource.custom and resource.custom.list_kind) or f"{resource.kind}List"
-    head = f'{{"kind":"{kind}","apiVersion":"{resource.api_version}","metadata":'.encode()
+    head = f'{{"kind":"{resource.list_kind}","apiVersion":"{resource.api_version}","metadata":'.encode()
     return Response(b'%b%b,"items":[%b]}' % (head, msgspec.json.encode(metadata), b",".join(shown)), revision)
+
+
+async def _convert_and_select(resource: Resource, selection: WatchSelection, bodies: list[bytes]) -> list[bytes]:
+    """Returns the objects in the requested version, without those that the selector for this version excludes."""
+    shown: list[bytes] = []
+    async for part in in_parts(bodies, _CONVERTED_AT_ONCE_BYTES):
+        converted = await version_conversion.convert_from_stored(resource, part)
+        if selection.shown:
+            converted = [body for body in converted if matches_field_selector(resource, selection.shown, body)]
+        shown += converted
+    return shown
 
 
 def _parse_selection(resource: Resource, request: Request) -> WatchSelection:

@@ -5,36 +5,41 @@ and only those fields that selectors use, not decoded documents.
 
 `revision` is one number for all kinds: every write up to it has been applied here and sent to the watches. So
 `wait_for_revision` can wait for the revision of any object. If the watch of the store breaks, it resumes after
-`revision`. If the store has compacted that revision, the changes in between are unknown: every watch ends with 410
-Expired, and the cache is filled again.
+`revision`. If the store has compacted that revision, or has been restored from a backup, the changes in between are
+unknown: every watch ends with 410 Expired, and the cache is filled again.
 """
 
 import asyncio
 import random
 from asyncio import sleep
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Any, Protocol
+from typing import Protocol
 
 import msgspec
 
 from minik8s.api import errors
 from minik8s.api.errors import StatusError
-from minik8s.control.apiserver.reads.kind_cache import KindCache, make_cache_entry
+from minik8s.control.apiserver.reads.kind_cache import HISTORY_BYTES, KindCache, make_cache_entry
+from minik8s.control.apiserver.reads.store_continuity import KeyState, has_same_history
+from minik8s.control.apiserver.reads.store_pages import PageLimits, read_pages
+from minik8s.control.apiserver.reads.undefined_objects import UndefinedObjects
 from minik8s.control.apiserver.reads.watchers import CachedObject, Watcher
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.storage.store import Store, StoreError, StoreWatch
 from minik8s.control.apiserver.storage.stored_object import (
     ROOT,
     ROOT_END,
+    UNREADABLE,
     StoredObject,
     insert_resource_version,
     key_prefix,
-    prefix_end,
     stored_from_fields,
+    stored_from_key_value,
 )
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.log import get_logger
+from minik8s.wire.etcd import kv_pb2
 from minik8s.wire.etcd import rpc_pb2 as rpc
 
 log = get_logger(__name__)
@@ -44,12 +49,14 @@ class WatchCacheConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     """The sizes and intervals of a WatchCache."""
 
     history_changes: int = 2048  # per kind, at least; a watch from before them reads the history of the store
-    page_objects: int = 2000  # read at once while filling
+    page_objects: int = 2000  # read at once while filling, at most
     bookmark_interval_s: float = 60.0
     progress_interval_s: float = 0.1  # between progress requests while a caller waits for a revision
     progress_delay_s: float = 0.005  # before the first progress request: the change itself usually arrives sooner
     event_history_s: float = 60.0  # Changes of Events are kept for this time to twice this time,
     event_history_changes: int = 256  # or as the last so many.
+    history_bytes: int = HISTORY_BYTES  # of old states per kind; a large kind keeps more
+    page_bytes: int = 4 * 1024 * 1024  # read at once while filling, by an estimate
 
 
 class CustomKindTracker(Protocol):
@@ -91,6 +98,9 @@ class WatchCache:
         self._resources = tuple(resources)
         self._definer = definer
         self._kinds: dict[str, KindCache] = {}
+        self._undefined = UndefinedObjects()
+        self._last_events: dict[int, kv_pb2.KeyValue] = {}  # by their type, since the cache was filled
+        self._newest_loaded: list[KeyState] = []  # the last write before that, unless the store was empty
         self._stream: StoreWatch | None = None
         self._waiting: list[tuple[int, asyncio.Future[None]]] = []
         self._reset(0)
@@ -105,7 +115,7 @@ class WatchCache:
     def find_by_store_key(self, key: bytes) -> StoredObject | None:
         """Returns the cached object at a key of the store, or None. It may be slightly outdated."""
         place = self._kind_cache_and_name_for_key(key) if self.filled.is_set() else None
-        entry = place[0].entries.get(place[1]) if place else None
+        entry = place[0].entries.get(place[1]) if place and place[1] not in place[0].unreadable else None
         if entry is None:
             return None
         return stored_from_fields(key, entry.body, entry.revision, entry.created, entry.version)
@@ -157,6 +167,9 @@ class WatchCache:
         backoff = Backoff(self._rng, first_s=0.02, max_s=0.3)
         while True:
             try:
+                if self.filled.is_set() and not await self._is_store_unchanged():
+                    log.warning("the store does not have the history of the watch cache", revision=self.revision)
+                    self._expire_watches()
                 if not self.filled.is_set():
                     await self._load_all_objects()
                 await self._apply_store_watch_events(backoff)
@@ -168,44 +181,54 @@ class WatchCache:
                     self._expire_watches()
             await sleep(backoff.next_delay_s())
 
+    async def _is_store_unchanged(self) -> bool:
+        """Whether the store has the history up to `revision` that the cache has followed."""
+        states = [KeyState(kv.mod_revision, kv) for kv in self._last_events.values()]
+        return await has_same_history(self._store, self.revision, [*self._newest_loaded, *states])
+
     async def _load_all_objects(self) -> None:
         """Reads all objects at one revision. CustomResourceDefinitions come first, because they define other kinds."""
-        start, revision = ROOT, 0
-        if self._definer:
-            prefix = key_prefix(self._definer.resource)
-            objects = await self._store.range(rpc.RangeRequest(key=prefix, range_end=prefix_end(prefix)))
-            revision = objects.header.revision
-            bodies = {
-                kv.key[len(prefix) :].decode(): insert_resource_version(kv.value, kv.mod_revision) for kv in objects.kvs
-            }
-            self._definer.reset(bodies)
-            # The old objects stay until the new ones are complete: without them, admission would know of no rules.
-            self._sync_kind_caches(0)
-        entries: list[tuple[KindCache, str, CachedObject]] = []
-        unreadable: list[tuple[KindCache, str]] = []
-        while True:
-            response = await self._store.range(
-                rpc.RangeRequest(key=start, range_end=ROOT_END, limit=self.config.page_objects, revision=revision)
-            )
-            revision = revision or response.header.revision
-            for kv in response.kvs:
+        limits = PageLimits(self.config.page_objects, self.config.page_bytes)
+        revision = await self._load_definitions(self._definer, limits) if self._definer else 0
+        entries: list[tuple[str, str, CachedObject | None]] = []
+        undefined = UndefinedObjects()
+        newest = kv_pb2.KeyValue()
+        async for page in read_pages(self._store, ROOT, limits, revision):
+            revision = revision or page.header.revision
+            for kv in page.kvs:
                 if place := self._kind_cache_and_name_for_key(kv.key):
-                    kind, key = place
-                    if entry := _entry_from_key_value(kind.resource, key, kv):
-                        entries.append((kind, key, entry))
-                    else:
-                        unreadable.append((kind, key))
-            if not response.more:
-                break
-            start = response.kvs[-1].key + b"\0"
+                    resource, key = place[0].resource, place[1]
+                    entries.append((resource.storage_prefix, key, _entry_from_key_value(resource, key, kv)))
+                else:
+                    undefined.apply(kv.key, stored_from_key_value(kv))
+                if kv.mod_revision > newest.mod_revision:
+                    newest = kv
         self._reset(revision)
-        for kind, key, entry in entries:
-            self._kinds[kind.resource.storage_prefix].put(key, entry)
-        for kind, key in unreadable:
-            self._kinds[kind.resource.storage_prefix].unreadable.add(key)
+        for prefix, key, entry in entries:
+            self._kinds[prefix].load(key, entry)
+        self._undefined = undefined
+        self._last_events = {}
+        self._newest_loaded = [KeyState(revision, newest)] if newest.key else []
+        self.revision = min(self.revision, revision)  # A restored store may have a lower revision.
         self._advance_revision(revision)
         self.filled.set()
         log.info("watch cache filled", objects=len(entries), revision=revision)
+
+    async def _load_definitions(self, definer: CustomKindTracker, limits: PageLimits) -> int:
+        """Reads the CustomResourceDefinitions at the newest revision, and returns that revision."""
+        prefix = key_prefix(definer.resource)
+        bodies: dict[str, bytes] = {}
+        revision = 0
+        async for page in read_pages(self._store, prefix, limits):
+            revision = revision or page.header.revision
+            for kv in page.kvs:
+                if kv.value == UNREADABLE:  # As upstream, the server is not ready, rather than without this kind.
+                    raise StoreError("DATA_LOSS", f'unable to transform key "{kv.key.decode()}"')
+                bodies[kv.key[len(prefix) :].decode()] = insert_resource_version(kv.value, kv.mod_revision)
+        definer.reset(bodies)
+        # The old objects stay until the new ones are complete: without them, admission would know of no rules.
+        self._sync_kind_caches(0)
+        return revision
 
     async def _apply_store_watch_events(self, backoff: Backoff) -> None:
         """Applies the changes in the store after `revision` until its watch ends."""
@@ -237,23 +260,28 @@ class WatchCache:
             assert kv.mod_revision > 0
             if kv.mod_revision <= self.revision:
                 continue  # Ignore repeated events, so that the revision never decreases.
-            if place := self._kind_cache_and_name_for_key(kv.key):
-                kind, key = place
-                is_put = event.type == event.PUT
-                entry = _entry_from_key_value(kind.resource, key, kv) if is_put else None
-                kind.apply_change(key, entry, kv.mod_revision)
-                if is_put and entry is None:
-                    kind.unreadable.add(key)
-                else:
-                    kind.unreadable.discard(key)
-                if self._definer and kind.resource is self._definer.resource:
-                    self._definer.apply(key, entry.body if entry else None)
-                    self._sync_kind_caches(kv.mod_revision)
+            self._last_events[event.type] = kv
+            self._apply_event(kv, is_put=event.type == event.PUT)
         if response.events:
             # All events of one revision come in one response, so its last revision is complete.
             self._advance_revision(response.events[-1].kv.mod_revision)
         elif self.is_progress_sound:
             self._advance_revision(response.header.revision)
+
+    def _apply_event(self, kv: kv_pb2.KeyValue, *, is_put: bool) -> None:
+        place = self._kind_cache_and_name_for_key(kv.key)
+        if place is None:
+            self._undefined.apply(kv.key, stored_from_key_value(kv) if is_put else None)
+            return
+        kind, key = place
+        entry = _entry_from_key_value(kind.resource, key, kv) if is_put else None
+        if is_put and entry is None:
+            kind.apply_unreadable_change(key, kv.mod_revision)
+            return
+        kind.apply_change(key, entry, kv.mod_revision)
+        if self._definer and kind.resource is self._definer.resource:
+            self._definer.apply(key, entry.body if entry else None)
+            self._sync_kind_caches(kv.mod_revision)
 
     def _advance_revision(self, revision: int) -> None:
         if revision <= self.revision:
@@ -271,12 +299,17 @@ class WatchCache:
             kind.watchers.end_all(errors.expired(f"too old resource version: {self.revision} (compacted)"))
 
     def _reset(self, revision: int) -> None:
+        self._undefined = UndefinedObjects()
         self._kinds = {
-            resource.storage_prefix: KindCache(resource, self.config.history_changes) for resource in self._resources
+            resource.storage_prefix: self._new_kind_cache(resource, revision) for resource in self._resources
         }
-        for kind in self._kinds.values():
-            kind.oldest = revision
         self._sync_kind_caches(revision)
+
+    def _new_kind_cache(self, resource: Resource, revision: int) -> KindCache:
+        kind = KindCache(resource, self.config.history_changes, self.config.history_bytes)
+        kind.oldest = revision
+        self._undefined.move_to(kind)
+        return kind
 
     def _sync_kind_caches(self, revision: int) -> None:
         """Creates the missing caches of defined kinds, starting at `revision`, and removes those of other kinds."""
@@ -287,11 +320,10 @@ class WatchCache:
             if prefix in self._kinds:
                 self._kinds[prefix].replace_resource_definition(resource)
             else:
-                self._kinds[prefix] = KindCache(resource, self.config.history_changes)
-                self._kinds[prefix].oldest = revision
+                self._kinds[prefix] = self._new_kind_cache(resource, revision)
         for prefix, kind in list(self._kinds.items()):
             if kind.resource.custom and prefix not in defined:
-                del self._kinds[prefix]
+                self._undefined.take_from(self._kinds.pop(prefix))
                 for watcher in kind.watchers.all():
                     watcher.end()
 
@@ -336,7 +368,7 @@ class WatchCache:
             yield from kind.watchers.all()
 
 
-def _entry_from_key_value(resource: Resource, key: str, kv: Any) -> CachedObject | None:
+def _entry_from_key_value(resource: Resource, key: str, kv: kv_pb2.KeyValue) -> CachedObject | None:
     return make_cache_entry(resource, key, kv.value, kv.mod_revision, created=kv.create_revision, version=kv.version)
 
 

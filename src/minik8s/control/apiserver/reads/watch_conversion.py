@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from minik8s.api.errors import StatusError
 from minik8s.api.request import WatchEvent
 from minik8s.control.apiserver import version_conversion
-from minik8s.control.apiserver.reads.watchers import SelectorMatcher, Watcher
+from minik8s.control.apiserver.reads.watchers import ModifiedEvent, SelectorMatcher, Watcher
 from minik8s.control.apiserver.resource import Resource
 
 _decode = msgspec.json.Decoder().decode
@@ -35,7 +35,6 @@ class VersionConvertingWatcher:
     def __init__(self, resource: Resource, watcher: Watcher) -> None:
         self._resource = resource
         self._watcher = watcher
-        self._unselected: set[str] = set()  # uids of objects that the client does not have, or not any more
         self.request_progress = watcher.request_progress
         self.close = watcher.close
         self.end: Callable[[StatusError | None], None] = watcher.end
@@ -47,28 +46,36 @@ class VersionConvertingWatcher:
 
     async def batches(self, size: int = 256) -> AsyncIterator[list[WatchEvent]]:
         """Yields the available events, up to `size` at a time."""
-        async for events in self._watcher.batches(size):
-            changes = [index for index, event in enumerate(events) if event.type != "BOOKMARK"]
-            bodies = await version_conversion.convert_from_stored(
-                self._resource, [events[index].object for index in changes]
-            )
-            shown = list(events)
-            for index, body in zip(changes, bodies, strict=True):
-                shown[index] = replace(events[index], object=body)
-            yield [seen for event in shown if (seen := self._apply_field_selector(event))]
-
-    def _apply_field_selector(self, event: WatchEvent) -> WatchEvent | None:
-        """Applies the field selector for a custom kind: an object that stops matching is reported as deleted."""
         selector = self._watcher.selection.shown
-        if selector is None or event.type == "BOOKMARK":
-            return event
-        uid = _decode(event.object)["metadata"].get("uid", "")
-        is_unknown = uid in self._unselected
-        self._unselected.discard(uid)
-        if event.type == "DELETED":
-            return None if is_unknown else event
-        if matches_field_selector(self._resource, selector, event.object):
-            return replace(event, type="ADDED") if is_unknown else event
-        self._unselected.add(uid)
-        # Whether an object from before the watch was selected is unknown here.
-        return None if is_unknown or event.type == "ADDED" else replace(event, type="DELETED")
+        async for events in self._watcher.batches(size):
+            converted = await self._convert(events)
+            if selector is None:
+                yield converted
+                continue
+            deleted = iter(await self._convert([event.deleted for event in events if isinstance(event, ModifiedEvent)]))
+            selected = []
+            for event in converted:
+                before = next(deleted) if isinstance(event, ModifiedEvent) else None
+                if shown := self._select(selector, event, before):
+                    selected.append(shown)
+            yield selected
+
+    async def _convert(self, events: list[WatchEvent]) -> list[WatchEvent]:
+        changes = [index for index, event in enumerate(events) if event.type != "BOOKMARK"]
+        bodies = await version_conversion.convert_from_stored(
+            self._resource, [events[index].object for index in changes]
+        )
+        converted = list(events)
+        for index, body in zip(changes, bodies, strict=True):
+            converted[index] = replace(events[index], object=body)
+        return converted
+
+    def _select(self, selector: SelectorMatcher, event: WatchEvent, before: WatchEvent | None) -> WatchEvent | None:
+        """Applies the field selector for a custom kind. An object that starts or stops to match is ADDED or DELETED."""
+        is_match = event.type == "BOOKMARK" or matches_field_selector(self._resource, selector, event.object)
+        if before is None:
+            return event if is_match else None
+        was_match = matches_field_selector(self._resource, selector, before.object)
+        if is_match:
+            return WatchEvent("MODIFIED" if was_match else "ADDED", event.object, event.revision)
+        return before if was_match else None

@@ -2,13 +2,12 @@
 
 `watch_cache` delivers changes. The adapters (`rest/http`, `grpc`, the client's local transport) iterate over a Watcher.
 
-Each watch has a queue of at most `QUEUE_CHANGES` events. If it is full, the watch ends without an error after these
-events. The client resumes from the last revision that it received, which is served from the history. So no event is
-lost or repeated, and a slow client does not delay others.
+Each watch has a queue of `QUEUE_CHANGES` events or `QUEUE_BYTES`. If it is full, the watch ends without an error after
+these events, and the others of their last revision. The client resumes from that revision, which is served from the
+history. So no event is lost or repeated, and a slow client does not delay others.
 """
 
 import asyncio
-import itertools
 from collections import deque
 from collections.abc import AsyncIterator, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -21,6 +20,9 @@ from minik8s.api.request import WatchEvent
 from minik8s.control.apiserver.storage.stored_object import insert_resource_version
 
 QUEUE_CHANGES = 4096
+QUEUE_BYTES = 32 * 1024 * 1024
+_BATCH_BYTES = 1024 * 1024
+_BACKLOG_BATCH_BYTES = 64 * 1024
 
 
 class CachedObject(msgspec.Struct, frozen=True):
@@ -34,6 +36,12 @@ class CachedObject(msgspec.Struct, frozen=True):
     revision: int
     created: int = 0  # as in `stored_object.StoredObject`, like `version`; 0 in entries that are not used for writes
     version: int = 0
+
+
+class ModifiedEvent(WatchEvent, frozen=True):
+    """A MODIFIED event for a selector that is applied after conversion. `deleted` is the DELETED event in its place."""
+
+    deleted: WatchEvent
 
 
 @dataclass(slots=True)
@@ -52,6 +60,9 @@ class ObjectChange:
         """Returns the event for a selection: objects that start or stop matching are reported as ADDED or DELETED."""
         is_match = self.after is not None and selection.matches(self.after)
         was_match = self.before is not None and selection.matches(self.before)
+        if is_match and was_match and selection.shown:
+            modified = self._event_of_type("MODIFIED")
+            return ModifiedEvent(modified.type, modified.object, modified.revision, self._event_of_type("DELETED"))
         if is_match:
             return self._event_of_type("MODIFIED" if was_match else "ADDED")
         return self._event_of_type("DELETED") if was_match else None
@@ -123,6 +134,7 @@ class Watcher:
         self._newest = newest
         self._delivered = after  # revision up to which the queue is complete
         self._queue: deque[WatchEvent] = deque()
+        self._queue_bytes = 0
         self._waiter: asyncio.Future[None] | None = None  # An Event would make a system call for each wait.
         self._ended = False
         self._error: StatusError | None = None
@@ -166,6 +178,7 @@ class Watcher:
     async def close(self) -> None:
         """Ends the watch at once and drops its queued events."""
         self._queue.clear()
+        self._queue_bytes = 0
         self._backlog = iter(())
         self.end()
         if self._timer:
@@ -177,14 +190,15 @@ class Watcher:
                 yield event
 
     async def batches(self, size: int = 256) -> AsyncIterator[list[WatchEvent]]:
-        """Yields the available events, up to `size` at a time. A watch has one reader."""
+        """Yields the available events, up to `size` at a time, or fewer large ones. A watch has one reader."""
         loop = asyncio.get_running_loop()
         try:
-            while events := list(itertools.islice(self._backlog, size)):
+            while events := _next_batch(self._backlog, size):
                 yield events
+                await asyncio.sleep(0)  # The initial events of a long list must not hold up other requests.
             while True:
                 while self._queue:
-                    yield [self._queue.popleft() for _ in range(min(size, len(self._queue)))]
+                    yield self._take_queued_events(size)
                 if self._ended:
                     break
                 self._waiter = loop.create_future()
@@ -194,18 +208,40 @@ class Watcher:
         finally:
             await self.close()
 
+    def _take_queued_events(self, size: int) -> list[WatchEvent]:
+        events: list[WatchEvent] = []
+        rest_bytes = self._queue_bytes - _BATCH_BYTES
+        while self._queue and len(events) < size and self._queue_bytes > rest_bytes:
+            event = self._queue.popleft()
+            self._queue_bytes -= len(event.object)
+            events.append(event)
+        return events
+
     def _enqueue_event(self, event: WatchEvent) -> None:
         if self._ended:
             return
-        if len(self._queue) >= QUEUE_CHANGES:
+        is_full = len(self._queue) >= QUEUE_CHANGES or self._queue_bytes >= QUEUE_BYTES
+        if is_full and (event.revision != self._queue[-1].revision or event.type == "BOOKMARK"):
             self.end()
             return
         self._queue.append(event)
+        self._queue_bytes += len(event.object)
         self._wake_reader()
 
     def _wake_reader(self) -> None:
         if self._waiter and not self._waiter.done():
             self._waiter.set_result(None)
+
+
+def _next_batch(backlog: Iterator[WatchEvent], size: int) -> list[WatchEvent]:
+    events = []
+    size_bytes = 0
+    for event in backlog:
+        events.append(event)
+        size_bytes += len(event.object)
+        if len(events) >= size or size_bytes >= _BACKLOG_BATCH_BYTES:
+            break
+    return events
 
 
 class RevisionSource(Protocol):

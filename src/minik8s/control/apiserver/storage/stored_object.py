@@ -15,6 +15,9 @@ from minik8s.control.apiserver.resource import Document, Resource
 
 ROOT = b"/registry/"
 ROOT_END = b"/registry0"
+LAST_BYTE = (
+    b"\xff"  # No key contains it. It ends the ranges that the watch cache reads, which may have UNREADABLE values.
+)
 STALE_MARK = b" "  # appended to values that need to be encrypted again with a newer key; valid in JSON
 UNREADABLE = b"unreadable"  # the value in watch events that no key can decrypt
 CLAIMS = "ranges/"  # below ROOT: one key for each unique value, such as a cluster IP
