@@ -397,7 +397,8 @@ def test_time_and_randomness_are_injected():
                 # The class random.Random names a type; the module's functions share hidden state.
                 if node.value.id == "random" and node.attr != "Random":
                     violations.append(f"{place}:{node.lineno}: {dotted}: take a random.Random")
-                if dotted == "os.environ":
+                # That file is a program of its own, whose input is its environment.
+                if dotted == "os.environ" and place != "node/runtime/engines/exact_environment.py":
                     violations.append(f"{place}:{node.lineno}: the environment is read in cli/ and cluster/ only")
     assert violations == []
 

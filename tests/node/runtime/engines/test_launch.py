@@ -2,10 +2,13 @@
 
 import asyncio
 import os
+import signal
+import subprocess
+from pathlib import Path
 
 import pytest
 
-from minik8s.node.runtime.engines import shim
+from minik8s.node.runtime.engines import exact_environment, shim
 from minik8s.node.runtime.engines.exec_command import ExecSpec
 from minik8s.node.runtime.engines.launch import launch
 from tests.waiting import until
@@ -31,3 +34,43 @@ def test_cancelled_container_start_leaves_no_process(tmp_path, has_terminal):
                 await until(lambda: not (owner.is_alive() or child.is_alive()))
 
     asyncio.run(main())
+
+
+VARIABLES = {
+    "PASSWORD": "marked-3f9a1c",
+    "a.b-c d": "two\nlines, 'quotes' \"too\" \\_ \\c #",
+    "-u": "${PASSWORD} $(id)",
+    "V0": "",
+    "IFS": "=\udcff=",
+}
+
+
+def test_program_gets_exactly_its_variables_and_no_command_line_shows_them(tmp_path):
+    async def main() -> None:
+        shim.make_pipes(tmp_path, has_stdin=False, has_terminal=False)
+        running = await launch(tmp_path, ExecSpec(["/bin/sleep", "1000"], tmp_path, VARIABLES), has_terminal=False)
+        program = shim.read_process_identity(tmp_path / "pid")
+        assert program and running.owner
+        try:
+            own = Path(f"/proc/{program.pid}")
+            await until(lambda: (own / "cmdline").read_bytes().startswith(b"/bin/sleep"))
+            assert _parse_environment((own / "environ").read_bytes()) == VARIABLES
+            assert b"marked" not in Path(f"/proc/{running.owner.pid}/cmdline").read_bytes()
+        finally:
+            os.kill(program.pid, signal.SIGKILL)
+            await running.wait()
+            running.close()
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("env_program", ["/usr/bin/env", "/bin/false"], ids=["with env -S", "without"])
+def test_variables_are_unpacked_from_their_carriers(env_program):
+    line = [*exact_environment.unpacking_prefix(env_program, len(VARIABLES)), "/bin/cat", "/proc/self/environ"]
+    assert "marked" not in " ".join(line)
+    done = subprocess.run(line, env=exact_environment.carrier_variables(VARIABLES), capture_output=True, check=True)
+    assert _parse_environment(done.stdout) == VARIABLES
+
+
+def _parse_environment(environ: bytes) -> dict[str, str]:
+    return dict(pair.split("=", 1) for pair in os.fsdecode(environ).split("\0")[:-1])

@@ -15,9 +15,9 @@ private directory:
     in          FIFO for the program's input, if it has any. A subshell keeps it open until a line is written to
                 `eof`. With a terminal, terminal.py reads it, and `size`.
 
-The container's program is not affected by the shell: `setsid` gives it its own session, `env -i` its exact environment
-(a shell would drop variables with unusual names and add PWD), and it only gets the file descriptors 0, 1 and 2. In a
-PID namespace the program is process 1; the shim reads its PID on the host from /proc/self, as /proc is still the
+The container's program is not affected by the shell: `setsid` gives it its own session, exact_environment.py its
+variables (a shell would drop those with unusual names and add PWD), and it only gets the file descriptors 0, 1 and 2.
+In a PID namespace the program is process 1; the shim reads its PID on the host from /proc/self, as /proc is still the
 host's.
 """
 
@@ -32,7 +32,7 @@ from typing import IO, Any
 import msgspec
 
 from minik8s.kit.linux import system_calls
-from minik8s.node.runtime.engines import signal_guard, terminal
+from minik8s.node.runtime.engines import exact_environment, signal_guard, terminal
 from minik8s.node.runtime.engines.exec_command import ExecSpec
 from minik8s.node.runtime.errors import operation_failed
 
@@ -64,8 +64,8 @@ echo "$?" >"$dir/exit"
 : >"$dir/done"
 """
 
-# Arguments: the container's directory, the working directory, NAME=VALUE…, the program and its arguments. A line on
-# descriptor 3 reports that the program starts now.
+# Arguments: the container's directory, the working directory, the program and its arguments. A line on descriptor 3
+# reports that the program starts now.
 _CHILD = """\
 dir=$1 cwd=$2
 shift 2
@@ -76,7 +76,7 @@ eval "$ARRANGE"
 cd -- "$cwd" || exit 126
 exec 2>&4 4>&-
 echo >&3 || exit
-exec 3>&- "$ENV" -i -- "$@"
+eval "exec 3>&- $UNPACK" '"$@"'
 """
 
 
@@ -139,13 +139,14 @@ def spawn(home: Path, task: ExecSpec, started_fd: int, *, has_terminal: bool) ->
     own_environment = {name: path for name, path in tools.items() if path}
     own_environment |= {"PATH": TOOLS, "ENTER": shlex.join(task.enter), "ARRANGE": task.arrange}
     own_environment |= {"WATCH": _WATCH, "CHILD": _CHILD, "PYTHON": sys.executable, "TERMINAL": terminal.__file__}
-    assignments = [f"{name}={value}" for name, value in task.env.items()]
+    own_environment["UNPACK"] = shlex.join(exact_environment.unpacking_prefix(own_environment["ENV"], len(task.env)))
+    own_environment |= exact_environment.carrier_variables(task.env)
     master, slave = os.openpty() if has_terminal else (-1, -1)
     streams = _terminal_file_actions(home, master, slave) if has_terminal else _pipe_file_actions(home)
 
     def start() -> int:
         return system_calls.spawn_in_new_session(
-            ["/bin/sh", "-c", _SHIM, "minik8s-shim", str(home), str(task.cwd), *assignments, *task.argv],
+            ["/bin/sh", "-c", _SHIM, "minik8s-shim", str(home), str(task.cwd), *task.argv],
             own_environment,
             # Duplicate the existing descriptor first, as its number may be overwritten by the following ones.
             [(os.POSIX_SPAWN_DUP2, started_fd, 3), *streams],
