@@ -70,6 +70,13 @@ def test_ca_is_trusted_if_token_and_hash_verify_it(tmp_path: Path) -> None:
             ask(**wrong)
 
 
+def test_ca_beside_the_pinned_one_is_not_trusted(tmp_path: Path) -> None:
+    own, other = (CertificateAuthority(tmp_path, name).cert_file.read_bytes() for name in ("own", "other"))
+    credentials = JoinCredentials(url="https://192.0.2.1:6443", token=TOKEN, pins=(ca_fingerprint(own),))
+    assert verify_cluster_info(info(own + other), credentials) == own
+    assert verify_cluster_info(info(other + own), credentials) == own
+
+
 def test_join_reports_a_clock_skew_of_a_day_and_tolerates_five_minutes() -> None:
     date, then_s = "Sun, 20 Dec 2026 04:08:11 GMT", 1797739691.0
     assert (

@@ -17,6 +17,8 @@ from urllib.parse import urlsplit
 
 import msgspec
 import yaml
+from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding
 
 from minik8s.api.core_v1 import CONFIGMAPS, NODES, SECRETS, Node
 from minik8s.api.discovery_v1 import ENDPOINTSLICES
@@ -182,12 +184,23 @@ def verify_cluster_info(info: dict[str, str], credentials: JoinCredentials) -> b
     try:
         cluster = yaml.safe_load(text)["clusters"][0]["cluster"]
         authority = base64.b64decode(cluster["certificate-authority-data"], validate=True)
-        found_pin = ca_fingerprint(authority)
+        certificates = [each.public_bytes(Encoding.PEM) for each in x509.load_pem_x509_certificates(authority)]
     except (yaml.YAMLError, LookupError, TypeError, ValueError) as error:
         raise DiscoveryError(f"cannot read the cluster info: {error}") from error
-    if credentials.pins and found_pin not in {pin.lower() for pin in credentials.pins}:
+    return _pinned_certificates(certificates, credentials.pins) if credentials.pins else authority
+
+
+def _pinned_certificates(certificates: list[bytes], pins: tuple[str, ...]) -> bytes:
+    """Return the CA certificates that have one of the fingerprints. Raises DiscoveryError if there is none.
+
+    The others are left out: whoever knows the token can sign a list with the cluster's CA and another one.
+    """
+    wanted = {pin.lower() for pin in pins}
+    pinned = [certificate for certificate in certificates if ca_fingerprint(certificate) in wanted]
+    if not pinned:
+        found_pin = ca_fingerprint(certificates[0])
         raise DiscoveryError(f"cluster CA found in cluster-info ConfigMap is invalid: {found_pin} was not pinned")
-    return authority
+    return b"".join(pinned)
 
 
 def _parse_join_config(data: dict[str, str]) -> JoinConfig:
