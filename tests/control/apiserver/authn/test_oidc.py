@@ -271,3 +271,21 @@ async def test_structured_configuration_maps_claims_by_expressions(issuer):
 def test_invalid_oidc_flags_are_named(flags, words):
     with pytest.raises(ValueError, match=words):
         LittleIssuer([], "", "https://x").config(**flags)
+
+
+@at_issuer
+async def test_token_may_begin_to_be_valid_at_most_a_minute_ahead(issuer):
+    now_s = int(issuer.clock.now_s())
+    assert await issuer.user(issuer.token(nbf=now_s + 50))
+    with pytest.raises(InvalidCredentials, match="not valid yet"):
+        await issuer.user(issuer.token(nbf=now_s + 200))
+
+
+def test_mapping_to_groups_returns_strings_or_null():
+    mappings = {"username": {"expression": "claims.sub"}, "groups": {"expression": "claims.groups"}}
+    issuer = {"issuer": {"url": "https://issuer.example", "audiences": ["us"]}, "claimMappings": mappings}
+    (config,) = jwt_config.issuers_from_document(STRUCTURED | {"jwt": [issuer]})
+    assert [config.groups({"groups": value}) for value in ("a", ["a", ""], "", None)] == [("a",), ("a",), (), ()]
+    for value in (5, {"a": "b"}, False, ["a", 5]):
+        with pytest.raises(InvalidCredentials, match="does not return strings"):
+            config.groups({"groups": value})

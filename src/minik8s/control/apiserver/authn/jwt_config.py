@@ -196,7 +196,9 @@ def _compile_list_expression(source: str, path: str) -> Callable[[Claims], tuple
 
     def read(claims: Claims) -> tuple[str, ...]:
         value = evaluate(claims)
-        values = [value] if isinstance(value, str) else value if isinstance(value, list) else []
+        if value is None:
+            return ()
+        values = value if isinstance(value, list) else [value]
         if not all(isinstance(each, str) for each in values):
             raise InvalidCredentials(f"oidc: {path} does not return strings")
         return tuple(each for each in values if each)

@@ -19,7 +19,7 @@ from minik8s.kit.time.clock import Clock
 
 Claims = Mapping[str, Any]
 ALGORITHMS = ("RS256", "RS384", "RS512", "ES256", "ES384", "ES512", "PS256", "PS384", "PS512")
-_NOT_BEFORE_LEEWAY_S = 300.0  # As go-oidc.
+_NOT_BEFORE_LEEWAY_S = 60.0  # As upstream.
 
 
 class JwtConfig(DataclassCompatible, msgspec.Struct, frozen=True):
