@@ -160,7 +160,13 @@ class ApiServerCore:
         self.api.remote_reads = AggregatedApiReader(self.aggregator, self.served)
         self._looks = looks
         self.authenticator = authn.build_authenticator(
-            config.authentication, looks, self.authorizer, clock=clock, rng=rng, proxies=config.proxies
+            config.authentication,
+            looks,
+            self.authorizer,
+            clock=clock,
+            rng=rng,
+            proxies=config.proxies,
+            call=self.api.as_user(SERVER).call,
         )
         self._store = store
         self._rng = rng
@@ -177,7 +183,7 @@ class ApiServerCore:
         self.api.answers["authorization.k8s.io", "selfsubjectrulesreviews"] = access.review_self_rules
         self.api.answers["authorization.k8s.io", "subjectaccessreviews"] = access.review_subject_access
         self.api.answers["authorization.k8s.io", "localsubjectaccessreviews"] = access.review_local_access
-        tokens = TokenRequestHandler(self.config.authentication.accounts, looks, self.clock, self._rng)
+        tokens = TokenRequestHandler(self.config.authentication.accounts, looks, self.clock, self._rng, self.authorizer)
         self.api.answers["", "serviceaccounts/token"] = tokens.create
         self.api.answers["", "bindings"] = BindingHandler(self.api.pipeline).bind_pod
         self.api.answers["", "componentstatuses"] = ComponentStatusHandler(self._store, looks, self.clock).get_or_list

@@ -1,5 +1,6 @@
 """What kubelets may write of their node, pods, claims and lease; which tokens and evictions they may ask for."""
 
+import base64
 import copy
 
 import pytest
@@ -7,7 +8,9 @@ import pytest
 from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.admission.node_restriction import NodeRestriction, check_eviction, check_token_request
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
+from minik8s.control.apiserver.request.authorization import AuthorizationResult, Decision
 from minik8s.control.apiserver.request.users import ADMIN, User
+from minik8s.kit.crypto.tls import new_key_and_csr
 from tests.control.apiserver.resources.kinds import KINDS
 from tests.control.apiserver.running import run
 
@@ -289,3 +292,54 @@ def test_node_may_request_only_token_audiences_used_by_the_pod_volumes(audiences
 def test_node_token_request_is_denied_if_no_pod_volume_uses_a_token():
     with pytest.raises(StatusError, match="not found in pod spec volume"):
         run(check_token_request(N1, "default", "sa", POD, Objects()))
+
+
+def csr(user, signer="kubernetes.io/kubelet-serving"):
+    request = base64.b64encode(new_key_and_csr(user=user)[1]).decode()
+    return {"metadata": {"name": "x"}, "spec": {"signerName": signer, "request": request}}
+
+
+def with_volume(**source):
+    return changed(MIRROR, spec__volumes=[{"name": "v", **source}])
+
+
+SOURCED = {"metadata": {"name": "n1"}, "spec": {"configSource": {"configMap": {"name": "a"}}}}
+
+
+@pytest.mark.parametrize(
+    ("given", "document", "why"),
+    [
+        (write("CertificateSigningRequest", "create"), csr("system:node:n1"), ""),
+        (write("CertificateSigningRequest", "create"), csr("system:node:n2", "example.com/own"), ""),
+        (write("CertificateSigningRequest", "create"), csr("system:node:n2"), "CSR with CN=system:node:n1"),
+        (write("CertificateSigningRequest", "create"), changed(csr("a"), spec__request="eA=="), "unable to parse csr"),
+        (write("Node", "create", "n1"), SOURCED, "non-nil configSource"),
+        (write("Node", "update", "n1", old=labelled()), SOURCED, "to a new non-nil configSource"),
+        (write("Node", "update", "n1", old=SOURCED), SOURCED, ""),
+        (write("Node", "update", "n1", old=SOURCED), labelled(), ""),
+        (write("Pod", "create"), with_volume(csi={"driver": "d"}), "csidrivers"),
+        (write("Pod", "create"), with_volume(glusterfs={"endpoints": "e"}), "endpoints"),
+        (write("Pod", "create"), with_volume(projected={"sources": [{"serviceAccountToken": {}}]}), "serviceaccounts"),
+        (write("Pod", "create"), with_volume(projected={"sources": [{"clusterTrustBundle": {}}]}), "trustbundles"),
+        (write("Pod", "create"), with_volume(projected={"sources": [{"downwardAPI": {}}]}), ""),
+        (write("Pod", "create"), changed(MIRROR, spec__resourceClaims=[{"name": "a"}]), "resourceclaims"),
+    ],
+)
+def test_node_cannot_name_other_nodes_or_api_objects(given, document, why):
+    if not why:
+        run(NodeRestriction().mutate(document, given))
+        return
+    with pytest.raises(StatusError, match=why):
+        run(NodeRestriction().mutate(document, given))
+
+
+def test_node_may_request_a_token_audience_that_it_was_granted():
+    class Granting:
+        async def authorize(self, intent):
+            asked = (intent.user, intent.verb, intent.resource, intent.namespace, intent.name)
+            is_granted = asked == (N1, "request-serviceaccounts-token-audience", "registry", "default", "sa")
+            return AuthorizationResult(Decision.ALLOW if is_granted else Decision.NO_OPINION)
+
+    run(check_token_request(N1, "default", "sa", POD, Objects(), audiences=["registry"], authorizer=Granting()))
+    with pytest.raises(StatusError, match="system:node:n1 is not authorized to request tokens for this audience"):
+        run(check_token_request(N1, "default", "sa", POD, Objects(), audiences=["vault"], authorizer=Granting()))

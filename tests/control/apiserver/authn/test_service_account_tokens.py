@@ -8,8 +8,10 @@ import time
 
 import pytest
 
+from minik8s.api.request import Request
 from minik8s.control.apiserver.authn.authentication_methods import InvalidCredentials
 from minik8s.control.apiserver.authn.service_account_tokens import LEGACY_ISSUER
+from minik8s.control.apiserver.request.users import ADMIN
 from minik8s.kit.crypto import jws
 from minik8s.kit.time.clock import SystemClock
 from tests.clocks import HandClock
@@ -220,32 +222,55 @@ async def test_forged_tokens_are_refused():
             assert await refused(core, forged), name
 
 
+async def _legacy_token(core, **metadata):
+    """Returns a token that is refused until its Secret exists, after creating that."""
+    made = await make(core.api, "serviceaccounts", "robot", metadata={"name": "robot", **metadata})
+    prefix = "kubernetes.io/serviceaccount/"
+    text = signing_key().sign(
+        {
+            "iss": LEGACY_ISSUER,
+            f"{prefix}namespace": "default",
+            f"{prefix}secret.name": "s",
+            f"{prefix}service-account.name": "robot",
+            f"{prefix}service-account.uid": made["metadata"]["uid"],
+            "sub": "system:serviceaccount:default:robot",
+        }
+    )
+    assert await refused(core, text)
+    await make(
+        core.api,
+        "secrets",
+        "s",
+        metadata={"name": "s", "annotations": {"kubernetes.io/service-account.name": "robot"}, **metadata},
+        type="kubernetes.io/service-account-token",
+        data={"token": base64.b64encode(text.encode()).decode()},
+    )
+    return text, made
+
+
+@pytest.mark.parametrize(("plural", "name"), [("secrets", "s"), ("serviceaccounts", "robot")])
+@scenario
+async def test_legacy_token_ends_when_a_deletion_begins(plural, name):
+    async with local_core(config=config()) as core:
+        text, _ = await _legacy_token(core, finalizers=["example.com/keep"])
+        await remove(core.api, plural, name)
+        await core.cache.wait_for_revision(await core.registry.current_revision(), 5)
+        assert await refused(core, text)
+
+
+@scenario
+async def test_legacy_token_that_is_labelled_invalid_is_refused_and_its_use_is_recorded():
+    async with local_core(config=config(), clock=HandClock(1_800_000_000.0)) as core:
+        text, _ = await _legacy_token(core, labels={"kubernetes.io/legacy-token-invalid-since": "2026-01-01"})
+        assert await refused(core, text)
+        secret = await core.api.as_user(ADMIN).call(Request("get", "", "v1", "secrets", "default", "s"))
+        assert json.loads(secret.body)["metadata"]["labels"]["kubernetes.io/legacy-token-last-used"] == "2027-01-15"
+
+
 @scenario
 async def test_legacy_token_is_valid_while_its_secret_exists():
-    key = signing_key()
     async with local_core(config=config()) as core:
-        made = await make(core.api, "serviceaccounts", "robot")
-        prefix = "kubernetes.io/serviceaccount/"
-        text = key.sign(
-            {
-                "iss": LEGACY_ISSUER,
-                f"{prefix}namespace": "default",
-                f"{prefix}secret.name": "s",
-                f"{prefix}service-account.name": "robot",
-                f"{prefix}service-account.uid": made["metadata"]["uid"],
-                "sub": "system:serviceaccount:default:robot",
-            }
-        )
-        assert await refused(core, text)
-        annotations = {"kubernetes.io/service-account.name": "robot"}
-        await make(
-            core.api,
-            "secrets",
-            "s",
-            metadata={"name": "s", "annotations": annotations},
-            type="kubernetes.io/service-account-token",
-            data={"token": base64.b64encode(text.encode()).decode()},
-        )
+        text, made = await _legacy_token(core)
         user = await core.authenticator.authenticate(bearing(text))
         assert (user.name, user.uid) == ("system:serviceaccount:default:robot", made["metadata"]["uid"])
         await remove(core.api, "secrets", "s")

@@ -4,7 +4,8 @@ As upstream. `authz.node` decides what a kubelet may read, and which kinds it ma
 are not stored; their handlers call `check_eviction` and `check_token_request`.
 """
 
-from collections.abc import Sequence
+import base64
+from collections.abc import Iterator, Sequence
 from typing import Protocol
 
 from minik8s.api import errors
@@ -12,6 +13,7 @@ from minik8s.api.nodes.node_labels import is_forbidden_for_kubelet
 from minik8s.control.apiserver.authz.node import LEASE_NAMESPACE, node_name_of_user
 from minik8s.control.apiserver.authz.node_graph import MIRROR, pod_references
 from minik8s.control.apiserver.request.admission import EVERYTHING, AdmissionAttributes, AdmissionPlugin
+from minik8s.control.apiserver.request.authorization import Attributes, Authorizer
 from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.resource import Document
 
@@ -20,6 +22,16 @@ _CLAIM_STATUS = ("capacity", "conditions", "allocatedResources", "allocatedResou
 _POD_CLAIMS = {
     "resourceClaimStatuses": "resource claim statues",
     "extendedResourceClaimStatus": "extended resource claim status",
+}
+_KUBELET_SIGNERS = ("kubernetes.io/kubelet-serving", "kubernetes.io/kube-apiserver-client-kubelet")
+# Volumes and their projected sources that refer to API objects, with upstream's words for these.
+_VOLUME_REFERENCES = {
+    "csi": "csidrivers (via CSI volumes)",
+    "glusterfs": "endpoints (via glusterFS volumes)",
+    "ephemeral": "persistentvolumeclaims (via ephemeral volumes)",
+    "serviceAccountToken": "serviceaccounts (via projected volumes)",
+    "clusterTrustBundle": "clustertrustbundles",
+    "podCertificate": "podcertificates",
 }
 
 
@@ -63,6 +75,8 @@ class NodeRestriction(AdmissionPlugin):
                 raise attributes.forbidden_error("can only access CSINode with the same name as the requesting node")
             case "resourceslices":
                 _admit_resource_slice(document, attributes, node_name)
+            case "certificatesigningrequests" if attributes.operation == "CREATE":
+                _admit_csr(document, attributes, node_name)
 
 
 def check_eviction(user: User, pod: Document) -> None:
@@ -81,12 +95,16 @@ async def check_token_request(
     objects: ObjectGetter,
     *,
     audiences: Sequence[str] = (),
+    authorizer: Authorizer | None = None,
 ) -> None:
-    """Raises StatusError Forbidden if a kubelet requests a token that no volume of a pod on its node needs."""
+    """Raises StatusError Forbidden if a kubelet requests a token that no pod on its node needs.
+
+    A pod needs the audiences of its volumes, and those that `authorizer` grants the kubelet, as for pulling images.
+    """
     node_name = node_name_of_user(user)
     if node_name is None:
         return
-    reference = reference or {}
+    reference, audience = reference or {}, "".join(audiences)
     why = ""
     if (reference.get("apiVersion"), reference.get("kind")) != ("v1", "Pod") or not reference.get("name"):
         why = "node requested token not bound to a pod"
@@ -105,8 +123,14 @@ async def check_token_request(
             why = "node requested token bound to a pod scheduled on a different node"
         elif len(audiences) > 1:
             why = "node may only request 0 or 1 audiences"
-        elif not await _pod_needs_token_audience("".join(audiences), pod, objects):
-            why = f'audience "{"".join(audiences)}" not found in pod spec volume'
+        elif not await _pod_needs_token_audience(audience, pod, objects):
+            verb = "request-serviceaccounts-token-audience"
+            intent = Attributes(user, verb, version="v1", resource=audience, namespace=namespace, name=account)
+            if not (authorizer and (await authorizer.authorize(intent)).is_allowed):
+                why = (
+                    f'audience "{audience}" not found in pod spec volume, '
+                    f"{user.name} is not authorized to request tokens for this audience"
+                )
     if why:
         raise errors.forbidden("serviceaccounts", "", account, why)
 
@@ -146,6 +170,10 @@ def _admit_node(document: Document, attributes: AdmissionAttributes, node_name: 
     if attributes.operation == "DELETE":
         return
     old = attributes.old
+    source, old_source = ((item.get("spec") or {}).get("configSource") for item in (document, old or {}))
+    if source is not None and source != old_source:
+        what = "create pods with a" if old is None else "update configSource to a new"  # Upstream says pods here.
+        raise attributes.forbidden_error(f'node "{node_name}" is not allowed to {what} non-nil configSource')
     if old is not None:
         taints, old_taints = ((item.get("spec") or {}).get("taints") or [] for item in (document, old))
         if taints != old_taints:
@@ -163,6 +191,22 @@ def _admit_node(document: Document, attributes: AdmissionAttributes, node_name: 
         raise attributes.forbidden_error(f'node "{node_name}" is not allowed to set the following labels: {forbidden}')
     if forbidden:
         raise attributes.forbidden_error(f"is not allowed to modify labels: {forbidden}")
+
+
+def _admit_csr(document: Document, attributes: AdmissionAttributes, node_name: str) -> None:
+    """Checks that a request for the certificate of a kubelet is in the name of this one."""
+    spec = document.get("spec") or {}
+    if spec.get("signerName") not in _KUBELET_SIGNERS:
+        return
+    from minik8s.kit.crypto.csr_signing import parse_and_verify_csr  # Imported late, because such requests are rare.
+    from minik8s.kit.crypto.subject import identity_of
+
+    try:
+        user = identity_of(parse_and_verify_csr(base64.b64decode(spec.get("request", ""))).subject).user
+    except ValueError as error:
+        raise attributes.forbidden_error(f"unable to parse csr: {error}") from None
+    if user != f"system:node:{node_name}":
+        raise attributes.forbidden_error(f"can only create a node CSR with CN=system:node:{node_name}")
 
 
 def _admit_resource_slice(document: Document, attributes: AdmissionAttributes, node_name: str) -> None:
@@ -228,10 +272,20 @@ async def _admit_mirror_pod(pod: Document, attributes: AdmissionAttributes, node
     if node_object["metadata"].get("uid") != owner.get("uid"):
         uid = node_object["metadata"].get("uid", "")
         raise attributes.forbidden_error(f"node {node_name} UID mismatch: expected {owner.get('uid', '')} got {uid}")
-    unmarked = {key: value for key, value in annotations.items() if key != MIRROR}
-    for plural, _ in pod_references(pod | {"metadata": metadata | {"annotations": unmarked}}):
-        what = "a service account" if plural == "serviceaccounts" else plural
+    if what := next(_referenced_kinds(pod), ""):
         raise attributes.forbidden_error(f"{node} can not create pods that reference {what}")
+
+
+def _referenced_kinds(pod: Document) -> Iterator[str]:
+    """Yields the kinds of API objects that a mirror pod refers to."""
+    spec = pod.get("spec") or {}
+    for plural, _ in pod_references(pod | {"metadata": pod["metadata"] | {"annotations": {}}}):
+        yield "a service account" if plural == "serviceaccounts" else plural
+    if spec.get("resourceClaims"):
+        yield "resourceclaims"
+    for volume in spec.get("volumes") or ():
+        for source in (volume, *((volume.get("projected") or {}).get("sources") or ())):
+            yield from (what for field, what in _VOLUME_REFERENCES.items() if source.get(field) is not None)
 
 
 def _admit_pvc_status(document: Document, attributes: AdmissionAttributes, node_name: str) -> None:

@@ -15,6 +15,7 @@ from minik8s.control.apiserver.authn.impersonation import Impersonator
 from minik8s.control.apiserver.authn.oidc import JwtConfig, JwtTokenAuthenticator
 from minik8s.control.apiserver.authn.service_account_tokens import (
     ObjectGetter,
+    ServerCall,
     ServiceAccountAuthenticator,
     ServiceAccountTokenConfig,
 )
@@ -64,6 +65,7 @@ def build_authenticator(
     clock: Clock,
     rng: random.Random,
     proxies: ProxySettings = NO_PROXIES,
+    call: ServerCall | None = None,
 ) -> Authenticator:
     """Creates the authenticator. Token types are tried in upstream's order."""
     readers: list[TokenAuthenticator] = []
@@ -71,7 +73,7 @@ def build_authenticator(
     if config.token_file:
         readers.append(ApiAudienceAuthenticator(config.token_file, own))
     if config.accounts.keys:
-        readers.append(ServiceAccountAuthenticator(config.accounts, objects, clock))
+        readers.append(ServiceAccountAuthenticator(config.accounts, objects, clock, call))
     if config.are_bootstrap_tokens_enabled:
         readers.append(ApiAudienceAuthenticator(BootstrapTokenAuthenticator(objects, clock), own))
     readers += [

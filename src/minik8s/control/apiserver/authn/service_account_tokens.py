@@ -1,17 +1,20 @@
 """Creates the claims of service account tokens, and authenticates these tokens.
 
 `virtual_resources.tokenrequests` issues bound tokens. The tokens controller writes legacy tokens to Secrets; these do
-not expire, and are valid while their Secret exists. Every request checks that the objects in the token exist with the
-same uid, so deleting the service account, pod or Secret revokes the token at once.
+not expire, and are valid until their Secret is deleted or labelled as invalid. Every request checks that the objects in
+the token exist with the same uid, so deleting the service account, pod or Secret revokes the token at once.
 """
 
 import base64
 import binascii
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from datetime import UTC, datetime, timedelta
 from typing import Any, Protocol
 
 import msgspec
 
+from minik8s.api.errors import StatusError
+from minik8s.api.request import Request
 from minik8s.api.syntax.duration import timestamp_to_epoch_s
 from minik8s.control.apiserver.authn.authentication_methods import InvalidCredentials, VerifiedToken
 from minik8s.control.apiserver.request.users import CREDENTIAL_ID, User
@@ -19,7 +22,10 @@ from minik8s.control.apiserver.resource import Document
 from minik8s.kit.crypto import jws
 from minik8s.kit.crypto.jws import BadToken, SignedToken, SigningKey, VerificationKey
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
+from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
+
+log = get_logger(__name__)
 
 PREFIX = "system:serviceaccount:"
 LEGACY_ISSUER = "kubernetes/serviceaccount"
@@ -29,6 +35,10 @@ _EXTRA = "authentication.kubernetes.io/"
 _LEGACY = "kubernetes.io/serviceaccount/"
 _LEEWAY_S = 60.0  # As upstream: for clock skew, and for tokens of objects that are being deleted.
 _BINDINGS = {"pod": "pods", "secret": "secrets", "node": "nodes"}
+_INVALID_SINCE, _LAST_USED = "kubernetes.io/legacy-token-invalid-since", "kubernetes.io/legacy-token-last-used"
+
+ServerCall = Callable[[Request], Awaitable[object]]
+"""Sends a request as the API server itself. Raises StatusError."""
 
 
 class ObjectGetter(Protocol):
@@ -80,6 +90,7 @@ class ServiceAccountAuthenticator(msgspec.Struct, frozen=True):
     config: ServiceAccountTokenConfig
     objects: ObjectGetter
     clock: Clock
+    call: ServerCall | None = None  # None: Secrets do not get the label with their token's last use
 
     async def authenticate(self, token: str, audiences: Sequence[str]) -> VerifiedToken | None:
         """Returns the user of a token, or None for tokens of other issuers. Raises InvalidCredentials, StatusError."""
@@ -146,8 +157,34 @@ class ServiceAccountAuthenticator(msgspec.Struct, frozen=True):
         secret = await self._require_live_object("secrets", namespace, secret_name, "")
         if secret.get("type") != LEGACY_TYPE or _decode_base64(secret.get("data", {}).get("token", "")) != token:
             raise InvalidCredentials("token does not match server's copy")
-        await self._require_live_object("serviceaccounts", namespace, name, uid)
+        account = await self._require_live_object("serviceaccounts", namespace, name, uid)
+        if any(
+            each["metadata"].get("deletionTimestamp") for each in (secret, account)
+        ):  # Only bound tokens have leeway.
+            raise InvalidCredentials("Token has been invalidated")
+        await self._label_last_use(secret["metadata"])
+        if secret["metadata"].get("labels", {}).get(_INVALID_SINCE):
+            raise InvalidCredentials(
+                f"the token in secret {namespace}/{secret_name} for service account {namespace}/{name} has been marked "
+                f"invalid. Use tokens from the TokenRequest API or manually created secret-based tokens, or remove the "
+                f"'{_INVALID_SINCE}' label from the secret to temporarily allow use of this token"
+            )
         return VerifiedToken(service_account_user(namespace, name, uid), shared)
+
+    async def _label_last_use(self, metadata: Document) -> None:
+        """Writes today's date into a label of a token's Secret. A failure does not affect the token."""
+        today = datetime.fromtimestamp(self.clock.now_s(), UTC).date()
+        current = (str(today), str(today + timedelta(days=1)))  # The clock of another API server may be ahead.
+        if self.call is None or metadata.get("labels", {}).get(_LAST_USED) in current:
+            return
+        patch = msgspec.json.encode({"metadata": {"uid": metadata["uid"], "labels": {_LAST_USED: str(today)}}})
+        place = ("", "v1", "secrets", metadata["namespace"], metadata["name"])
+        try:
+            await self.call(Request("patch", *place, body=patch, content_type="application/merge-patch+json"))
+        except StatusError as error:
+            log.warning(
+                "cannot label a Secret with the last use of its token", name=metadata["name"], error=error.message
+            )
 
     async def _require_live_object(self, plural: str, namespace: str, name: str, uid: str) -> Document:
         """Returns an object if it exists with this uid, and is not being deleted. Raises InvalidCredentials.

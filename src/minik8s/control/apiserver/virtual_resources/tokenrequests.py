@@ -21,6 +21,7 @@ from minik8s.control.apiserver.authn.service_account_tokens import (
 )
 from minik8s.control.apiserver.bodies import decoding
 from minik8s.control.apiserver.bodies.validation_causes import invalid
+from minik8s.control.apiserver.request.authorization import Authorizer
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.tokenrequest import TOKENREQUESTS
 from minik8s.control.apiserver.writes.pipeline import WriteCall
@@ -44,6 +45,7 @@ class TokenRequestHandler(msgspec.Struct, frozen=True):
     objects: ObjectGetter
     clock: Clock
     rng: random.Random
+    authorizer: Authorizer | None = None
 
     async def create(self, call: WriteCall) -> Response:
         """Issues a token. Raises StatusError BadRequest, NotFound, Conflict, Invalid."""
@@ -62,7 +64,13 @@ class TokenRequestHandler(msgspec.Struct, frozen=True):
         reference = spec.get("boundObjectRef")
         requested = spec.get("audiences") or ()
         await check_token_request(
-            call.user, request.namespace, request.name, reference, self.objects, audiences=requested
+            call.user,
+            request.namespace,
+            request.name,
+            reference,
+            self.objects,
+            audiences=requested,
+            authorizer=self.authorizer,
         )
         account = await self.objects.get("serviceaccounts", request.namespace, request.name)
         if account is None:

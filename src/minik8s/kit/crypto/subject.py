@@ -1,0 +1,63 @@
+"""Reads who a certificate or a certificate signing request stands for. No other module interprets a subject.
+
+A subject can have several common names. If the component that approves a request read one of them, and a server
+another, the holder could be somebody else there. As in Go, the last one counts, which `kubectl describe csr` shows.
+"""
+
+import asyncio
+
+import msgspec
+from cryptography import x509
+from cryptography.x509.oid import NameOID
+
+# As upstream, an attribute for the user's uid (RFC 2253 has no name for it).
+_UID = x509.ObjectIdentifier("1.3.6.1.4.1.57683.2")
+_SINGLE = (NameOID.COMMON_NAME, NameOID.SERIAL_NUMBER)
+_REPEATABLE = (
+    NameOID.COUNTRY_NAME,
+    NameOID.STATE_OR_PROVINCE_NAME,
+    NameOID.LOCALITY_NAME,
+    NameOID.STREET_ADDRESS,
+    NameOID.POSTAL_CODE,
+    NameOID.ORGANIZATION_NAME,
+    NameOID.ORGANIZATIONAL_UNIT_NAME,
+)
+
+
+class SubjectIdentity(msgspec.Struct, frozen=True):
+    """The user that a subject names. `user` is empty if it names nobody."""
+
+    user: str = ""
+    groups: tuple[str, ...] = ()
+    uid: str = ""
+
+
+def identity_of(subject: x509.Name) -> SubjectIdentity:
+    """Returns the identity in a subject: its last common name is the user, and its organizations are the groups."""
+    names, groups, uids = (
+        [str(attribute.value) for attribute in subject.get_attributes_for_oid(oid)]
+        for oid in (NameOID.COMMON_NAME, NameOID.ORGANIZATION_NAME, _UID)
+    )
+    return SubjectIdentity(names[-1] if names else "", tuple(groups), uids[0] if uids else "")
+
+
+def identity_in_certificate(der: bytes) -> SubjectIdentity:
+    """Returns the identity in a certificate that TLS has verified. Without a certificate, it is nobody's."""
+    try:
+        return identity_of(x509.load_der_x509_certificate(der).subject)
+    except ValueError:  # TLS also accepts some encodings that this stricter parser does not.
+        return SubjectIdentity()
+
+
+def identity_of_peer(transport: asyncio.BaseTransport | None) -> SubjectIdentity:
+    """Returns the identity in the certificate that the other side of a connection has shown."""
+    connection = transport.get_extra_info("ssl_object") if transport else None
+    return identity_in_certificate((connection and connection.getpeercert(binary_form=True)) or b"")
+
+
+def subject_to_issue(requested: x509.Name) -> x509.Name:
+    """Returns what upstream's signer keeps of a requested subject: one common name, and no uid or unknown attribute."""
+    attributes = [attribute for attribute in requested if attribute.oid in _REPEATABLE]
+    for oid in _SINGLE:
+        attributes += requested.get_attributes_for_oid(oid)[-1:]
+    return x509.Name(attributes)
