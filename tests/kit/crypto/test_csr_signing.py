@@ -47,3 +47,12 @@ def test_csr_with_an_invalid_signature_is_rejected():
     for pem in (forged % base64.encodebytes(bytes(der)), forged % b"", b"x"):
         with pytest.raises(InvalidCsr):
             parse_and_verify_csr(pem)
+
+
+def test_issued_subject_has_one_common_name_and_no_uid(tmp_path):
+    subject = x509.Name.from_rfc4514_string("CN=eve,1.3.6.1.4.1.57683.2=7,OU=c,O=b,O=a,CN=somebody-else")
+    request = x509.CertificateSigningRequestBuilder().subject_name(subject).sign(KEY, hashes.SHA256())
+    authority = CertificateAuthority(tmp_path)
+    signer = Signer(authority.cert_file.read_bytes(), authority.key_file.read_bytes())
+    pem = signer.sign(request, usages=["client auth"], lifetime_s=60, now_s=1e9)
+    assert x509.load_pem_x509_certificate(pem).subject.rfc4514_string() == "CN=eve,OU=c,O=b,O=a"

@@ -7,10 +7,13 @@ from typing import Any
 
 import aiohttp
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
 from msgspec.structs import replace
 
 from minik8s.api.core_v1 import Pod
-from minik8s.kit.crypto.tls import CertificateAuthority, client_context, server_context
+from minik8s.client.delegated_access import AuthenticatedUser
+from minik8s.kit.crypto.tls import CertificateAuthority, Identity, client_context, server_context
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.kubelet.runtime.runtime_view import PodView
 from minik8s.node.kubelet.server import http
@@ -39,13 +42,18 @@ def authority(tmp_path_factory: pytest.TempPathFactory) -> CertificateAuthority:
 
 
 def ask(
-    authority: CertificateAuthority, path: str, *, pod: Pod | None = None, user: str = "", **found: PodView
+    authority: CertificateAuthority,
+    path: str,
+    *,
+    pod: Pod | None = None,
+    user: str | Identity = "allowed",
+    **found: PodView,
 ) -> tuple[int, bytes]:
-    """What the API server is answered, or a user whom the API allows nothing."""
+    """What a user is answered. The API allows nothing but to the user `allowed`."""
 
     async def main() -> tuple[int, bytes]:
-        async def allows(*_: Any) -> bool:
-            return False
+        async def allows(caller: AuthenticatedUser, _: Any) -> bool:
+            return caller.name == "allowed"
 
         delegation, stats = SimpleNamespace(allows=allows), SimpleNamespace(routes=list)
         server = KubeletHttpServer(
@@ -59,8 +67,7 @@ def ask(
         port = free_port()
         identity = authority.issue("kubelet", user="system:node:n1", hosts=["127.0.0.1"])
         runner = await server.start("127.0.0.1", port, server_context(identity))
-        name = user or "kube-apiserver-kubelet-client"
-        context = client_context(authority.issue(name, user=name))
+        context = client_context(authority.issue(user, user=user) if isinstance(user, str) else user)
         try:
             async with (
                 aiohttp.ClientSession() as session,
@@ -118,3 +125,28 @@ def test_logs_endpoint_serves_node_log_files_but_no_symlink_to_outside(authority
 def test_health_endpoint_needs_authorization(authority):
     assert ask(authority, "/healthz") == (200, b"ok")
     assert ask(authority, "/healthz", user="somebody")[0] == 403
+
+
+@pytest.mark.parametrize(
+    ("subject", "status"),
+    [
+        ("CN=kube-apiserver-kubelet-client", 403),
+        ("CN=kube-apiserver-kubelet-client,O=system:masters", 200),  # an API server of an earlier release
+        ("CN=system:node:n2,CN=allowed,O=system:nodes", 403),  # RFC 4514 writes the last name first.
+        ("CN=allowed,CN=somebody", 200),
+    ],
+)
+def test_no_name_is_trusted_by_itself_and_only_the_last_one_counts(authority, subject, status):
+    identity = authority.issue("caller", user="replaced")
+    key = serialization.load_pem_private_key(identity.key_file.read_bytes(), None)
+    own = x509.load_pem_x509_certificate(identity.cert_file.read_bytes())
+    certificate = x509.CertificateBuilder(
+        own.issuer,
+        x509.Name.from_rfc4514_string(subject),
+        key.public_key(),
+        1,
+        own.not_valid_before_utc.replace(tzinfo=None),
+        own.not_valid_after_utc.replace(tzinfo=None),
+    ).sign(serialization.load_pem_private_key(authority.key_file.read_bytes(), None), hashes.SHA256())
+    identity.cert_file.write_bytes(certificate.public_bytes(serialization.Encoding.PEM))
+    assert ask(authority, "/healthz", user=identity)[0] == status

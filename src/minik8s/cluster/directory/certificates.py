@@ -102,9 +102,11 @@ class ClusterCertificates:
         return self._kubernetes.issue("apiserver", user="kube-apiserver", hosts=hosts)
 
     def kubelet_client_identity(self) -> Identity:
-        """Return the client certificate with which API servers connect to kubelets."""
-        user, groups = "kube-apiserver-kubelet-client", ["system:masters"]
-        return self._kubernetes.issue("apiserver-kubelet-client", user=user, groups=groups)
+        """Return the client certificate with which API servers connect to kubelets.
+
+        A default binding gives its user the role system:kubelet-api-admin. Kubelets up to 0.3.0 know the same name.
+        """
+        return self._kubernetes.issue("apiserver-kubelet-client", user="kube-apiserver-kubelet-client")
 
     def front_proxy_identity(self) -> Identity:
         """Return the client certificate with which API servers connect to extension API servers. It has its own CA."""

@@ -25,6 +25,7 @@ from minik8s.client.unstructured import PartialObject, metadata_kind
 from minik8s.control.metrics import metrics_objects
 from minik8s.control.metrics.scraper import Scraper
 from minik8s.control.metrics.usage import ResourceUsageStore
+from minik8s.kit.crypto.subject import identity_of_peer
 from minik8s.kit.crypto.tls import Identity, client_context, server_context
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.health import Check
@@ -183,9 +184,7 @@ def caller_of(headers: Mapping[str, str]) -> AuthenticatedUser:
 
 def _is_from_front_proxy(request: web.Request, allowed_names: tuple[str, ...]) -> bool:
     """Whether the client certificate is a front proxy's. TLS has already verified that the CA signed it."""
-    certificate = request.transport.get_extra_info("peercert") if request.transport else None
-    subject = [pair for part in (certificate or {}).get("subject", ()) for pair in part]
-    return not allowed_names or any(("commonName", name) in subject for name in allowed_names)
+    return not allowed_names or identity_of_peer(request.transport).user in allowed_names
 
 
 async def _serve_discovery(request: web.Request) -> web.Response:

@@ -10,6 +10,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
+from minik8s.kit.crypto.subject import subject_to_issue
+
 _BACKDATED = datetime.timedelta(minutes=5)  # for machines whose clocks are behind
 # Usages as Kubernetes names them.
 _KEY_USAGES = {
@@ -91,15 +93,16 @@ class Signer:
     def sign(
         self, request: x509.CertificateSigningRequest, *, usages: Collection[str], lifetime_s: float, now_s: float
     ) -> bytes:
-        """Returns a signed certificate (PEM) with the subject, key and alternative names of the request.
+        """Returns a signed certificate (PEM) with the identity, key and alternative names of the request.
 
         It is never a CA certificate, and it expires no later than that of the CA. Raises InvalidCsr.
         """
         now = datetime.datetime.fromtimestamp(now_s, datetime.UTC)
         until = min(now + datetime.timedelta(seconds=lifetime_s), self._certificate.not_valid_after_utc)
+        subject = subject_to_issue(request.subject)
         builder = (
             x509.CertificateBuilder()
-            .subject_name(request.subject)
+            .subject_name(subject)
             .issuer_name(self._certificate.subject)
             .public_key(request.public_key())
             .serial_number(x509.random_serial_number())
@@ -117,7 +120,7 @@ class Signer:
         if extended := list(dict.fromkeys(_EXTENDED_USAGES[usage] for usage in usages if usage in _EXTENDED_USAGES)):
             builder = builder.add_extension(x509.ExtendedKeyUsage(extended), critical=False)
         if names := alternative_names(request):
-            builder = builder.add_extension(names, critical=not list(request.subject))
+            builder = builder.add_extension(names, critical=not list(subject))
         try:
             certificate = builder.sign(self._key, hashes.SHA256())
         except (ValueError, TypeError, UnsupportedAlgorithm) as error:

@@ -57,7 +57,5 @@ def identity_of_peer(transport: asyncio.BaseTransport | None) -> SubjectIdentity
 
 def subject_to_issue(requested: x509.Name) -> x509.Name:
     """Returns what upstream's signer keeps of a requested subject: one common name, and no uid or unknown attribute."""
-    attributes = [attribute for attribute in requested if attribute.oid in _REPEATABLE]
-    for oid in _SINGLE:
-        attributes += requested.get_attributes_for_oid(oid)[-1:]
-    return x509.Name(attributes)
+    last = {attribute.oid: attribute for attribute in requested if attribute.oid in _SINGLE}
+    return x509.Name(each for each in requested if each.oid in _REPEATABLE or each is last.get(each.oid))

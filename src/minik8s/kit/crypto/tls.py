@@ -23,8 +23,10 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from minik8s.kit.crypto.subject import identity_of
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 
+_API_SERVER_NAME = ("DNS", "kubernetes.default.svc")  # Pods expect it in the certificate of every API server.
 _NOT_LOADED = (0, 0)  # instead of the stamp of a certificate
 
 
@@ -92,22 +94,21 @@ class CertificateAuthority:
         """Issues a certificate for `user` in `groups`, valid as a server certificate for `hosts` (names or IP
         addresses).
 
-        The files are `directory`/file_name.{crt,key}. An existing certificate is kept if it is valid for all the hosts;
-        otherwise a new certificate is issued for the existing key. `write` replaces `write_private_file`.
+        The files are `directory`/file_name.{crt,key}. An existing certificate is kept if it has this user and these
+        groups, and is valid for all the hosts; otherwise a new certificate is issued for the existing key. `write`
+        replaces `write_private_file`.
         """
         identity = Identity(self.directory / f"{file_name}.crt", self.directory / f"{file_name}.key", self.cert_file)
-        alternatives = [_general_name(host) for host in hosts]
+        subject, alternatives = _subject_name(user, groups), [_general_name(host) for host in hosts]
         if identity.cert_file.exists() and identity.key_file.exists():
-            if _certificate_covers_hosts(identity.cert_file, alternatives):
+            if _is_certificate_for(identity.cert_file, subject, alternatives):
                 return identity
             key = serialization.load_pem_private_key(identity.key_file.read_bytes(), None)
             assert isinstance(key, ec.EllipticCurvePrivateKey)
         else:
             key = ec.generate_private_key(ec.SECP256R1())
         public, own = key.public_key(), self._key.public_key()
-        builder = _certificate_builder(
-            _subject_name(user, groups), self._cert.subject, public, signed_by=own, days=days
-        )
+        builder = _certificate_builder(subject, self._cert.subject, public, signed_by=own, days=days)
         builder = builder.add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         builder = builder.add_extension(_key_usage(ca=False), critical=True)
         usages = [ExtendedKeyUsageOID.CLIENT_AUTH, ExtendedKeyUsageOID.SERVER_AUTH]
@@ -158,9 +159,10 @@ def reencode_key(pem: bytes, *, is_pkcs8: bool = False) -> bytes:
 
 def user_of(identity: Identity) -> tuple[str, list[str]]:
     """Returns the user and the groups that a client certificate names. Raises OSError, ValueError."""
-    subject = x509.load_pem_x509_certificate(identity.cert_file.read_bytes()).subject
-    (user,), groups = map(subject.get_attributes_for_oid, (NameOID.COMMON_NAME, NameOID.ORGANIZATION_NAME))
-    return str(user.value), [str(group.value) for group in groups]
+    named = identity_of(x509.load_pem_x509_certificate(identity.cert_file.read_bytes()).subject)
+    if not named.user:
+        raise ValueError(f"{identity.cert_file} has no common name")
+    return named.user, list(named.groups)
 
 
 def context_trusting_ca(
@@ -228,6 +230,27 @@ def client_context(identity: Identity) -> ssl.SSLContext:
     return context
 
 
+def kubelet_client_context(identity: Identity) -> ssl.SSLContext:
+    """Returns a context as `client_context` does, whose handshake fails if the server is an API server.
+
+    A node reports the address of its kubelet itself. If it reports an API server's, the requests of whoever may use
+    nodes/proxy would arrive there with `identity` (CVE-2022-3294). Raises OSError, SSLError.
+    """
+    context = client_context(identity)
+    context.sslobject_class = _KubeletConnection
+    return context
+
+
+class _KubeletConnection(ssl.SSLObject):
+    """A TLS connection that refuses the certificate of an API server."""
+
+    def do_handshake(self) -> None:
+        super().do_handshake()
+        if _API_SERVER_NAME in (self.getpeercert() or {}).get("subjectAltName", ()):
+            message = "address not allowed: it is that of an API server, not of a kubelet"
+            raise ssl.SSLCertVerificationError(ssl.SSL_ERROR_SSL, message)
+
+
 def set_reloading_certificate(context: ssl.SSLContext, identity: Identity) -> None:
     """Sets the certificate that connections present, and reloads it when its file changes. Raises OSError, SSLError."""
     stamp = identity.stamp()
@@ -293,8 +316,8 @@ def write_private_file(path: Path, data: bytes) -> None:
     scratch.replace(path)
 
 
-def _certificate_covers_hosts(file: Path, hosts: Iterable[x509.GeneralName]) -> bool:
-    """Returns whether a certificate names all of these hosts."""
+def _is_certificate_for(file: Path, subject: x509.Name, hosts: Iterable[x509.GeneralName]) -> bool:
+    """Returns whether a certificate has the identity of this subject, and names all of these hosts."""
     cert = x509.load_pem_x509_certificate(file.read_bytes())
     names = [
         name
@@ -302,7 +325,7 @@ def _certificate_covers_hosts(file: Path, hosts: Iterable[x509.GeneralName]) -> 
         if isinstance(extension.value, x509.SubjectAlternativeName)
         for name in extension.value
     ]
-    return all(host in names for host in hosts)
+    return identity_of(cert.subject) == identity_of(subject) and all(host in names for host in hosts)
 
 
 def _subject_name(user: str, groups: Iterable[str]) -> x509.Name:

@@ -15,11 +15,12 @@ import random
 import socket
 import ssl
 from collections.abc import Callable, Mapping
-from typing import Any, cast
+from typing import cast
 
 import msgspec
 
 from minik8s.kit.crypto import tls
+from minik8s.kit.crypto.subject import identity_of_peer
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.process.listener import close_servers
 from minik8s.kit.process.log import get_logger
@@ -356,16 +357,10 @@ class PeerLink(asyncio.Protocol):
             raise PeerHandshakeRefused(f"{hello.sender!r} expected the member {hello.receiver!r}, but this is {own!r}")
         if self._expected and hello.sender != self._expected:
             raise PeerHandshakeRefused(f"connected to {self._expected!r}, but {hello.sender!r} responded")
-        if self._config.identity and (name := self._certificate_name()) != hello.sender:
+        if self._config.identity and (name := identity_of_peer(self._transport).user) != hello.sender:
             raise PeerHandshakeRefused(f"{hello.sender!r} shows the certificate of {name!r}")
         self._network.check_membership(hello.sender)
         return hello.sender
-
-    def _certificate_name(self) -> str | None:
-        assert self._transport
-        certificate: dict[str, Any] = self._transport.get_extra_info("peercert") or {}
-        names = [value for part in certificate.get("subject", ()) for key, value in part if key == "commonName"]
-        return names[0] if len(names) == 1 else None
 
     def _send_handshake(self, receiver: str) -> None:
         self.write(self._network.build_hello(receiver, self.protocol, self._origin or ""))

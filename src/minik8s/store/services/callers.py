@@ -11,8 +11,7 @@ from collections import OrderedDict
 from collections.abc import Awaitable, Callable
 from typing import Any, Protocol
 
-from cryptography import x509
-
+from minik8s.kit.crypto.subject import identity_in_certificate
 from minik8s.kit.time.clock import Clock
 from minik8s.store.errors import INVALID_AUTH_TOKEN, EtcdError
 from minik8s.store.state.auth_store import AuthStore
@@ -126,10 +125,4 @@ def token_digest(token: str) -> bytes:
 
 @functools.lru_cache(256)
 def _common_name(certificate: bytes) -> str:
-    if not certificate:
-        return ANONYMOUS
-    try:
-        names = x509.load_der_x509_certificate(certificate).subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
-    except ValueError:  # TLS accepts some encodings that this stricter parser does not.
-        return ANONYMOUS
-    return str(names[-1].value) if names else ANONYMOUS
+    return identity_in_certificate(certificate).user or ANONYMOUS

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from minik8s.control.apiserver.admission.enabled_plugins import AdmissionConfig
 from minik8s.control.apiserver.core import CoreConfig
+from minik8s.kit.crypto.tls import CertificateAuthority
 from tests.control.apiserver.harness import scenario
 from tests.control.apiserver.serving import World, kubelet
 
@@ -131,7 +132,14 @@ async def test_pod_and_service_proxy_subresources_forward_authorized_requests(wo
                 "endpoints": [{"addresses": ["127.0.0.1"], "conditions": {"ready": True}}],
                 "ports": [{"name": "http", "port": port}],
             }
-            await made(session, "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices", slice_)
+            slices = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
+            await made(session, slices, slice_)
+            await made(session, PODS, {"metadata": {"name": "elsewhere"}, "spec": {"containers": [container]}})
+            for namespace, pod in (("default", "elsewhere"), ("default", "gone"), ("other", "p"), ("default", "p")):
+                assert (await session.get(path.format("s"))).status == 503
+                reference = {"kind": "Pod", "namespace": namespace, "name": pod}
+                patch = {"endpoints": [{"addresses": ["127.0.0.1"], "targetRef": reference}]}
+                assert (await session.patch(f"{slices}/s-1", data=json.dumps(patch), headers=MERGE)).status == 200
             for name in ("s", "s:80", "s:http"):
                 assert await (await session.get(path.format(name))).text() == "hello /x"
             assert (await session.get(path.format("s:81"))).status == 503
@@ -162,3 +170,21 @@ async def test_node_proxy_forwards_only_to_the_kubelet_port(world):
         assert (answer.status, await answer.text()) == (200, "kubernetes-admin")
         assert (await session.get(f"/api/v1/nodes/n1:{port}/proxy/containerLogs/a/b/c")).status == 200
         assert (await session.get("/api/v1/nodes/n1:22/proxy/")).status == 400
+
+
+@pytest.mark.slow
+@scenario
+async def test_node_proxy_refuses_a_node_that_reports_the_address_of_an_api_server(world, tmp_path):
+    CertificateAuthority(tmp_path).issue(
+        "serving", user="kube-apiserver", hosts=["127.0.0.1", "kubernetes.default.svc"]
+    )
+    async with world.serving_api() as server, world.session(server, world.admin) as session:
+        status = {
+            "addresses": [{"type": "InternalIP", "address": "127.0.0.1"}],
+            "daemonEndpoints": {"kubeletEndpoint": {"Port": (await session.get("/livez")).url.port}},
+        }
+        await made(session, "/api/v1/nodes", {"metadata": {"name": "n1"}, "status": status})
+        for headers in ({}, {"Connection": "Upgrade", "Upgrade": "websocket"}):
+            answer = await session.get("/api/v1/nodes/n1/proxy/api/v1/nodes", headers=headers)
+            assert answer.status == 503
+            assert "address not allowed" in (await answer.json())["message"]

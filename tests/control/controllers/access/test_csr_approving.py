@@ -11,6 +11,7 @@ from cryptography import x509
 
 from minik8s.api.certificates_v1 import CERTIFICATESIGNINGREQUESTS
 from minik8s.api.core_v1 import Node
+from minik8s.api.errors import StatusError
 from minik8s.api.kind import Kind
 from minik8s.api.rbac_v1 import ClusterRoleBinding
 from minik8s.client.certificates import CertificateRefusedError, kubelet_certificate_spec, request_certificate
@@ -50,6 +51,8 @@ def node(name: str, address: str) -> Node:
         ("kubernetes", ["kubernetes"], RESERVED, False),
         ("Kubernetes", ["Kubernetes"], RESERVED, False),
         ("*.default", ["*.default"], RESERVED, False),
+        ("n", ["n", "::ffff:10.1.0.1"], RESERVED, False),
+        ("metrics-server.kube-system.svc", ["metrics-server.kube-system.svc"], RESERVED, False),
     ],
     ids=[
         "own",
@@ -60,6 +63,8 @@ def node(name: str, address: str) -> Node:
         "named as the API",
         "nearly",
         "wildcard",
+        "the API's address in IPv6",
+        "named as a Service",
     ],
 )
 def test_serving_certificate_is_approved_only_for_the_names_of_the_node(name, hosts, reserved, is_fine):
@@ -95,7 +100,9 @@ async def test_kubelet_client_csr_is_approved_for_bootstrappers_and_for_the_same
         made = x509.load_pem_x509_certificate(await request_certificate(newcomer, kubelet_certificate_spec("n")))
         assert made.subject.rfc4514_string() == "O=system:nodes,CN=system:node:n"
         await request_certificate(own, kubelet_certificate_spec("n"))
-        asking = asyncio.create_task(request_certificate(own, kubelet_certificate_spec("m")))
+        with pytest.raises(StatusError, match="can only create a node CSR with CN=system:node:n"):
+            await request_certificate(own, kubelet_certificate_spec("m"))
+        asking = asyncio.create_task(request_certificate(own, kubelet_certificate_spec("n", ["m"])))
 
         async def pending():
             found = (await newcomer.list(CERTIFICATESIGNINGREQUESTS)).items

@@ -17,9 +17,7 @@ def test_logs_are_served_only_to_the_api_server(node):
         await w.create("talker", "sh", "-c", script, restartPolicy="Never")
         pod = await w.wait("talker", is_ready)
         url = f"https://127.0.0.1:{w.port}/containerLogs/default/talker/c"
-        context = client_context(
-            w.authority.issue("api", user="kube-apiserver-kubelet-client", groups=["system:masters"])
-        )
+        context = w.tls_of()
         async with aiohttp.ClientSession() as session:
 
             async def fetch(query: str = "", path: str = url) -> tuple[int, str]:

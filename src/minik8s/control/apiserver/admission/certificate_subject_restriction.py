@@ -21,11 +21,12 @@ class CertificateSubjectRestriction(AdmissionPlugin):
         if spec.get("signerName") != _SIGNER:
             return
         from cryptography import x509  # Imported late, because signing requests are rare.
-        from cryptography.x509.oid import NameOID
+
+        from minik8s.kit.crypto.subject import identity_of
 
         try:
             request = x509.load_pem_x509_csr(base64.b64decode(spec.get("request", ""), validate=True))
         except (ValueError, binascii.Error) as error:
             raise attributes.forbidden_error(f"failed to parse CSR: {error}") from None
-        if _MASTERS in {each.value for each in request.subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)}:
+        if _MASTERS in identity_of(request.subject).groups:
             raise attributes.forbidden_error(f"use of {_SIGNER} signer with {_MASTERS} group is not allowed")

@@ -11,16 +11,14 @@ import msgspec
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.hashes import SHA256
-from cryptography.x509.oid import NameOID
 
 from minik8s.control.apiserver.authn.authentication_methods import InvalidCredentials
 from minik8s.control.apiserver.authn.credentials import RequestCredentials
 from minik8s.control.apiserver.request.users import CREDENTIAL_ID, User
+from minik8s.kit.crypto.subject import identity_of
 from minik8s.kit.time.clock import Clock, clock_without_offset
 
 _CERTIFICATES_KEPT_MAX = 1024
-# As upstream, an attribute for the user's uid (RFC 2253 has no name for it).
-_UID = x509.ObjectIdentifier("1.3.6.1.4.1.57683.2")
 
 
 class CertificateSubject(msgspec.Struct, frozen=True):
@@ -46,17 +44,10 @@ def _decode_subject(encoded: bytes) -> CertificateSubject:
         certificate = x509.load_pem_x509_certificate(encoded)
     else:
         certificate = x509.load_der_x509_certificate(encoded)
-    values = {
-        oid: [str(each.value) for each in certificate.subject.get_attributes_for_oid(oid)]
-        for oid in (NameOID.COMMON_NAME, NameOID.ORGANIZATION_NAME, _UID)
-    }
-    user = None
-    # As in Go, the last common name counts, which `kubectl describe csr` shows before the approval.
-    if name := "".join(values[NameOID.COMMON_NAME][-1:]):
+    named, user = identity_of(certificate.subject), None
+    if named.user:
         extra = {CREDENTIAL_ID: (f"X509SHA256={certificate.fingerprint(SHA256()).hex()}",)}
-        user = User(
-            name, tuple(values[NameOID.ORGANIZATION_NAME]), "".join(values[_UID][:1]), extra
-        ).with_authenticated_group()
+        user = User(named.user, named.groups, named.uid, extra).with_authenticated_group()
     return CertificateSubject(
         user, _to_epoch_s(certificate.not_valid_before_utc), _to_epoch_s(certificate.not_valid_after_utc), certificate
     )

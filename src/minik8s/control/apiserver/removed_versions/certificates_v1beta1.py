@@ -24,18 +24,16 @@ def to_v1(request: Document) -> Document:
 def default_signer(pem_base64: str, usages: Iterable[str]) -> str:
     """Returns the signer for a request that names none: one of those for kubelets, or the legacy one."""
     from cryptography import x509  # Imported late, because it is slow.
-    from cryptography.x509.oid import NameOID
+
+    from minik8s.kit.crypto.subject import identity_of
 
     try:
         request = x509.load_pem_x509_csr(base64.b64decode(pem_base64))
-        organizations, names = (
-            [each.value for each in request.subject.get_attributes_for_oid(oid)]
-            for oid in (NameOID.ORGANIZATION_NAME, NameOID.COMMON_NAME)
-        )
+        named = identity_of(request.subject)
         alternative_names = _alternative_names(request)
     except ValueError:
         return LEGACY_SIGNER
-    if organizations != ["system:nodes"] or not str("".join(map(str, names[-1:]))).startswith("system:node:"):
+    if named.groups != ("system:nodes",) or not named.user.startswith("system:node:"):
         return LEGACY_SIGNER
     purpose = set(usages) - {"key encipherment"}
     if purpose == {"digital signature", "client auth"} and not alternative_names:

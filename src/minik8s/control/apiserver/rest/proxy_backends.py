@@ -1,9 +1,9 @@
 """The proxy subresources of pods, services and nodes: finds the backend of a request, and connects to it.
 
 Called by `proxy_subresources` and `http` after authorization. The name in the URL may be `[SCHEME:]NAME[:PORT]`. As
-upstream, pod addresses must not be loopback (unless pods run there) or link-local, redirects are not followed, and the
-credentials of the client are not forwarded. Connections that switch to another protocol (WebSockets) are passed
-through.
+upstream, pod addresses must not be loopback (unless pods run there) or link-local, a Service leads only to pods of its
+namespace, redirects are not followed, and the credentials of the client are not forwarded. Connections that switch to
+another protocol (WebSockets) are passed through.
 """
 
 import random
@@ -172,21 +172,24 @@ class ProxyBackends:
         port_name = _service_port_name(service, target)
         query = {"labelSelector": f"{_SERVICE_LABEL}={target.name}", "resourceVersion": "0"}
         listed = await handler.call(Request("list", "discovery.k8s.io", "v1", "endpointslices", namespace, query=query))
-        addresses = [
-            (address, port["port"])
+        pod_names = {
+            (address, port["port"]): endpoint["targetRef"]["name"]
             for endpoints in msgspec.json.decode(listed.body)["items"]
             for port in endpoints.get("ports") or ()
             if port.get("name", "") == port_name and port.get("port")
             for endpoint in endpoints.get("endpoints") or ()
-            if endpoint.get("conditions", {}).get("ready", True)
+            if _is_ready_endpoint_of_namespace(endpoint, namespace)
             for address in endpoint["addresses"]
-        ]
-        if not addresses:
-            raise errors.service_unavailable(f'no endpoints available for service "{target.name}"', retry_after_s=0)
-        address, number = self._rng.choice(endpoints_in_primary_ip_family(addresses, service))
-        return self._require_allowed_address(address), number
+        }
+        candidates = endpoints_in_primary_ip_family(list(pod_names), service)
+        self._rng.shuffle(candidates)
+        for address, number in candidates:
+            if address in await _pod_addresses(handler, namespace, pod_names[address, number]):
+                return self._require_allowed_address(address), number
+        raise errors.service_unavailable(f'no endpoints available for service "{target.name}"', retry_after_s=0)
 
     async def _kubelet_address(self, handler: UserRequestHandler, target: ProxyTarget) -> tuple[str, int]:
+        # Kubelets may have loopback addresses. What is no kubelet fails in the handshake of `KubeletTls`.
         address, port = kubelet_address(await get_core_object(handler, "nodes", target.name))
         if target.port and _parse_port(target.port) != port:
             raise errors.bad_request("only the port of the kubelet can be reached on a node")
@@ -214,6 +217,24 @@ class ProxyBackends:
                 aiohttp.TCPConnector(limit=0), auto_decompress=False, middlewares=(no_write_retry_middleware,)
             )
         return self._session
+
+
+def _is_ready_endpoint_of_namespace(endpoint: Document, namespace: str) -> bool:
+    """Whether an endpoint is ready, and refers to an object of this namespace."""
+    reference = endpoint.get("targetRef") or {}
+    is_ready = endpoint.get("conditions", {}).get("ready", True)
+    return bool(is_ready and reference.get("name") and reference.get("namespace") == namespace)
+
+
+async def _pod_addresses(handler: UserRequestHandler, namespace: str, name: str) -> list[str]:
+    """Returns the addresses of a pod; none if it does not exist. Raises StatusError."""
+    try:
+        pod = await get_core_object(handler, "pods", name, namespace)
+    except StatusError as error:
+        if error.reason in ("NotFound", "BadRequest"):
+            return []
+        raise
+    return [each["ip"] for each in pod.get("status", {}).get("podIPs", ())]
 
 
 def _service_port_name(service: Document, target: ProxyTarget) -> str:

@@ -31,7 +31,7 @@ class KubeletTls:
         if self._identity is None:
             raise errors.internal("the apiserver was started without --kubelet-client-certificate")
         if self._context is None:
-            self._context = tls.client_context(self._identity)
+            self._context = tls.kubelet_client_context(self._identity)
         return self._context
 
 

@@ -12,7 +12,6 @@ from collections.abc import Collection, Iterable
 from typing import Any
 
 from cryptography import x509
-from cryptography.x509.oid import NameOID
 
 from minik8s.api.authorization_v1 import SUBJECTACCESSREVIEWS
 from minik8s.api.certificates_v1 import CERTIFICATESIGNINGREQUESTS, CertificateSigningRequest
@@ -23,11 +22,13 @@ from minik8s.client.controller import Writes
 from minik8s.control.controllers.access.csr_signing import refusal_reason
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.kit.crypto.csr_signing import InvalidCsr, alternative_names, parse_and_verify_csr
+from minik8s.kit.crypto.subject import identity_of
 from minik8s.kit.time.clock import timestamp
 
 _CLIENT, _SERVING = "kubernetes.io/kube-apiserver-client-kubelet", "kubernetes.io/kubelet-serving"
 _PREFIX = "system:node:"
 _NAME = re.compile(r"[a-z0-9]([-a-z0-9.]*[a-z0-9])?")  # no capitals or wildcards, which could match another node's name
+_OF_SERVICES = (".svc", ".svc.cluster.local")  # Whoever has a bootstrap token chooses the name of the node.
 _LOOK_AGAIN_S = 30.0  # The user may get the permission later.
 
 
@@ -54,7 +55,7 @@ class CertificateApprover:
             asked = parse_and_verify_csr(base64.b64decode(spec.request))
             if refusal_reason(spec.signerName, asked, spec.usages or ()):
                 return None
-            is_own = _subject_common_name(asked) == spec.username
+            is_own = identity_of(asked.subject).user == spec.username
             if spec.signerName == _SERVING:
                 is_fine = is_own and has_only_sans_of_own_node(asked, self._reserved, self._nodes.items.values())
                 message = "Auto approving kubelet serving certificate for names of its own."
@@ -96,8 +97,8 @@ def has_only_sans_of_own_node(
     """Whether all names and addresses in a request for a serving certificate are the node's own. Raises InvalidCsr."""
     if reserved is None:
         return False
-    node = _subject_common_name(request).removeprefix(_PREFIX)
-    if not _NAME.fullmatch(node):
+    node = identity_of(request.subject).user.removeprefix(_PREFIX)
+    if not _NAME.fullmatch(node) or node.endswith(_OF_SERVICES):
         return False
     taken = set(reserved)
     for other in nodes:
@@ -105,11 +106,9 @@ def has_only_sans_of_own_node(
             taken |= {address.address for address in (other.status and other.status.addresses) or ()}
     names = alternative_names(request) or ()
     is_own = all(isinstance(name, x509.IPAddress) or name.value == node for name in names)
-    return is_own and not taken & {str(name.value) for name in names}
-
-
-def _subject_common_name(request: x509.CertificateSigningRequest) -> str:
-    return "".join(str(name.value) for name in request.subject.get_attributes_for_oid(NameOID.COMMON_NAME)[-1:])
+    # Clients in Go take ::ffff:10.0.0.1 in a certificate for 10.0.0.1.
+    asked = {str(getattr(name.value, "ipv4_mapped", None) or name.value) for name in names}
+    return is_own and not taken & asked
 
 
 def _kubelet_csr_keys(request: CertificateSigningRequest) -> list[str]:

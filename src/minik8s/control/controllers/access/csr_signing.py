@@ -10,13 +10,13 @@ from typing import Any
 
 import msgspec
 from cryptography import x509
-from cryptography.x509.oid import NameOID
 
 from minik8s.api.certificates_v1 import CERTIFICATESIGNINGREQUESTS, CertificateSigningRequest
 from minik8s.api.meta_v1 import document_of
 from minik8s.client.controller import Writes
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.kit.crypto.csr_signing import InvalidCsr, alternative_names, parse_and_verify_csr
+from minik8s.kit.crypto.subject import identity_of
 from minik8s.kit.time.clock import clock_without_offset, timestamp
 
 _DOMAIN = "kubernetes.io/"
@@ -49,9 +49,10 @@ def refusal_reason(signer_name: str, request: x509.CertificateSigningRequest, us
     """Returns the reason why the signer refuses a request, or "". Raises InvalidCsr."""
     signer = _SIGNERS[signer_name.removeprefix(_DOMAIN)]
     if signer.of_node:
-        if _subject_values(request, NameOID.ORGANIZATION_NAME) != ["system:nodes"]:
+        named = identity_of(request.subject)
+        if named.groups != ("system:nodes",):
             return "subject organization is not system:nodes"
-        if not "".join(_subject_values(request, NameOID.COMMON_NAME)[-1:]).startswith("system:node:"):
+        if not named.user.startswith("system:node:"):
             return "subject common name does not begin with system:node:"
     names = list(alternative_names(request) or ())
     if signer.needs_names and not names:
@@ -116,7 +117,3 @@ def _signable_csr_keys(request: CertificateSigningRequest) -> list[str]:
     signer = request.spec.signerName
     is_ours = signer.startswith(_DOMAIN) and signer.removeprefix(_DOMAIN) in _SIGNERS
     return [request.metadata.name] if is_ours else []
-
-
-def _subject_values(request: x509.CertificateSigningRequest, oid: x509.ObjectIdentifier) -> list[str]:
-    return [str(attribute.value) for attribute in request.subject.get_attributes_for_oid(oid)]

@@ -1,7 +1,7 @@
 """Authorizes requests to the kubelet's port: the API server decides, by the rights to `nodes/metrics`, `nodes/proxy` ….
 
-Clients authenticate with a certificate of the cluster's CA, or with a bearer token. The API server and administrators
-are allowed without a check, so logs and streams work while no API server can authorize requests.
+Clients authenticate with a certificate of the cluster's CA, or with a bearer token. The API server is a client
+like any other. Only the group system:masters needs no review, as every API server allows it everything.
 """
 
 from collections.abc import Awaitable, Callable, Iterable
@@ -10,8 +10,8 @@ from aiohttp import web
 
 from minik8s.api.errors import StatusError
 from minik8s.client.delegated_access import AuthenticatedUser, DelegatingAuthorizer
+from minik8s.kit.crypto.subject import identity_of_peer
 
-USERS = ("kube-apiserver-kubelet-client",)
 GROUPS = ("system:masters",)
 
 # By the first segment of the path; the right to any of them is enough.
@@ -51,7 +51,7 @@ class KubeletAuthorizer:
         caller = _caller_from_certificate(request) or await self._caller_from_token(request)
         if caller is None:
             raise web.HTTPUnauthorized(text="Unauthorized\n")
-        if caller.name in USERS or any(group in GROUPS for group in caller.groups):
+        if any(group in GROUPS for group in caller.groups):
             return
         verb, subresources = required_permission(request.method, request.path)
         for subresource in subresources:
@@ -78,11 +78,5 @@ def required_permission(method: str, path: str) -> tuple[str, Iterable[str]]:
 
 def _caller_from_certificate(request: web.Request) -> AuthenticatedUser | None:
     """Returns the user in the client's certificate, which TLS has verified."""
-    certificate = request.transport.get_extra_info("peercert") if request.transport else None
-    names: dict[str, list[str]] = {}
-    for part in (certificate or {}).get("subject", ()):
-        for key, value in part:
-            names.setdefault(key, []).append(value)
-    if not names.get("commonName"):
-        return None
-    return AuthenticatedUser(names["commonName"][0], (*names.get("organizationName", ()), "system:authenticated"))
+    peer = identity_of_peer(request.transport)
+    return AuthenticatedUser(peer.user, (*peer.groups, "system:authenticated"), peer.uid) if peer.user else None
