@@ -177,3 +177,22 @@ def test_job_deletion_that_orphans_pods_gives_a_warning():
     jobs = next(each for each in resources.ALL if each.kind == "Job")
     assert "child pods are preserved by default" in deletion.delete_option_warnings(jobs, DeleteOptions())[0]
     assert deletion.delete_option_warnings(jobs, DeleteOptions(propagationPolicy="Orphan")) == []
+
+
+@pytest.mark.parametrize(
+    ("requested_s", "phase", "expected"),
+    [
+        (None, "Running", (3600, "2027-01-15T09:00:00Z")),
+        (None, "Succeeded", (3600, "2027-01-15T09:00:00Z")),
+        (120, "Running", (120, "2027-01-15T08:02:00Z")),
+        (10, "Running", (1, "2027-01-15T08:01:00Z")),
+    ],
+    ids=["plain", "finished", "shorter", "already over"],
+)
+def test_only_a_grace_period_in_the_request_shortens_that_of_a_terminating_pod(requested_s, phase, expected):
+    marked = deletion.decide_deletion(PODS, pod(), DeleteOptions(gracePeriodSeconds=3600), NOW_S).document
+    marked["status"]["phase"] = phase
+    verdict = deletion.decide_deletion(PODS, marked, DeleteOptions(gracePeriodSeconds=requested_s), NOW_S + 60)
+    metadata = verdict.document["metadata"]
+    assert (metadata["deletionGracePeriodSeconds"], metadata["deletionTimestamp"]) == expected
+    assert not verdict.is_gone

@@ -71,11 +71,10 @@ def decide_deletion(resource: Resource, document: Document, options: DeleteOptio
     grace_s = _grace_period_s(resource, document, options)
     finalizers = _finalizers_for_policy(resource.kind, metadata.get("finalizers") or [], options)
     is_deleting = "deletionTimestamp" in metadata
-    if not finalizers and not _spec_finalizers(resource, document):
-        if grace_s == 0:
-            return DeletionDecision(_final_object_state(resource, document, now_s), is_gone=True)
-        if is_deleting and grace_s >= metadata.get("deletionGracePeriodSeconds", 0):
-            return DeletionDecision(document)
+    if is_deleting and 0 < metadata.get("deletionGracePeriodSeconds", 0) <= grace_s:
+        return DeletionDecision(document)
+    if not finalizers and not _spec_finalizers(resource, document) and grace_s == 0:
+        return DeletionDecision(_final_object_state(resource, document, now_s), is_gone=True)
     marked = deep_copy(document)
     marked["metadata"]["finalizers"] = finalizers
     if not finalizers:
@@ -85,7 +84,7 @@ def decide_deletion(resource: Resource, document: Document, options: DeleteOptio
         if resource.kind == "Namespace":
             del marked["metadata"]["deletionGracePeriodSeconds"]  # As upstream: namespaces have no grace period.
     elif grace_s < metadata.get("deletionGracePeriodSeconds", 0):
-        _shorten_grace_period(marked["metadata"], grace_s)
+        _shorten_grace_period(marked["metadata"], grace_s, now_s)
     if resource.kind == "Namespace":
         marked.setdefault("status", {})["phase"] = "Terminating"
     return DeletionDecision(marked, is_changed=not is_deleting or marked != document)
@@ -112,8 +111,8 @@ def _final_object_state(resource: Resource, document: Document, now_s: float) ->
     gone = deep_copy(document)
     if "deletionTimestamp" not in gone["metadata"]:
         _mark_for_deletion(gone, now_s, 0)
-    else:
-        _shorten_grace_period(gone["metadata"], 0)
+    elif gone["metadata"].get("deletionGracePeriodSeconds"):
+        _shorten_grace_period(gone["metadata"], 0, now_s)
     return gone
 
 
@@ -125,23 +124,29 @@ def _mark_for_deletion(document: Document, now_s: float, grace_s: int) -> None:
         metadata["generation"] += 1
 
 
-def _shorten_grace_period(metadata: Document, grace_s: int) -> None:
-    """Shortens the grace period of an object that is being deleted. It can never be extended."""
+def _shorten_grace_period(metadata: Document, grace_s: int, now_s: float) -> None:
+    """Shortens the grace period of an object that is being deleted. As upstream, it does not end in the past."""
     marked_s = _parse_timestamp_s(metadata["deletionTimestamp"]) - metadata.get("deletionGracePeriodSeconds", 0)
-    metadata["deletionTimestamp"] = _format_timestamp(marked_s + grace_s)
-    metadata["deletionGracePeriodSeconds"] = grace_s
+    is_over = marked_s + grace_s < now_s
+    metadata["deletionTimestamp"] = _format_timestamp(now_s if is_over else marked_s + grace_s)
+    metadata["deletionGracePeriodSeconds"] = min(grace_s, 1) if is_over else grace_s
 
 
 def _grace_period_s(resource: Resource, document: Document, options: DeleteOptions) -> int:
     """Returns the grace period: 0 except for pods that may be running."""
     if resource.kind != "Pod":
         return 0
-    spec, status = document.get("spec", {}), document.get("status", {})
+    metadata, spec, status = document["metadata"], document.get("spec", {}), document.get("status", {})
+    requested_s = options.gracePeriodSeconds
+    if requested_s is not None and requested_s < 0:
+        requested_s = 1  # as upstream: a negative grace is the shortest one
+    if "deletionTimestamp" in metadata:  # Only a shorter period in the request changes the one that has begun.
+        current_s: int = metadata.get("deletionGracePeriodSeconds", 0)
+        return current_s if requested_s is None else min(requested_s, current_s)
     if not spec.get("nodeName") or status.get("phase") in ("Succeeded", "Failed"):
         return 0
-    requested_s = options.gracePeriodSeconds
-    grace_s = spec.get("terminationGracePeriodSeconds", 30) if requested_s is None else requested_s
-    return 1 if grace_s < 0 else grace_s  # as upstream: a negative grace is the shortest one
+    grace_s: int = spec.get("terminationGracePeriodSeconds", 30) if requested_s is None else requested_s
+    return 1 if grace_s < 0 else grace_s
 
 
 def _finalizers_for_policy(kind: str, finalizers: list[str], options: DeleteOptions) -> list[str]:
