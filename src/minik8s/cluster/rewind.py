@@ -9,6 +9,7 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.encoding.store_values import decompress
 from minik8s.cluster.clients.revisions import read_key_range
 from minik8s.cluster.clients.store_members import StoreCallError, send_requests_sequentially
 from minik8s.cluster.directory.certificates import ClusterCertificates
@@ -62,8 +63,8 @@ def node_rewind_transactions(before: Objects, now: Objects) -> list[rpc.TxnReque
     )
     transactions = [rpc.TxnRequest(success=[each]) for each in whole]
     for kv in (kv for key, kv in now.items() if key in before):
-        node = msgspec.json.decode(kv.value)
-        restored = _restored_node(msgspec.json.decode(before[kv.key].value), node)
+        node = msgspec.json.decode(decompress(kv.value))
+        restored = _restored_node(msgspec.json.decode(decompress(before[kv.key].value)), node)
         if _written_parts(restored) != _written_parts(node):
             is_unchanged = rpc.Compare(key=kv.key, target=rpc.Compare.MOD, mod_revision=kv.mod_revision)
             put = rpc.RequestOp(request_put=rpc.PutRequest(key=kv.key, value=msgspec.json.encode(restored)))

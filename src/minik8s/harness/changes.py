@@ -14,6 +14,7 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.encoding.store_values import decompress
 from minik8s.cluster.clients import store_members
 from minik8s.cluster.clients.request_log import STARTED, LoggedRequest, parse_audit_event
 from minik8s.cluster.clients.store_members import StoreCallError
@@ -104,7 +105,7 @@ class ChangeLog:
                 kv = event.kv
                 is_deleted = event.type == _DELETED
                 key = kv.key.removeprefix(ROOT).decode()
-                value = b"" if is_deleted else kv.value
+                value = b"" if is_deleted else decompress(kv.value)
                 if key.startswith(_LOCK_KEYS) and f'"{LEADER_ANNOTATION}"'.encode() in value:
                     self.lock_keys.add(key)
                 self.changes.append(StoreChange(key, value, kv.version == 1, kv.mod_revision, monotonic()))

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
+from minik8s.api.encoding.store_values import decompress
 from minik8s.cluster.clients.store_members import StoreCallError, call_any_member, watch_key_range
 from minik8s.kit.crypto.tls import Identity
 from minik8s.wire.etcd import rpc_pb2 as rpc
@@ -102,4 +103,4 @@ def _read_changes(url: str, identity: Identity | None, after: int, last: int) ->
 
 def to_object_version(kv: KeyValue) -> ObjectVersion:
     """Return the version in a key-value pair. A deleted key has no value."""
-    return ObjectVersion(kv.key.removeprefix(_ROOT).decode(), kv.mod_revision, kv.value, kv.version == 1)
+    return ObjectVersion(kv.key.removeprefix(_ROOT).decode(), kv.mod_revision, decompress(kv.value), kv.version == 1)

@@ -62,6 +62,7 @@ from minik8s.control.apiserver.virtual_resources.tokenrequests import TokenReque
 from minik8s.control.apiserver.webhooks.kubeconfig_webhook import WebhookConfig
 from minik8s.control.apiserver.webhooks.webhook_client import WebhookClient
 from minik8s.control.apiserver.writes.admission_pipeline import AdmissionPipeline
+from minik8s.control.apiserver.writes.large_objects import compress_if_protobuf_fits
 from minik8s.control.apiserver.writes.pipeline import WritePipeline
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
@@ -112,8 +113,9 @@ class ApiServerCore:
         self.registry = Registry(
             store,
             rng=rng,
-            recent=RecentObjectCache(self.cache.find_by_store_key),
+            recent=RecentObjectCache(self.cache.find_by_store_key, lambda: self.cache.revision),
             known_revision=lambda: self.cache.revision,
+            compress=compress_if_protobuf_fits,
         )
         policy = RbacPolicy(self.cache)
         decider = config.authorization_webhook

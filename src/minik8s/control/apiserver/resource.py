@@ -237,3 +237,4 @@ class CustomKindDetails(msgspec.Struct, frozen=True):
     scale: Document | None = None  # the field paths of the subresource scale
     list_kind: str = ""
     deprecation: str = ""  # the deprecation warning of this version
+    definition_uid: str = ""

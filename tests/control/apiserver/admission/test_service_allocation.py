@@ -291,15 +291,15 @@ async def test_cluster_ip_allocation_skips_a_service_cidr_without_free_addresses
 
 @scenario
 async def test_service_update_to_dual_stack_fails_if_the_secondary_cidr_is_full():
-    async with cluster(config=CoreConfig(service_cidr=f"{V4},2000::/126")) as made:  # Room for one address of IPv6.
+    async with cluster(config=CoreConfig(service_cidr=f"{V4},2000::/127")) as made:  # Room for one address of IPv6.
         for name in ("first", "second"):
             await made.create("services", service() | {"metadata": {"name": name}})
         await made.patch("services", "first", {"spec": {"ipFamilyPolicy": "RequireDualStack"}})
-        with pytest.raises(StatusError, match="no free address or node port was found"):
+        with pytest.raises(StatusError, match="range is full"):
             await made.patch("services", "second", {"spec": {"ipFamilyPolicy": "RequireDualStack"}})
         await made.patch("services", "first", {"spec": {"ipFamilyPolicy": "SingleStack"}})
         changed = await made.patch("services", "second", {"spec": {"ipFamilyPolicy": "RequireDualStack"}})
-        assert changed["spec"]["clusterIPs"][1] == "2000::2"
+        assert changed["spec"]["clusterIPs"][1] == "2000::1"
 
 
 @scenario

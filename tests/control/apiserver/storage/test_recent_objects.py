@@ -30,3 +30,9 @@ def test_recent_writes_cache_drops_the_oldest_entries():
         recent.record_write(at(number + 1, b"%d" % number))
     assert recent.find(b"0") is None
     assert recent.find(b"299") == at(300, b"299")
+
+
+def test_a_write_is_forgotten_when_the_cache_has_passed_it_and_lacks_the_object():
+    recent = RecentObjectCache(lambda key: None, lambda: 6)
+    recent.record_write(at(5))
+    assert recent.find(b"a") is None

@@ -6,11 +6,11 @@ It also rejects the deletion of the namespaces default, kube-system and kube-pub
 from minik8s.api.errors import NAMESPACE_TERMINATING, Cause, not_found
 from minik8s.control.apiserver.request.admission import EVERYTHING, AdmissionAttributes, AdmissionPlugin
 from minik8s.control.apiserver.resource import Document
-from minik8s.control.apiserver.storage.stored_object import RevisionGuard, StoredObject
+from minik8s.control.apiserver.resources.namespace import NAMESPACES
+from minik8s.control.apiserver.storage.stored_object import RevisionGuard, StoredObject, object_key
 
 IMMORTAL = frozenset({"default", "kube-system", "kube-public"})
-# Reviews, which are not stored.
-_REVIEWS = frozenset({"localsubjectaccessreviews"})
+_LOCAL_REVIEWS = ("authorization.k8s.io", "localsubjectaccessreviews")  # They are not stored.
 
 
 class NamespaceLifecycle(AdmissionPlugin):
@@ -20,33 +20,42 @@ class NamespaceLifecycle(AdmissionPlugin):
     on_delete = ("namespaces",)
 
     async def mutate(self, document: Document, attributes: AdmissionAttributes) -> None:
-        """Runs before other plugins, which may read the namespace. Also checks subresources such as evictions.
+        """Runs before other plugins, which may read the namespace. Also checks subresources such as evictions."""
+        if attributes.verb != "delete":
+            await guard_by_namespace(attributes)
+        elif attributes.name in IMMORTAL:
+            raise attributes.forbidden_error("this namespace may not be deleted")
 
-        If the cached namespace is active, the create is guarded by its revision, so that an outdated cache is noticed
-        by the write. Subresources of existing objects need no guard, because they add nothing to the namespace.
-        Otherwise the store decides. Upstream uses a cache and remembers the namespaces that it saw terminating.
-        """
-        if attributes.verb == "delete":
-            if attributes.name in IMMORTAL:
-                raise attributes.forbidden_error("this namespace may not be deleted")
-            return
-        if not attributes.namespace or attributes.resource.plural in _REVIEWS:
-            return
-        if not attributes.dry_run:
-            recent = await attributes.reader.stored("namespaces", "", attributes.namespace)
-            if recent and not (_may_be_terminating(recent) and _is_terminating(recent.document())):
-                if not attributes.subresource:
-                    attributes.upon.append(RevisionGuard(recent.key, recent.revision))
-                return
-        namespace = await attributes.reader.get("namespaces", "", attributes.namespace)
-        if namespace is None:
-            raise not_found("namespaces", "", attributes.namespace)
-        if _is_terminating(namespace):
-            why = f"namespace {attributes.namespace} is being terminated"
-            raise attributes.forbidden_error(
-                f"unable to create new content in namespace {attributes.namespace} because it is being terminated",
-                [Cause(NAMESPACE_TERMINATING, why, "metadata.namespace")],
-            )
+
+async def guard_by_namespace(attributes: AdmissionAttributes) -> None:
+    """Guards a create by the revision of its namespace. Raises StatusError unless that namespace is active.
+
+    The cache may say that a namespace is active, because the guard notices if it is outdated. Only the store may say
+    that it is not. Upstream uses a cache and remembers the namespaces that it saw terminating.
+    """
+    name = attributes.namespace
+    if not name or (attributes.resource.group, attributes.resource.plural) == _LOCAL_REVIEWS:
+        return
+    recent = None if attributes.dry_run else await attributes.reader.stored("namespaces", "", name)
+    if recent and not (_may_be_terminating(recent) and _is_terminating(recent.document())):
+        revision = recent.revision
+    else:
+        revision = await _revision_of_active_namespace(attributes)
+    if not attributes.subresource:  # Subresources of existing objects add nothing to the namespace.
+        attributes.upon.append(RevisionGuard(object_key(NAMESPACES, "", name), revision))
+
+
+async def _revision_of_active_namespace(attributes: AdmissionAttributes) -> int:
+    name = attributes.namespace
+    namespace = await attributes.reader.get("namespaces", "", name)
+    if namespace is None:
+        raise not_found("namespaces", "", name)
+    if _is_terminating(namespace):
+        raise attributes.forbidden_error(
+            f"unable to create new content in namespace {name} because it is being terminated",
+            [Cause(NAMESPACE_TERMINATING, f"namespace {name} is being terminated", "metadata.namespace")],
+        )
+    return int(namespace["metadata"].get("resourceVersion", 0))
 
 
 def _may_be_terminating(namespace: StoredObject) -> bool:

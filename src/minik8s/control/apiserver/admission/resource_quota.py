@@ -13,6 +13,7 @@ The write pipeline calls `reserve_quota`; `quota_updates` is pure.
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Iterable, Sequence
+from weakref import WeakValueDictionary
 
 from minik8s.api.compute_resources import device_quota, quota_usage, resource_lists
 from minik8s.api.compute_resources.device_quota import ClaimUsageInputs
@@ -35,7 +36,7 @@ class ResourceQuota:
     def __init__(self, clock: Clock, limits: Sequence[LimitedResource] = ()) -> None:
         self._clock = clock
         self._limits = limits
-        self._turns: dict[str, asyncio.Lock] = {}  # by namespace, for those with quotas
+        self._turns: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()  # by namespace, while in use
 
     @contextlib.asynccontextmanager
     async def reserve_quota(

@@ -1,15 +1,15 @@
 """Allocates cluster IP addresses and node ports for Services, as the last mutating step of admission.
 
 Addresses are chosen at random from the ServiceCIDRs. No list of used addresses is read: the transaction that writes the
-Service also creates a key for each address (`Resource.claims`). If a key exists already, the write is repeated with
-another address. So API servers need no coordination, and an address is released with its Service.
+Service also creates a key for each address (`Resource.claims`). If a key exists already, admission runs again, and
+knows which addresses are taken. So API servers need no coordination, and an address is released with its Service.
 """
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import partial
-from ipaddress import ip_address
+from ipaddress import IPv4Address, IPv6Address, ip_address
+from itertools import chain
 from random import Random
-from typing import Any
 
 from minik8s.api import errors
 from minik8s.api.errors import Cause, StatusError
@@ -29,7 +29,7 @@ from minik8s.control.apiserver.rules.serviceupdate import fill_cluster_ips_from_
 from minik8s.kit.net.ip_ranges import Network, parse_ranges
 
 NODE_PORTS = range(30000, 32768)
-_ADDRESSES_MIN = 4  # Smaller ServiceCIDRs have no address that is not reserved.
+_LOWER_BAND_MIN = 16
 _WITH_NODE_PORTS = ("NodePort", "LoadBalancer")
 
 
@@ -41,6 +41,8 @@ class ServiceAddressAllocator(AdmissionPlugin):
     def __init__(self, *, service_cidr: str, random: Random, node_ports: range = NODE_PORTS) -> None:
         """`service_cidr` is one range, or two of different IP families, separated by a comma."""
         self._networks = {FAMILIES[network.version == 6]: network for network in parse_ranges(service_cidr)}
+        # The first address of the first range belongs to the Service `kubernetes`, even while that is missing.
+        self._own_address = next(iter(self._networks.values())).network_address + 1
         self._random = random
         self._node_ports = node_ports
 
@@ -55,11 +57,16 @@ class ServiceAddressAllocator(AdmissionPlugin):
         ):
             raise _invalid_service_error(attributes, causes)
         await self._allocate_cluster_ips(document, before, attributes)
-        causes = self._allocate_node_ports_on_update(document, before) if old else self._fill_node_ports(document)
+        taken = _used_node_ports(spec) | _taken_node_ports(attributes)
+        causes = (
+            self._allocate_node_ports_on_update(document, before, taken)
+            if old
+            else self._fill_node_ports(document, taken)
+        )
         if causes:
             raise _invalid_service_error(attributes, causes)
         if needs_health_check_node_port(document) and not (old and needs_health_check_node_port(old)):
-            self._allocate_health_check_port(spec)
+            self._allocate_health_check_port(spec, taken)
 
     async def _allocate_cluster_ips(self, service: Document, before: Document, attributes: AdmissionAttributes) -> None:
         """Sets the cluster IPs that the Service lacks, and checks those that an update adds."""
@@ -73,10 +80,7 @@ class ServiceAddressAllocator(AdmissionPlugin):
         for index in new:
             networks = service_networks(cidrs, self._networks[spec["ipFamilies"][index]])
             if not addresses[index]:
-                if not (large := [network for network in networks if network.num_addresses >= _ADDRESSES_MIN]):
-                    why = f'failed to allocate a serviceIP for Service "{attributes.name}": range is full'
-                    raise errors.internal(why)
-                addresses[index] = self._pick_random_ip(self._random.choice(large))
+                addresses[index] = self._pick_free_ip(networks, attributes)
             elif why := await self._cluster_ip_error(addresses[index], networks, attributes):
                 why = f"failed to allocate IP {addresses[index]}: {why}"
                 raise _invalid_service_error(attributes, [invalid("spec.clusterIPs", addresses, why)])
@@ -92,16 +96,30 @@ class ServiceAddressAllocator(AdmissionPlugin):
             return "provided IP is already allocated"
         return ""
 
-    def _pick_random_ip(self, network: Network) -> str:
-        """Returns a random address of the network, except for the last one and the first ones.
+    def _pick_free_ip(self, networks: list[Network], attributes: AdmissionAttributes) -> str:
+        """Returns a random address that is not known to be taken. Raises StatusError InternalError."""
+        for network in self._random.sample(networks, len(networks)):
+            address_of = type(network.network_address)
+            bands = _split_into_bands(_host_numbers(network), step=16, lower_size_max=256)
+            number = self._pick_free_number(bands, partial(self._is_ip_taken, address_of, attributes.taken_values))
+            if number is not None:
+                return str(address_of(number))
+        raise errors.internal(f'failed to allocate a serviceIP for Service "{attributes.name}": range is full')
 
-        As upstream, the first addresses are reserved for clients that choose an address themselves.
-        """
-        size = network.num_addresses
-        first = min(max(16, size // 16), 256) if size > 32 else 2
-        return str(network[self._random.randrange(first, max(3, size - 1))])
+    def _is_ip_taken(self, address_of: type[IPv4Address | IPv6Address], taken: frozenset[str], number: int) -> bool:
+        address = address_of(number)
+        return address == self._own_address or f"serviceips/{address}" in taken
 
-    def _fill_node_ports(self, service: Document) -> list[Cause]:
+    def _pick_free_number(self, bands: Iterable[range], is_taken: Callable[[int], bool]) -> int | None:
+        """Returns a random free number of the first band that has one."""
+        for band in filter(None, bands):
+            first = self._random.randrange(band.start, band.stop)
+            for number in chain(range(first, band.stop), range(band.start, first)):
+                if not is_taken(number):
+                    return number
+        return None
+
+    def _fill_node_ports(self, service: Document, taken: set[int]) -> list[Cause]:
         """Sets the node ports of a new Service. As upstream, ports with one number but different protocols share
         one.
         """
@@ -111,7 +129,6 @@ class ServiceAddressAllocator(AdmissionPlugin):
         ports, wants_all = spec.get("ports", []), wants_node_ports(service)
         requested = {port.get("port"): port["nodePort"] for port in reversed(ports) if port.get("nodePort")}
         assigned: dict[int, int] = {}  # by the port of the Service
-        taken = _used_node_ports(spec)
         held: set[int] = set()
         for index, port in enumerate(ports):
             place = port.get("port", 0)
@@ -127,9 +144,9 @@ class ServiceAddressAllocator(AdmissionPlugin):
                 assigned.setdefault(place, number)
         return []
 
-    def _allocate_node_ports_on_update(self, service: Document, before: Document) -> list[Cause]:
+    def _allocate_node_ports_on_update(self, service: Document, before: Document, taken: set[int]) -> list[Cause]:
         """Sets missing node ports in an update, and checks new ones. Existing ones are kept."""
-        had, taken = {port.get("nodePort") for port in before.get("ports", ())}, _used_node_ports(service["spec"])
+        had = {port.get("nodePort") for port in before.get("ports", ())}
         for index, port in enumerate(service["spec"].get("ports", ())):
             number = port.get("nodePort", 0)
             if service["spec"]["type"] in _WITH_NODE_PORTS and number and number not in had:
@@ -148,25 +165,49 @@ class ServiceAddressAllocator(AdmissionPlugin):
         first, last = self._node_ports[0], self._node_ports[-1]
         return f"provided port is not in the valid range. The range of valid ports is {first}-{last}"
 
-    def _allocate_health_check_port(self, spec: Document) -> None:
+    def _allocate_health_check_port(self, spec: Document, taken: set[int]) -> None:
         number = spec.get("healthCheckNodePort", 0)
         if number and number not in self._node_ports:  # As upstream, an internal error instead of a validation error.
             raise errors.internal(
                 f"failed to allocate requested HealthCheck NodePort {number}: {self._port_out_of_range_message()}"
             )
-        spec["healthCheckNodePort"] = number or self._allocate_node_port(_used_node_ports(spec))
+        spec["healthCheckNodePort"] = number or self._allocate_node_port(taken)
 
-    def _allocate_node_port(self, taken: set[Any]) -> int:
-        """Returns a random free node port, and adds it to `taken`."""
-        while (free := self._random.choice(self._node_ports)) in taken and len(taken) <= len(self._node_ports):
-            pass
-        taken.add(free)
-        return free
+    def _allocate_node_port(self, taken: set[int]) -> int:
+        """Returns a random free node port, and adds it to `taken`. Raises StatusError InternalError."""
+        bands = _split_into_bands(self._node_ports, step=32, lower_size_max=128)
+        number = self._pick_free_number(bands, lambda port: port in taken)
+        if number is None:
+            raise errors.internal("failed to allocate a nodePort: range is full")
+        taken.add(number)
+        return number
 
 
-def _used_node_ports(spec: Document) -> set[Any]:
+def _host_numbers(network: Network) -> range:
+    """Returns the addresses that a Service can have, as numbers: all but the first, and for IPv4 the last one."""
+    last = int(network[-1])
+    return range(int(network[0]) + 1, last if network.version == 4 else last + 1)
+
+
+def _split_into_bands(numbers: range, *, step: int, lower_size_max: int) -> tuple[range, range]:
+    """Returns the upper and the lower band of a range.
+
+    As upstream, the lower band is left to clients that choose a value themselves, until the upper one is full.
+    """
+    size = numbers.stop - numbers.start
+    lower_size = min(max(_LOWER_BAND_MIN, size // step), lower_size_max) if size > _LOWER_BAND_MIN else 0
+    return numbers[lower_size:], numbers[:lower_size]
+
+
+def _used_node_ports(spec: Document) -> set[int]:
     """The node ports that the Service uses."""
-    return {port.get("nodePort") for port in spec.get("ports", ())} | {spec.get("healthCheckNodePort")}
+    return {port.get("nodePort", 0) for port in spec.get("ports", ())} | {spec.get("healthCheckNodePort", 0)}
+
+
+def _taken_node_ports(attributes: AdmissionAttributes) -> set[int]:
+    """The node ports that are known to belong to a Service."""
+    names = (name.partition("/") for name in attributes.taken_values)
+    return {int(number) for sort, _, number in names if sort == "servicenodeports"}
 
 
 def _invalid_service_error(attributes: AdmissionAttributes, causes: list[Cause]) -> StatusError:

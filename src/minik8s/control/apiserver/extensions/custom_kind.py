@@ -6,7 +6,6 @@ definition that passed validation. One that did not (written to the store direct
 
 from collections.abc import Awaitable, Callable, Mapping
 
-from minik8s.api import errors
 from minik8s.api.encoding.go_format import format_go_value
 from minik8s.api.kind import Kind
 from minik8s.api.syntax.jsonpath import find
@@ -77,7 +76,7 @@ def _build_version_resource(
         columns=printer_columns(columns),
         default=lambda document: defaulting.apply_defaults(document, node),
         first_status=None,
-        on_create=_make_create_hook(definition, has_status=has_status),
+        on_create=_drop_status if has_status else lambda document: None,
         on_update=_bump_generation_on_status_edit,
         field_names=selectable,
         warn=finalizer_warnings,
@@ -93,6 +92,7 @@ def _build_version_resource(
             scale=subresources.get("scale"),
             list_kind=names.get("listKind", ""),
             deprecation=_deprecation_warning(spec, version),
+            definition_uid=definition["metadata"].get("uid", ""),
         ),
     )
 
@@ -148,14 +148,5 @@ def _prune_request(document: Document, node: SchemaNode, problems: list[str]) ->
     return pruned
 
 
-def _make_create_hook(definition: Document, *, has_status: bool) -> Callable[[Document], None]:
-    is_terminating = "deletionTimestamp" in definition["metadata"]
-
-    def prepare(document: Document) -> None:
-        if is_terminating:
-            why = "create not allowed while custom resource definition is terminating"
-            raise errors.StatusError("MethodNotAllowed", why)
-        if has_status:
-            document.pop("status", None)
-
-    return prepare
+def _drop_status(document: Document) -> None:
+    document.pop("status", None)

@@ -121,6 +121,5 @@ def served_versions(definition: Document) -> list[str]:
 
 def _definition_fingerprint(definition: Document) -> bytes:
     """Returns the parts of a definition that its Resources depend on. Most writes change only its conditions."""
-    metadata = definition["metadata"]
     accepted = definition.get("status", {}).get("acceptedNames")
-    return _encode([metadata.get("uid"), definition["spec"], accepted, "deletionTimestamp" in metadata])
+    return _encode([definition["metadata"].get("uid"), definition["spec"], accepted])

@@ -72,6 +72,7 @@ class AdmissionAttributes(msgspec.Struct, frozen=True):
     size_bytes: int = 0  # approximate size of the document; large ones are not for the event loop
     # Objects that a create depends on. If one changes, it is checked again.
     upon: list[RevisionGuard] = msgspec.field(default_factory=list)
+    taken_values: frozenset[str] = frozenset()  # unique values that are known to be held, by their names
 
     @property
     def operation(self) -> str:

@@ -16,7 +16,13 @@ _WRITES_MAX = 256
 class RecentObjectCache:
     """The recent state of objects, as known to one API server without reading the store."""
 
-    def __init__(self, cached: Callable[[bytes], StoredObject | None] = lambda key: None) -> None:
+    def __init__(
+        self,
+        cached: Callable[[bytes], StoredObject | None] = lambda key: None,
+        cache_revision: Callable[[], int] = lambda: 0,
+    ) -> None:
+        """`cached` returns an object of the watch cache, and `cache_revision` the revision of that cache."""
+        self._cache_revision = cache_revision
         self._cached = cached
         self._written: BoundedCache[bytes, tuple[int, StoredObject | None]] = BoundedCache(_WRITES_MAX)  # with revision
 
@@ -24,6 +30,8 @@ class RecentObjectCache:
         """Returns the object at a key, or None if it does not exist or is unknown."""
         cached = self._cached(key)
         revision, written = self._written.get(key, (0, None))
+        if revision <= self._cache_revision():  # The cache has seen that write, and perhaps a deletion after it.
+            return cached
         return cached if cached and cached.revision > revision else written
 
     def record_write(self, stored: StoredObject) -> StoredObject:

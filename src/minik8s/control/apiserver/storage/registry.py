@@ -6,7 +6,7 @@ client gets 504 Timeout, never success or failure.
 """
 
 import random
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 
 import msgspec
 
@@ -28,6 +28,8 @@ from minik8s.control.apiserver.storage.stored_object import (
 from minik8s.wire.etcd import rpc_pb2 as rpc
 
 _WRITE_ID_HEX_DIGITS = 16
+# etcd allows 128 operations in a transaction. A nested one may have as many as the outer one leaves.
+_CLAIMS_PER_TXN = 64
 
 
 class ListPage(msgspec.Struct, frozen=True):
@@ -44,6 +46,7 @@ class RelatedObjectWrite(msgspec.Struct, frozen=True):
     key: bytes
     revision: int
     document: Document
+    claim: str = ""  # the unique value that a new object records; it is taken if the object exists
 
 
 class RelatedObjectChanged(Exception):
@@ -66,6 +69,28 @@ class UniqueValueTaken(Exception):
         self.names = tuple(names)
 
 
+class _Write(msgspec.Struct, frozen=True):
+    """Everything that one transaction does, except for the new value of the object."""
+
+    key: bytes
+    revision: int  # that the object must have; 0 if it must not exist
+    lease: int = 0
+    acquire: Sequence[str] = ()
+    release: Sequence[str] = ()
+    also_write: Sequence[RelatedObjectWrite] = ()
+    also_delete: Sequence[bytes] = ()
+    guards: Sequence[RevisionGuard] = ()
+
+    @property
+    def has_many_claims(self) -> bool:
+        """Whether the unique values are too many to have a condition and an operation each."""
+        return len(self.acquire) + len(self.release) > _CLAIMS_PER_TXN
+
+
+async def _never_compress(key: bytes, value: bytes) -> bytes | None:
+    return None
+
+
 class Registry:
     """Reads and writes objects in the store. All methods raise StatusError if the store fails."""
 
@@ -77,8 +102,13 @@ class Registry:
         recent: RecentObjectCache | None = None,
         known_revision: Callable[[], int] = lambda: 0,
         settle_timeout_s: float = 8.0,
+        compress: Callable[[bytes, bytes], Awaitable[bytes | None]] = _never_compress,
     ) -> None:
-        """`known_revision` returns a recent revision of the store, from which on the outcome of a write is searched."""
+        """`known_revision` returns a recent revision of the store, from which on the outcome of a write is searched.
+
+        `compress` gets a key and a value that is too large for the store. It returns a smaller value, or None.
+        """
+        self._compress = compress
         self.store = store
         self._recent = recent or RecentObjectCache()
         self._rng = rng
@@ -109,6 +139,11 @@ class Registry:
         items = [stored_from_key_value(kv) for kv in response.kvs]
         return ListPage(items, revision or response.header.revision, response.count - len(items))
 
+    async def list_names(self, prefix: bytes) -> list[str]:
+        """Returns the keys below `prefix`, without it."""
+        response = await self._read_range(rpc.RangeRequest(key=prefix, range_end=prefix_end(prefix), keys_only=True))
+        return [kv.key.removeprefix(prefix).decode(errors="replace") for kv in response.kvs]
+
     async def current_revision(self) -> int:
         """Returns the newest revision of the store (linearizable).
 
@@ -134,17 +169,9 @@ class Registry:
         The object takes the unique values in `acquire`. The objects in `guards` must be unchanged.
         """
         value = self._encode(document)
-        acquire = tuple(acquire)
-        txn = _build_txn(key, 0, put=value, lease=lease, acquire=acquire)
-        values = self._add_related_writes_to_txn(also_write, txn)
-        _add_guards(guards, txn)
-        response = await self._commit(txn)
-        if response.succeeded:
-            revision = response.header.revision
-            self._cache_related_writes(also_write, values, revision)
-            return self._recent.record_write(StoredObject(key, value, revision, created=revision, version=1))
-        self._cache_state_from_failed_txn((*also_write, *guards), response)
-        raise _failed_txn_error(response, acquire, expected=None)
+        write = _Write(key, 0, lease, acquire=tuple(acquire), also_write=also_write, guards=guards)
+        revision = await self._put(write, value)
+        return self._recent.record_write(StoredObject(key, value, revision, created=revision, version=1))
 
     async def create_all(self, documents: Mapping[bytes, Document]) -> bool:
         """Creates up to 128 objects by their keys in one transaction.
@@ -180,20 +207,11 @@ class Registry:
         `also_delete` are deleted.
         """
         value = self._encode(document)
-        acquire = tuple(acquire)
-        txn = _build_txn(old.key, old.revision, put=value, lease=lease, acquire=acquire, release=release)
-        also_delete = tuple(also_delete)
-        _add_deletions(also_delete, txn)
-        values = self._add_related_writes_to_txn(also_write, txn)
-        _add_guards(guards, txn)
-        response = await self._commit(txn)
-        if response.succeeded:
-            self._record_deletions(also_delete, response.header.revision)
-            self._cache_related_writes(also_write, values, response.header.revision)
-            updated = StoredObject(old.key, value, response.header.revision, old.created, old.version + 1)
-            return self._recent.record_write(updated)
-        self._cache_state_from_failed_txn((*also_write, *guards), response)
-        raise _failed_txn_error(response, acquire, expected=old)
+        write = _Write(
+            old.key, old.revision, lease, tuple(acquire), tuple(release), also_write, tuple(also_delete), guards
+        )
+        revision = await self._put(write, value)
+        return self._recent.record_write(StoredObject(old.key, value, revision, old.created, old.version + 1))
 
     async def delete(
         self,
@@ -205,26 +223,55 @@ class Registry:
     ) -> int:
         """Deletes `old`, and the objects at the keys in `also_delete`. Returns the revision.
 
-        Raises ObjectChangedSinceRead.
+        Raises ObjectChangedSinceRead, RelatedObjectChanged.
         """
-        txn = _build_txn(old.key, old.revision, put=None, release=release)
-        also_delete = tuple(also_delete)
-        _add_deletions(also_delete, txn)
-        _add_guards(guards, txn)
-        response = await self._commit(txn)
-        if response.succeeded:
-            self._record_deletions((old.key, *also_delete), response.header.revision)
-            return response.header.revision
-        raise _failed_txn_error(response, (), expected=old)
+        write = _Write(old.key, old.revision, release=tuple(release), also_delete=tuple(also_delete), guards=guards)
+        revision = await self._execute(write, None)
+        self._recent.record_deletion(old.key, revision)
+        return revision
 
-    def _add_related_writes_to_txn(self, also_write: Sequence[RelatedObjectWrite], txn: rpc.TxnRequest) -> list[bytes]:
-        """Adds the replacement of other objects to a transaction. Returns their encoded values."""
-        values = [self._encode(each.document) for each in also_write]
-        for each, value in zip(also_write, values, strict=True):
-            _add_revision_guard(txn, each.key, each.revision)
-            txn.success.add(request_put={"key": each.key, "value": value})
-            txn.failure.add(request_range={"key": each.key})
-        return values
+    async def _put(self, write: _Write, value: bytes) -> int:
+        """As `_execute`, but tries again with a compressed value if the store refuses this one as too large."""
+        try:
+            return await self._execute(write, value)
+        except StatusError as error:
+            compressed = await self._compress(write.key, value) if is_too_large(error) else None
+            if compressed is None:
+                raise
+        return await self._execute(write, compressed)
+
+    async def _execute(self, write: _Write, value: bytes | None) -> int:
+        """Writes the object, or deletes it if `value` is None. Returns the revision."""
+        txn = _build_txn(write, value)
+        related_values = [self._encode(related.document) for related in write.also_write]
+        for related, related_value in zip(write.also_write, related_values, strict=True):
+            txn.success.add(request_put={"key": related.key, "value": related_value})
+        if write.has_many_claims and write.acquire:
+            txn.compare.append(await self._condition_that_all_are_free(write.acquire))
+        response = await self._commit(txn)
+        if not response.succeeded:
+            self._cache_state_from_failed_txn((*write.also_write, *write.guards), response)
+            raise _failed_txn_error(write, response)
+        revision: int = response.header.revision
+        for key in write.also_delete:
+            self._recent.record_deletion(key, revision)
+        self._cache_related_writes(write.also_write, related_values, revision)
+        return revision
+
+    async def _condition_that_all_are_free(self, claims: Sequence[str]) -> rpc.Compare:
+        """Reads that unique values are free, and returns the condition that none in their range was taken since.
+
+        Raises UniqueValueTaken.
+        """
+        first, end = _unique_value_key(min(claims)), _unique_value_key(max(claims)) + b"\0"
+        response = await self._read_range(rpc.RangeRequest(key=first, range_end=end, keys_only=True))
+        held = {kv.key for kv in response.kvs}
+        if taken := [claim for claim in claims if _unique_value_key(claim) in held]:
+            raise UniqueValueTaken(taken)
+        later = response.header.revision + 1
+        return rpc.Compare(
+            key=first, range_end=end, target=rpc.Compare.MOD, result=rpc.Compare.LESS, mod_revision=later
+        )
 
     def _cache_related_writes(
         self, also_write: Sequence[RelatedObjectWrite], values: Sequence[bytes], revision: int
@@ -234,11 +281,6 @@ class Registry:
             before = self._recent.find(each.key)
             if before and before.revision == each.revision:
                 self._recent.record_write(StoredObject(each.key, value, revision, before.created, before.version + 1))
-
-    def _record_deletions(self, keys: Iterable[bytes], revision: int) -> None:
-        """Records that objects were deleted."""
-        for key in keys:
-            self._recent.record_deletion(key, revision)
 
     def _cache_state_from_failed_txn(
         self, objects: Sequence[RevisionGuard | RelatedObjectWrite], response: rpc.TxnResponse
@@ -266,45 +308,46 @@ class Registry:
             raise to_status_error(error) from error
 
 
-def _build_txn(
-    key: bytes,
-    revision: int,
-    *,
-    put: bytes | None,
-    lease: int = 0,
-    acquire: Sequence[str] = (),
-    release: Iterable[str] = (),
-) -> rpc.TxnRequest:
-    """Returns a transaction that puts or deletes a key if it is at `revision` and the unique values are free.
+def _build_txn(write: _Write, value: bytes | None) -> rpc.TxnRequest:
+    """Returns the transaction of a write, without the new values of related objects.
 
-    Otherwise the transaction returns their current values.
+    If it fails, it returns the keys of its conditions: the object, its unique values, related objects and guards.
     """
     txn = rpc.TxnRequest()  # Filled in place, because protobuf copies submessages.
-    _add_revision_guard(txn, key, revision)
-    if put is None:
-        txn.success.add(request_delete_range={"key": key})
+    _require_revision(txn, write.key, write.revision)
+    if value is None:
+        txn.success.add(request_delete_range={"key": write.key})
     else:
-        txn.success.add(request_put={"key": key, "value": put, "lease": lease})
-    txn.failure.add(request_range={"key": key})
-    for claim in map(_unique_value_key, acquire):
-        _add_revision_guard(txn, claim, 0)
-        txn.success.add(request_put={"key": claim, "value": key})
-        txn.failure.add(request_range={"key": claim})
-    for claim in map(_unique_value_key, release):
-        txn.success.add(request_delete_range={"key": claim})
+        txn.success.add(request_put={"key": write.key, "value": value, "lease": write.lease})
+    if write.acquire or write.release:
+        _add_claims(txn, write)
+    for related in write.also_write:
+        _require_revision(txn, related.key, related.revision)
+    for guard in write.guards:
+        _require_revision(txn, guard.key, guard.revision)
+    for key in write.also_delete:
+        txn.success.add(request_delete_range={"key": key})
     return txn
 
 
-def _add_guards(guards: Sequence[RevisionGuard], txn: rpc.TxnRequest) -> None:
-    for guard in guards:
-        _add_revision_guard(txn, guard.key, guard.revision)
-        txn.failure.add(request_range={"key": guard.key})
+def _add_claims(txn: rpc.TxnRequest, write: _Write) -> None:
+    """Adds the operations that take and free unique values; many of them in nested transactions."""
+    acquired, released = map(_unique_value_key, write.acquire), map(_unique_value_key, write.release)
+    operations = [rpc.RequestOp(request_put={"key": key, "value": write.key}) for key in acquired]
+    operations += [rpc.RequestOp(request_delete_range={"key": key}) for key in released]
+    if write.has_many_claims:
+        for start in range(0, len(operations), _CLAIMS_PER_TXN):
+            txn.success.add(request_txn={"success": operations[start : start + _CLAIMS_PER_TXN]})
+        return
+    txn.success.extend(operations)
+    for claim in write.acquire:
+        _require_revision(txn, _unique_value_key(claim), 0)
 
 
-def _add_deletions(keys: Iterable[bytes], txn: rpc.TxnRequest) -> None:
-    """Adds the deletion of other objects to a transaction, regardless of their state."""
-    for key in keys:
-        txn.success.add(request_delete_range={"key": key})
+def _require_revision(txn: rpc.TxnRequest, key: bytes, revision: int) -> None:
+    """Adds the condition that a key is at `revision`, and lets the transaction return the key if it fails."""
+    _add_revision_guard(txn, key, revision)
+    txn.failure.add(request_range={"key": key})
 
 
 def _add_revision_guard(txn: rpc.TxnRequest, key: bytes, revision: int) -> None:
@@ -321,18 +364,24 @@ def _current_object(response: rpc.TxnResponse) -> StoredObject | None:
     return stored_from_key_value(kvs[0]) if kvs else None
 
 
-def _failed_txn_error(response: rpc.TxnResponse, acquire: Sequence[str], expected: StoredObject | None) -> Exception:
+def _failed_txn_error(write: _Write, response: rpc.TxnResponse) -> Exception:
     """Returns the exception for a failed transaction: ObjectChangedSinceRead, UniqueValueTaken or RelatedObjectChanged.
 
     For a new object, unique values come first, because upstream allocates them before it looks for the object.
     """
     current = _current_object(response)
-    is_expected = (current and current.revision) == (expected and expected.revision)
-    if is_expected or expected is None:
-        answers = zip(acquire, response.responses[1:], strict=False)  # Further responses belong to other guards.
-        if taken := [claim for claim, answer in answers if answer.response_range.kvs]:
-            return UniqueValueTaken(taken)
+    is_expected = (current.revision if current else 0) == write.revision
+    if is_expected or not write.revision:
+        claims = [*(() if write.has_many_claims else write.acquire), *(related.claim for related in write.also_write)]
+        answers = zip(claims, response.responses[1:], strict=False)  # Further responses belong to the guards.
+        if taken := [claim for claim, answer in answers if claim and answer.response_range.kvs]:
+            return UniqueValueTaken(sorted(set(taken)))
     return RelatedObjectChanged() if is_expected else ObjectChangedSinceRead(current)
+
+
+def is_too_large(error: StatusError) -> bool:
+    """Whether the store has refused a write because of its size."""
+    return error.reason == "RequestEntityTooLarge"
 
 
 def to_status_error(error: StoreError) -> StatusError:
@@ -341,7 +390,7 @@ def to_status_error(error: StoreError) -> StatusError:
         return errors.expired("The resourceVersion for the provided list is too old.")
     if error.code == "OUT_OF_RANGE":
         return errors.timeout("Too large resource version")
-    if "request is too large" in error.text:
+    if "request is too large" in error.text or "received message larger than max" in error.text:
         return StatusError("RequestEntityTooLarge", error.text)
     if error.code in ("UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED", "RESOURCE_EXHAUSTED"):
         # Without Retry-After, because retries were made here; kubectl would silently retry ten more times.

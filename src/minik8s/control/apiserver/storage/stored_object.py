@@ -3,7 +3,7 @@
 Keys are upstream's: /registry/PREFIX/NAMESPACE/NAME. A value is the JSON of the object. Its metadata.resourceVersion is
 the etcd revision of the write, which is unknown before the commit. So it holds a random write ID, which is replaced by
 the revision on reading. The write ID makes the bytes of every write unique, so that a write whose response was lost can
-be recognized when its value is read.
+be recognized when its value is read. A value that is too large for the store is compressed (`store_values`).
 """
 
 from collections.abc import Sequence
@@ -11,6 +11,7 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.encoding.store_values import decompress
 from minik8s.control.apiserver.resource import Document, Resource
 
 ROOT = b"/registry/"
@@ -59,6 +60,7 @@ def insert_resource_version(value: bytes, revision: int) -> bytes:
     Raises ValueError if it was not written by `encode`. The first occurrence is the right one: in a string before it,
     the quotes would be escaped.
     """
+    value = decompress(value)
     start = value.index(_SLOT) + len(_SLOT)
     return b"%b%d%b" % (value[:start], revision, value[value.index(b'"', start) :])
 
@@ -101,4 +103,4 @@ def stored_from_key_value(kv: Any) -> StoredObject:
 
 def stored_from_fields(key: bytes, value: bytes, revision: int, created: int, version: int) -> StoredObject:
     """Returns the object for the fields of a key-value pair."""
-    return StoredObject(key, value, revision, created, version, is_current=not value.endswith(STALE_MARK))
+    return StoredObject(key, decompress(value), revision, created, version, is_current=not value.endswith(STALE_MARK))

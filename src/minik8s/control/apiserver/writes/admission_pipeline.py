@@ -8,6 +8,8 @@ from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Any
 
+from msgspec.structs import replace
+
 from minik8s.api import errors
 from minik8s.api.errors import Cause
 from minik8s.api.fault_injection.request_filter import add_dropped_fields_annotation
@@ -15,6 +17,7 @@ from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.api.validation_causes import validate_until_cause_limit
 from minik8s.control.apiserver import version_conversion
 from minik8s.control.apiserver.admission.chain import AdmissionChain
+from minik8s.control.apiserver.admission.namespace_lifecycle import NamespaceLifecycle, guard_by_namespace
 from minik8s.control.apiserver.admission.resource_quota import ResourceQuota
 from minik8s.control.apiserver.bodies.background_processing import run_in_thread_if_large
 from minik8s.control.apiserver.bodies.normalization import canonicalize
@@ -25,9 +28,10 @@ from minik8s.control.apiserver.request.write_call import WriteCall
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.storage.registry import RelatedObjectWrite
 from minik8s.control.apiserver.writes import metadata
+from minik8s.control.apiserver.writes.definition_guard import guard_by_definition
 from minik8s.kit.data.json_tree import deep_copy
 
-_SPOILT = (
+_INVALID_MANAGED_FIELDS = (
     ".metadata.managedFields was in an invalid state after admission; this could be caused by an outdated mutating "
     "admission controller; please fix your requests"
 )
@@ -45,8 +49,6 @@ SPEC_ALONE = frozenset(
     )
 )
 """Kinds whose validation depends only on the spec."""
-_COUNTED_ON_UPDATE = frozenset(("CSIDriver", "DaemonSet", "Deployment", "EndpointSlice"))
-"""Kinds whose `on_update` increments a generation."""
 
 
 def can_skip_validation(resource: Resource, document: Document, old: Document | None) -> bool:
@@ -60,12 +62,41 @@ def _complete_after_admission(resource: Resource, document: Document) -> Sequenc
     return resource.settle(document)
 
 
-def _count_again_after_admission(resource: Resource, document: Document, old: Document) -> None:
-    """Admission may undo a change, or add one. As upstream, only its result counts for a generation."""
-    document["metadata"].pop("generation", None)
-    if "generation" in old["metadata"]:
-        document["metadata"]["generation"] = old["metadata"]["generation"]
-    resource.on_update(document, old)
+def _undo_forbidden_mutations(
+    call: WriteCall, document: Document, before: Document, old: Document | None, view: SubresourceView
+) -> list[str]:
+    """Holds the result of webhooks and policies to the rules for a client. `before` is the document that they got.
+
+    As upstream's BeforeCreate and BeforeUpdate, which run after mutation. Returns warnings. Raises StatusError.
+    """
+    resource, request = call.resource, call.request
+    document.update(apiVersion=before["apiVersion"], kind=before["kind"])
+    name = request.name if old is None else ""
+    metadata.check_name_and_namespace(resource, document, namespace=request.namespace, name=name)
+    warning = metadata.drop_repeated_owners(document, when=" after mutating admission happens")
+    if old is None:
+        metadata.copy_server_owned_metadata(document, before)
+        return [warning] if warning else []
+    metadata.check_name_is_unchanged(resource, document, old)
+    if request.subresource:
+        _keep_changes_of_subresource(document, old, view)
+    metadata.keep_immutable_metadata(resource, document, old, is_patch=True)
+    if not request.subresource:
+        resource.prepare_update(document, old)
+    elif request.subresource == "status":
+        resource.prepare_status(document, old)
+    return [warning] if warning else []
+
+
+def _keep_changes_of_subresource(document: Document, old: Document, view: SubresourceView) -> None:
+    """Resets everything that a write of this subresource cannot change, except for the managedFields."""
+    owned = document["metadata"].get("managedFields")
+    allowed = deep_copy(view.write(old, view.read(document)))
+    allowed["metadata"].pop("managedFields", None)
+    if owned:
+        allowed["metadata"]["managedFields"] = owned
+    document.clear()
+    document.update(allowed)
 
 
 def _validate_document(call: WriteCall, document: Document, old: Document | None, view: SubresourceView) -> list[Cause]:
@@ -89,13 +120,13 @@ def _builtin_kind_errors(
         return call.resource.validate_status(document, old)
     if old is not None and call.request.subresource == "binding" and _is_plain_binding(document, old):
         return []
-    spoken = call.requested_resource  # Some versions are stricter than the stored one.
-    causes = [] if can_skip_validation(call.resource, document, old) else spoken.validate(document)
+    requested = call.requested_resource  # Some versions are stricter than the stored one.
+    causes = [] if can_skip_validation(call.resource, document, old) else requested.validate(document)
     if old is None:
-        return causes + spoken.validate_create(document)
+        return causes + requested.validate_create(document)
     if call.request.subresource == "binding":  # A binding may change immutable fields.
         return causes
-    return causes + (view.validate_update or spoken.validate_update)(document, old)
+    return causes + (view.validate_update or requested.validate_update)(document, old)
 
 
 def _is_plain_binding(pod: Document, old: Document) -> bool:
@@ -143,30 +174,30 @@ class AdmissionPipeline:
         warnings: Iterable[str] = (),
         *,
         size_bytes: int = 0,
+        taken_values: frozenset[str] = frozenset(),
     ) -> AdmissionAttributes:
         """Runs admission and validation.
 
         Returns the attributes, with warnings. Raises StatusError Forbidden, Invalid, … `warnings` are sent to the
-        client, even if the write fails. `size_bytes` is the approximate size of the document.
+        client, even if the write fails. `size_bytes` is the approximate size of the document. `taken_values` are
+        unique values that admission must not pick.
         """
         attributes = self._admission_attributes(call, document["metadata"].get("name", ""), old, view, size_bytes)
+        if taken_values:
+            attributes = replace(attributes, taken_values=taken_values)
         attributes.warnings.add(warnings)
         add_dropped_fields_annotation(call.request.annotations, attributes.warnings)
-        owned = document["metadata"].get("managedFields")
+        resource = call.resource
         with attributes.attach_warnings_to_errors():
-            await self._chain.mutate(document, attributes)
-            if document["metadata"].get("managedFields") != owned:
-                self._restore_managed_fields(document, owned, attributes)
-            metadata.drop_empty_fields(document)
-            resource = call.resource
+            if old is None and resource.custom:
+                await guard_by_definition(attributes)
+            await self._mutate(call, document, attributes)
             if old is None:
                 attributes.warnings.add(
                     await run_in_thread_if_large(
                         resource, size_bytes, partial(_complete_after_admission, resource, document)
                     )
                 )
-            elif resource.kind in _COUNTED_ON_UPDATE and not (resource.custom or call.request.subresource):
-                _count_again_after_admission(resource, document, old)
             causes = await run_in_thread_if_large(
                 resource, size_bytes, partial(_validate_document, call, document, old, view)
             )
@@ -180,13 +211,39 @@ class AdmissionPipeline:
             await self._chain.validate(document, attributes)
         return attributes
 
+    async def _mutate(self, call: WriteCall, document: Document, attributes: AdmissionAttributes) -> None:
+        before = dict(document)
+        owned = document["metadata"].get("managedFields")
+        await self._chain.mutate(document, attributes)
+        if document["metadata"].get("managedFields") != owned:
+            self._restore_managed_fields(document, owned, attributes)
+        # Built-in plugins edit the document in place. Webhooks and policies replace its parts by copies.
+        if document["metadata"] is not before["metadata"]:
+            undo = partial(_undo_forbidden_mutations, call, document, before, attributes.old, attributes.view)
+            attributes.warnings.add(await run_in_thread_if_large(call.resource, attributes.size_bytes, undo))
+        metadata.drop_empty_fields(document)
+
+    async def renew_guards(self, admitted: AdmissionAttributes) -> None:
+        """Checks the namespace and the definition of a new object again, after one of them may have changed.
+
+        Raises StatusError if it may not be created any more.
+        """
+        if not admitted.upon:
+            return
+        admitted.upon.clear()
+        with admitted.attach_warnings_to_errors():
+            if admitted.resource.custom:
+                await guard_by_definition(admitted)
+            if any(isinstance(plugin, NamespaceLifecycle) for plugin in self._chain.plugins):
+                await guard_by_namespace(admitted)
+
     def _restore_managed_fields(self, document: Document, owned: Any, attributes: AdmissionAttributes) -> None:
         """Restores managedFields that an admission plugin removed."""
         if managed_fields.parse_entries(document["metadata"].get("managedFields")) is None:
             document["metadata"].pop("managedFields", None)
             if owned:
                 document["metadata"]["managedFields"] = owned
-            attributes.warn(_SPOILT)
+            attributes.warn(_INVALID_MANAGED_FIELDS)
 
     def charge_quota(
         self, document: Document, admitted: AdmissionAttributes

@@ -4,7 +4,8 @@ Used by `pipeline` for every write that changes or removes an object. As upstrea
 by the revision that it was computed from, and an error that is based on an outdated object is never returned.
 """
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
 from typing import Generic, TypeVar
 
 from minik8s.api.errors import StatusError
@@ -12,13 +13,39 @@ from minik8s.api.fault_injection.request_filter import UNCHANGED, add_revision_a
 from minik8s.api.request import Response
 from minik8s.control.apiserver import version_conversion
 from minik8s.control.apiserver.request.write_call import WriteCall
-from minik8s.control.apiserver.resource import Resource
-from minik8s.control.apiserver.storage.registry import ObjectChangedSinceRead, Registry, RelatedObjectChanged
+from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.storage.registry import ObjectChangedSinceRead, Registry
 from minik8s.control.apiserver.storage.stored_object import StoredObject, object_key
 from minik8s.control.apiserver.writes.ip_address_records import ip_address_keys_to_delete
 from minik8s.control.apiserver.writes.write_queue import QueuedWriter, WriteQueues
+from minik8s.kit.data.json_tree import is_same_json
 
 T = TypeVar("T")
+
+_INTERNAL_ERROR = 500  # Higher codes say that the store does not respond, whatever the object is.
+
+
+class AttemptAgain(Exception):
+    """An attempt has written nothing, and is to be repeated with the same object."""
+
+
+class _FailedAfterSending(Exception):
+    """A write was sent to the store, and then the request failed with `error`."""
+
+    def __init__(self, error: StatusError) -> None:
+        super().__init__(error.message)
+        self.error = error
+
+
+@contextmanager
+def sending_write() -> Iterator[None]:
+    """Marks the part of an attempt that writes. The attempt is not repeated after a server error in it."""
+    try:
+        yield
+    except StatusError as error:
+        if error.code < _INTERNAL_ERROR:
+            raise
+        raise _FailedAfterSending(error) from error
 
 
 class GuaranteedUpdate:
@@ -48,18 +75,21 @@ class GuaranteedUpdate:
         self, call: WriteCall, attempt: Callable[[StoredObject], Awaitable[Response]], turn: QueuedWriter | None
     ) -> Response:
         registry, key = self.registry_for_resource(call.resource), _object_key(call)
-        stored = _require_object(call, await (registry.get_recent(key) if turn else registry.get(key)))
-        is_newest = turn is None  # whether the object was read from the store during this request
+        stored = await self._get_readable_recent_object(call) if turn else None
+        is_newest = stored is None  # whether the object was read from the store during this request
+        stored = stored or _require_object(call, await registry.get(key))
         while True:
             try:
                 return await attempt(stored)
             except ObjectChangedSinceRead as superseded:
                 stored = _require_object(call, superseded.current)
-            except RelatedObjectChanged:
-                pass
+            except AttemptAgain:
+                continue
+            except _FailedAfterSending as failure:
+                raise failure.error from None  # The write may have succeeded, so only the client can decide to retry.
             except StatusError as error:
-                if error.code >= 500 or is_newest:
-                    raise  # The write may have succeeded, so only the client can decide to retry.
+                if is_newest or error.code > _INTERNAL_ERROR:
+                    raise
                 newest = _require_object(call, await registry.get(key))
                 if newest.revision == stored.revision:
                     raise
@@ -68,6 +98,28 @@ class GuaranteedUpdate:
             if turn and turn.is_over:
                 await turn.wait_for_turn()
                 stored = _require_object(call, await registry.get(key))
+
+    async def _get_readable_recent_object(self, call: WriteCall) -> StoredObject | None:
+        """Returns a recent state of the object, or None if it cannot be converted. Raises StatusError NotFound."""
+        try:
+            return _require_object(call, await self.registry_for_resource(call.resource).get_recent(_object_key(call)))
+        except StatusError as error:
+            if error.code != _INTERNAL_ERROR:
+                raise
+            return None
+
+    async def is_stored_as(self, call: WriteCall, stored: StoredObject, document: Document) -> bool:
+        """Whether the store has all of `document`, which equals `stored`. Raises ObjectChangedSinceRead.
+
+        A custom object is read with the defaults of today's schema, which the store may lack.
+        """
+        custom = call.resource.custom
+        if custom is None or not stored.is_current:
+            return stored.is_current
+        raw = await self._registry.get(stored.key)
+        if raw is None or raw.revision != stored.revision:
+            raise ObjectChangedSinceRead(await self.registry_for_resource(call.resource).get(stored.key))
+        return is_same_json(await custom.write(document), raw.document())
 
     async def respond_to_no_op_write(self, call: WriteCall, stored: StoredObject) -> Response:
         """Returns the object for a write that changes nothing, after checking that it is the newest.
@@ -88,9 +140,10 @@ class GuaranteedUpdate:
         resource = call.resource
         claims = resource.claims(stored.document())
         names = [claim.name for claim in claims]
-        revision = await self.registry_for_resource(resource).delete(
-            stored, release=names, also_delete=ip_address_keys_to_delete(claims)
-        )
+        with sending_write():
+            revision = await self.registry_for_resource(resource).delete(
+                stored, release=names, also_delete=ip_address_keys_to_delete(claims)
+            )
         add_revision_annotation(call.request.annotations, revision)
         return revision
 

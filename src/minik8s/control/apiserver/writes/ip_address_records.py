@@ -23,7 +23,8 @@ def ip_address_objects_to_create(
         if claim.record:
             resource, document = claim.record[0], deep_copy(claim.record[1])
             metadata.set_creation_metadata(resource, document, now=now, rng=rng)
-            rewrites.append(RelatedObjectWrite(object_key(resource, "", document["metadata"]["name"]), 0, document))
+            key = object_key(resource, "", document["metadata"]["name"])
+            rewrites.append(RelatedObjectWrite(key, 0, document, claim.name))
     return rewrites
 
 

@@ -119,6 +119,12 @@ def keep_immutable_metadata(resource: Resource, new: Document, old: Document, *,
         raise errors.conflict(resource.plural, resource.group, kept["name"])
     if new_metadata.get("deletionTimestamp") and "deletionTimestamp" not in kept:
         raise _immutable_field_error(resource, kept["name"], "deletionTimestamp", new_metadata["deletionTimestamp"])
+    copy_server_owned_metadata(new, old)
+
+
+def copy_server_owned_metadata(new: Document, source: Document) -> None:
+    """Replaces the metadata that only the server sets by that of `source`."""
+    new_metadata, kept = new["metadata"], source["metadata"]
     new_metadata.pop("selfLink", None)
     for name in (*_SERVER_OWNED, "resourceVersion"):
         if name in kept:
@@ -127,8 +133,15 @@ def keep_immutable_metadata(resource: Resource, new: Document, old: Document, *,
             new_metadata.pop(name, None)
 
 
-def drop_repeated_owners(document: Document) -> str:
-    """Removes duplicate owner references. Returns the warning for that, or ""."""
+def check_name_is_unchanged(resource: Resource, new: Document, old: Document) -> None:
+    """Raises StatusError Invalid if an update changes the name."""
+    name = new["metadata"].get("name", "")
+    if name != old["metadata"]["name"]:
+        raise _immutable_field_error(resource, name, "name", name)
+
+
+def drop_repeated_owners(document: Document, *, when: str = "") -> str:
+    """Removes duplicate owner references. Returns the warning for that, which includes `when`, or ""."""
     owners = document["metadata"].get("ownerReferences")
     if not owners or len(owners) == 1:
         return ""
@@ -137,8 +150,8 @@ def drop_repeated_owners(document: Document) -> str:
         return ""
     document["metadata"]["ownerReferences"] = [owner for place, owner in enumerate(owners) if place not in again]
     return (
-        ".metadata.ownerReferences contains duplicate entries; API server dedups owner references in 1.20+, and may "
-        "reject such requests as early as 1.24; please fix your requests; duplicate UID(s) observed: "
+        f".metadata.ownerReferences contains duplicate entries{when}; API server dedups owner references in 1.20+, "
+        "and may reject such requests as early as 1.24; please fix your requests; duplicate UID(s) observed: "
         + ", ".join(owners[place].get("uid", "") for place in sorted(again))
     )
 

@@ -8,7 +8,7 @@ resourceVersion. A write that changes nothing is not sent to the store.
 """
 
 import random
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
 from typing import TypeVar
 
@@ -35,19 +35,19 @@ from minik8s.control.apiserver.storage.registry import (
     RelatedObjectChanged,
     RelatedObjectWrite,
     UniqueValueTaken,
+    is_too_large,
 )
 from minik8s.control.apiserver.storage.stored_object import StoredObject, object_key
 from minik8s.control.apiserver.writes import deletion, metadata, object_updates
 from minik8s.control.apiserver.writes.admission_pipeline import AdmissionPipeline
-from minik8s.control.apiserver.writes.guaranteed_update import GuaranteedUpdate
+from minik8s.control.apiserver.writes.guaranteed_update import AttemptAgain, GuaranteedUpdate, sending_write
 from minik8s.control.apiserver.writes.ip_address_records import ip_address_keys_to_delete, ip_address_objects_to_create
 from minik8s.control.apiserver.writes.object_updates import Change, ChangedObject
+from minik8s.control.apiserver.writes.unique_values import TakenValues
 from minik8s.kit.data.json_tree import is_same_json
 from minik8s.kit.time.clock import Clock, timestamp
 
 _NAME_GUESSES = 8  # attempts to find a free generated name, as upstream
-_VALUE_GUESSES = 100  # attempts to find a free address or node port; enough if a twentieth of them is free
-_NONE_FREE = f"no free address or node port was found in {_VALUE_GUESSES} attempts"
 
 # Kinds that a PUT may create, as upstream's AllowCreateOnUpdate.
 _MADE_BY_REPLACING = frozenset(
@@ -70,6 +70,15 @@ _encode = msgspec.json.Encoder().encode
 T = TypeVar("T")
 
 
+class _NewObject(msgspec.Struct, frozen=True):
+    """An object that is ready for admission, and what its client had set."""
+
+    document: Document
+    warnings: Sequence[str]
+    is_named: bool
+    has_revision: bool
+
+
 class WritePipeline:
     """Handles the write requests of one API server."""
 
@@ -77,14 +86,15 @@ class WritePipeline:
         self,
         registry: Registry,
         leases: EventLeases,
-        gate: AdmissionPipeline,
+        admission: AdmissionPipeline,
         *,
         clock: Clock,
         rng: random.Random,
     ) -> None:
-        self._attempts = GuaranteedUpdate(registry)
+        self._registry = registry
+        self._updates = GuaranteedUpdate(registry)
         self._leases = leases
-        self._gate = gate
+        self._admission = admission
         self._clock = clock
         self._rng = rng
 
@@ -93,64 +103,32 @@ class WritePipeline:
         return await self._create_object(call, view, partial(object_updates.object_to_create, call, view), is_post=True)
 
     async def _create_object(
-        self, call: WriteCall, view: SubresourceView, ask: Callable[[], ChangedObject], *, is_post: bool = False
+        self, call: WriteCall, view: SubresourceView, decode: Callable[[], ChangedObject], *, is_post: bool = False
     ) -> Response:
-        """Creates an object. Calls `ask` for a new copy of it before each attempt, because attempts modify it."""
-        resource, request = call.resource, call.request
-        name_guesses = value_guesses = 0
-        while value_guesses < _VALUE_GUESSES:
-            size_bytes = len(request.body)
-            changed, is_named, has_revision = await run_in_thread_if_large(
-                resource, size_bytes, partial(self._prepare_new_object, call, ask)
-            )
-            document = changed.document
-            admitted = await self._gate.admit(call, document, None, view, changed.warnings, size_bytes=size_bytes)
-            warnings = tuple(admitted.warnings)
-            name = document["metadata"]["name"]
-            claims = resource.claims(document)
-            key = object_key(resource, request.namespace, name)
+        """Creates an object, in several attempts if a generated name or a picked address is taken.
+
+        Calls `decode` for a new copy of the object before each attempt, because attempts modify it.
+        """
+        resource = call.resource
+        taken, name_guesses = TakenValues(self._registry), 0
+        while True:
+            new = await _decode_request_body(call, partial(self._prepare_new_object, call, decode))
             try:
-                async with self._gate.charge_quota(document, admitted) as also_write:
-                    if call.is_dry_run:
-                        if there := await self._attempts.registry_for_resource(resource).get(key):
-                            raise ObjectChangedSinceRead(there)
-                        foreseen = await version_conversion.round_trip_through_storage(resource, document)
-                        return Response(_encode(view.read(foreseen)), code=201, warnings=warnings)
-                    if is_post and has_revision:
-                        raise metadata.resource_version_on_create_error()
-                    stored = await self._attempts.registry_for_resource(resource).create(
-                        key,
-                        document,
-                        lease=await self._leases.lease_for(resource),
-                        acquire=[claim.name for claim in claims],
-                        also_write=[*also_write, *self._ip_address_records(claims)],
-                        guards=admitted.upon,
-                    )
-                add_revision_annotation(request.annotations, stored.revision)
-                body = stored.body if view.shows_whole_object else _encode(view.read(stored.document()))
-                return Response(body, stored.revision, 201, warnings)
-            except ObjectChangedSinceRead as superseded:
-                if is_named:
-                    current = superseded.current.document() if superseded.current else {"metadata": {}}
-                    is_going = "deletionTimestamp" in current["metadata"]
-                    raise errors.already_exists(resource.plural, resource.group, name, is_going=is_going) from None
+                return await self._attempt_create(call, view, new, taken, is_post=is_post)
+            except UniqueValueTaken as collision:
+                await taken.learn_from_collision(collision, resource, new.document, resource.claims(decode().document))
+            except ObjectChangedSinceRead as existing:
+                new_metadata = new.document["metadata"]
+                if new.is_named:
+                    raise _already_exists_error(resource, new_metadata["name"], existing.current) from None
                 name_guesses += 1
                 if name_guesses == _NAME_GUESSES:
                     raise metadata.generate_name_exhausted_error(
-                        resource, document["metadata"]["generateName"]
+                        resource, new_metadata.get("generateName", "")
                     ) from None
-            except UniqueValueTaken as taken:
-                _raise_if_unique_value_taken(resource, document, resource.claims(ask().document), claims, taken)
-                value_guesses += 1
-            except RelatedObjectChanged:
-                pass  # A quota or the namespace has changed: run admission again.
-        raise errors.internal(_NONE_FREE)
 
-    def _prepare_new_object(
-        self, call: WriteCall, ask: Callable[[], ChangedObject]
-    ) -> tuple[ChangedObject, bool, bool]:
-        """Returns the new object, whether the client set its name, and whether the client set a resourceVersion."""
-        changed = ask()
+    def _prepare_new_object(self, call: WriteCall, decode: Callable[[], ChangedObject]) -> _NewObject:
+        changed = decode()
         document = changed.document
         is_named, has_revision = bool(document["metadata"].get("name")), bool(metadata.parse_resource_version(document))
         metadata.set_creation_metadata(call.resource, document, now=timestamp(self._clock), rng=self._rng)
@@ -158,7 +136,66 @@ class WritePipeline:
         call.resource.stamp(document, timestamp(self._clock))
         call.resource.default(document)
         self._update_managed_fields(call, None, [], document, changed)
-        return changed, is_named, has_revision
+        return _NewObject(document, changed.warnings, is_named, has_revision)
+
+    async def _attempt_create(
+        self, call: WriteCall, view: SubresourceView, new: _NewObject, taken: TakenValues, *, is_post: bool
+    ) -> Response:
+        """Admits and stores an object. Raises ObjectChangedSinceRead if it exists, UniqueValueTaken, StatusError."""
+        resource, request, document = call.resource, call.request, new.document
+        admitted = await self._admission.admit(
+            call, document, None, view, new.warnings, size_bytes=len(request.body), taken_values=taken.names
+        )
+        warnings = tuple(admitted.warnings)
+        claims = resource.claims(document)
+        key = object_key(resource, request.namespace, document["metadata"]["name"])
+        registry = self._updates.registry_for_resource(resource)
+
+        async def write(charges: Sequence[RelatedObjectWrite]) -> Response:
+            if call.is_dry_run:
+                if existing := await registry.get(key):
+                    raise ObjectChangedSinceRead(existing)
+                foreseen = await version_conversion.round_trip_through_storage(resource, document)
+                return Response(_encode(view.read(foreseen)), code=201, warnings=warnings)
+            if is_post and new.has_revision:
+                raise metadata.resource_version_on_create_error()
+            stored = await registry.create(
+                key,
+                document,
+                lease=await self._leases.lease_for(resource),
+                acquire=[claim.name for claim in claims],
+                also_write=[*charges, *self._ip_address_records(claims)],
+                guards=admitted.upon,
+            )
+            add_revision_annotation(request.annotations, stored.revision)
+            body = stored.body if view.shows_whole_object else _encode(view.read(stored.document()))
+            return Response(body, stored.revision, 201, warnings)
+
+        return await self._commit(call, document, admitted, write)
+
+    async def _commit(
+        self,
+        call: WriteCall,
+        document: Document,
+        admitted: AdmissionAttributes,
+        write: Callable[[Sequence[RelatedObjectWrite]], Awaitable[Response]],
+    ) -> Response:
+        """Calls `write` with the quotas' new usage, until the objects that it depends on stand still.
+
+        Webhooks and policies do not run again.
+        """
+        while True:
+            try:
+                async with self._admission.charge_quota(document, admitted) as charges:
+                    return await write(charges)
+            except RelatedObjectChanged:
+                await self._admission.renew_guards(admitted)
+            except StatusError as error:
+                # As upstream, an object that is too large loses its managedFields, except in an apply.
+                is_dispensable = "managedFields" in document["metadata"] and not options.is_apply(call.request)
+                if not (is_too_large(error) and is_dispensable):
+                    raise
+                del document["metadata"]["managedFields"]
 
     async def update(self, call: WriteCall, view: SubresourceView) -> Response:
         """Handles a PUT of an object or subresource. For some kinds it creates a missing object."""
@@ -166,8 +203,8 @@ class WritePipeline:
         if call.request.subresource or call.resource.kind not in _MADE_BY_REPLACING:
             return await self._update_with_retries(call, view, change)
         creating = replace(call, request=replace(call.request, verb="create"))
-        ask = partial(object_updates.object_to_create, creating, view, is_replacement=True)
-        return await self._update_or_create(call, view, change, ask)
+        decode = partial(object_updates.object_to_create, creating, view, is_replacement=True)
+        return await self._update_or_create(call, view, change, decode)
 
     async def patch(self, call: WriteCall, view: SubresourceView) -> Response:
         """Handles a PATCH of an object or subresource."""
@@ -187,7 +224,7 @@ class WritePipeline:
         return await self._update_or_create(call, view, change, partial(change, None, []))
 
     async def _update_or_create(
-        self, call: WriteCall, view: SubresourceView, change: Change, ask: Callable[[], ChangedObject]
+        self, call: WriteCall, view: SubresourceView, change: Change, decode: Callable[[], ChangedObject]
     ) -> Response:
         """Changes an object, or creates it if it does not exist. Retries if others delete or create it meanwhile."""
         name = call.request.name
@@ -200,7 +237,7 @@ class WritePipeline:
                     raise
             await call.may_create()
             try:
-                return await self._create_object(creating, view, ask)
+                return await self._create_object(creating, view, decode)
             except StatusError as error:
                 if error.reason != "AlreadyExists" or error.name != name:
                     raise
@@ -217,7 +254,7 @@ class WritePipeline:
 
         Returns warnings. Raises StatusError Forbidden.
         """
-        return await self._gate.admit_without_validation(call, options)
+        return await self._admission.admit_without_validation(call, options)
 
     async def delete(self, call: WriteCall, *, is_admitted: bool = False) -> Response:
         """Handles a DELETE: removes the object, or sets its deletionTimestamp.
@@ -231,7 +268,7 @@ class WritePipeline:
         async def attempt(stored: StoredObject) -> Response:
             old = stored.document()
             deletion.check_preconditions(call.resource, old, delete_request)
-            warnings = [] if is_admitted else await self._gate.admit_without_validation(call, {}, old)
+            warnings = [] if is_admitted else await self._admission.admit_without_validation(call, {}, old)
             verdict = deletion.decide_deletion(call.resource, old, delete_request, self._clock.now_s())
             response = await self._execute_deletion(call, stored, verdict)
             code = 200 if verdict.is_gone or not deletion.should_respond_202_accepted(delete_request) else 202
@@ -241,52 +278,53 @@ class WritePipeline:
                 warnings=(*deletion.delete_option_warnings(call.resource, delete_request), *warnings),
             )
 
-        return await self._attempts.retry_on_conflict(call, attempt)
+        return await self._updates.retry_on_conflict(call, attempt)
 
     async def _execute_deletion(
         self, call: WriteCall, stored: StoredObject, verdict: deletion.DeletionDecision
     ) -> Response:
         if verdict.is_gone:
-            revision = stored.revision if call.is_dry_run else await self._attempts.remove(call, stored)
+            revision = stored.revision if call.is_dry_run else await self._updates.remove(call, stored)
             if call.resource.returns_deleted:
                 verdict.document["metadata"]["resourceVersion"] = str(revision)
                 return Response(_encode(verdict.document), revision)
             return Response(_encode(success_status(call.resource, stored.document())), revision)
         if not verdict.is_changed:
-            return await self._attempts.respond_to_no_op_write(call, stored)
+            return await self._updates.respond_to_no_op_write(call, stored)
         if call.is_dry_run:
             return Response(_encode(verdict.document), stored.revision)
-        marked = await self._attempts.registry_for_resource(call.resource).update(stored, verdict.document)
+        with sending_write():
+            marked = await self._updates.registry_for_resource(call.resource).update(stored, verdict.document)
         add_revision_annotation(call.request.annotations, marked.revision)
         return Response(marked.body, marked.revision)
 
     async def _update_with_retries(self, call: WriteCall, view: SubresourceView, change: Change) -> Response:
         """Computes the new object from the stored one, and replaces it."""
-        guesses = iter(range(1, _VALUE_GUESSES))
-        return await self._attempts.retry_on_conflict(call, partial(self._attempt_change, call, view, change, guesses))
+        taken = TakenValues(self._registry)
+        return await self._updates.retry_on_conflict(call, partial(self._attempt_change, call, view, change, taken))
 
     async def _attempt_change(
-        self, call: WriteCall, view: SubresourceView, change: Change, guesses: Iterator[int], stored: StoredObject
+        self, call: WriteCall, view: SubresourceView, change: Change, taken: TakenValues, stored: StoredObject
     ) -> Response:
-        """Makes one attempt at a change. `guesses` yields as often as admission may pick another unique value.
+        """Makes one attempt at a change.
 
-        Raises ObjectChangedSinceRead, RelatedObjectChanged; StatusError if the change or the object is invalid.
+        Raises ObjectChangedSinceRead, AttemptAgain; StatusError if the change or the object is invalid.
         """
         resource = call.resource
         size_bytes = max(len(call.request.body), len(stored.value))
         old, new, requested, warnings = await run_in_thread_if_large(
             resource, size_bytes, partial(self._compute_change, call, change, stored)
         )
-        admitted = await self._gate.admit(call, new, old, view, warnings, size_bytes=size_bytes)
+        admitted = await self._admission.admit(
+            call, new, old, view, warnings, size_bytes=size_bytes, taken_values=taken.names
+        )
         if call.request.subresource != "binding":  # as upstream
             metadata.bump_generation(new, old, is_custom=resource.custom is not None)
         try:
             response = await self._replace_if_changed(call, stored, old, new, admitted)
-        except UniqueValueTaken as taken:
-            _raise_if_unique_value_taken(resource, new, requested, resource.claims(new), taken)
-            if next(guesses, None) is None:
-                raise errors.internal(_NONE_FREE) from None
-            raise RelatedObjectChanged from None  # Admission will pick another value.
+        except UniqueValueTaken as collision:
+            await taken.learn_from_collision(collision, resource, new, requested)
+            raise AttemptAgain from None
         body = response.body if view.shows_whole_object else _encode(view.read(msgspec.json.decode(response.body)))
         return replace(response, body=body, warnings=tuple(admitted.warnings))
 
@@ -307,7 +345,7 @@ class WritePipeline:
             resource.prepare_update(new, old)
         elif call.request.subresource == "status":
             if resource.custom:
-                resource.default(new)
+                _default_status(resource, new)
             resource.prepare_status(new, old)
         if call.request.subresource in ("status", "approval"):
             resource.stamp_status(new, old, timestamp(self._clock))
@@ -319,40 +357,40 @@ class WritePipeline:
     ) -> Response:
         """Replaces `stored` by `new`; does not write if they are equal."""
         managed_fields.keep_times_if_unchanged(new, old)
-        if stored.is_current and is_same_json(new, old):
-            return await self._attempts.respond_to_no_op_write(call, stored)
-        async with self._gate.charge_quota(new, admitted) as also_write:
-            if call.is_dry_run:
-                return Response(
-                    _encode(await version_conversion.round_trip_through_storage(call.resource, new)), stored.revision
-                )
-            return await self._commit_update(call, stored, old, new, also_write)
+        if is_same_json(new, old) and await self._updates.is_stored_as(call, stored, new):
+            return await self._updates.respond_to_no_op_write(call, stored)
+        return await self._commit(call, new, admitted, partial(self._write_update, call, stored, old, new))
 
-    async def _commit_update(
+    async def _write_update(
         self,
         call: WriteCall,
         stored: StoredObject,
         old: Document,
         new: Document,
-        also_write: Sequence[RelatedObjectWrite],
+        charges: Sequence[RelatedObjectWrite],
     ) -> Response:
         resource = call.resource
+        if call.is_dry_run:
+            foreseen = await version_conversion.round_trip_through_storage(resource, new)
+            return Response(_encode(foreseen), stored.revision)
         if deletion.is_ready_for_removal(resource, new):
-            revision = await self._attempts.remove(call, stored)
+            revision = await self._updates.remove(call, stored)
             new["metadata"]["resourceVersion"] = str(revision)
             return Response(_encode(new), revision)
         before = {claim.name: claim for claim in resource.claims(old)}
         after = {claim.name: claim for claim in resource.claims(new)}
         acquired, given_back = sorted(after.keys() - before.keys()), sorted(before.keys() - after.keys())
-        written = await self._attempts.registry_for_resource(resource).update(
-            stored,
-            new,
-            lease=await self._leases.lease_for(resource),
-            acquire=acquired,
-            release=given_back,
-            also_write=[*also_write, *self._ip_address_records(after[name] for name in acquired)],
-            also_delete=ip_address_keys_to_delete(before[name] for name in given_back),
-        )
+        lease = await self._leases.lease_for(resource)
+        with sending_write():
+            written = await self._updates.registry_for_resource(resource).update(
+                stored,
+                new,
+                lease=lease,
+                acquire=acquired,
+                release=given_back,
+                also_write=[*charges, *self._ip_address_records(after[name] for name in acquired)],
+                also_delete=ip_address_keys_to_delete(before[name] for name in given_back),
+            )
         add_revision_annotation(call.request.annotations, written.revision)
         return Response(written.body, written.revision)
 
@@ -407,14 +445,14 @@ def success_status(resource: Resource | None = None, document: Document | None =
     return status
 
 
-def _raise_if_unique_value_taken(
-    resource: Resource,
-    document: Document,
-    requested: Sequence[ClusterUniqueValue],
-    claims: Sequence[ClusterUniqueValue],
-    taken: UniqueValueTaken,
-) -> None:
-    """Raises 422 if the client requested a value that is taken. Values that admission picked are picked again."""
-    names = {claim.name for claim in requested} & set(taken.names)
-    if causes := [claim.taken for claim in claims if claim.name in names]:
-        raise errors.invalid(resource.kind, resource.group, document["metadata"]["name"], causes) from None
+def _default_status(resource: Resource, document: Document) -> None:
+    """Sets the defaults in the status of a custom object, and no others: the rest of it stays as it is stored."""
+    part = {"status": document["status"]} if "status" in document else {}
+    resource.default(part)
+    if "status" in part:
+        document["status"] = part["status"]
+
+
+def _already_exists_error(resource: Resource, name: str, existing: StoredObject | None) -> StatusError:
+    is_going = existing is not None and "deletionTimestamp" in existing.document()["metadata"]
+    return errors.already_exists(resource.plural, resource.group, name, is_going=is_going)

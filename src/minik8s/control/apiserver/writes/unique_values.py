@@ -1,0 +1,52 @@
+"""Decides what follows when a write asks for an address or a node port that another object holds.
+
+Used by `pipeline`. Admission first picks values at random, without a read. After a collision, it runs again and knows
+all values of that sort that are taken. So it collides again only with a write that is made at the same time.
+"""
+
+from collections.abc import Sequence
+
+from minik8s.api import errors
+from minik8s.control.apiserver.resource import ClusterUniqueValue, Document, Resource
+from minik8s.control.apiserver.storage.registry import Registry, UniqueValueTaken
+from minik8s.control.apiserver.storage.stored_object import CLAIMS, ROOT, key_prefix
+
+ATTEMPTS_MAX = 20
+
+
+class TakenValues:
+    """The unique values that one request has found to be taken."""
+
+    def __init__(self, registry: Registry) -> None:
+        self.names: frozenset[str] = frozenset()
+        self._registry = registry
+        self._collisions = 0
+
+    async def learn_from_collision(
+        self,
+        collision: UniqueValueTaken,
+        resource: Resource,
+        document: Document,
+        requested: Sequence[ClusterUniqueValue],
+    ) -> None:
+        """Prepares the next attempt at writing `document`. `requested` are the values that the client chose.
+
+        Raises StatusError Invalid if admission cannot pick another value, and InternalError after the last attempt.
+        """
+        claims = [claim for claim in resource.claims(document) if claim.name in collision.names]
+        # A value that was known to be taken has been set by a webhook or a policy.
+        fixed = self.names | {claim.name for claim in requested}
+        if causes := [claim.taken for claim in claims if claim.name in fixed]:
+            raise errors.invalid(resource.kind, resource.group, document["metadata"]["name"], causes) from None
+        self._collisions += 1
+        if self._collisions == ATTEMPTS_MAX:
+            raise errors.internal(f"no free address or node port was found in {ATTEMPTS_MAX} attempts") from None
+        self.names |= set(collision.names)
+        for sort, prefix in dict(map(_sort_and_key_prefix, claims)).items():
+            self.names |= {f"{sort}/{name}" for name in await self._registry.list_names(prefix)}
+
+
+def _sort_and_key_prefix(claim: ClusterUniqueValue) -> tuple[str, bytes]:
+    """Returns the sort of a value, and where those in use are listed. Clients can create records without a claim."""
+    sort = claim.name.partition("/")[0]
+    return sort, key_prefix(claim.record[0]) if claim.record else ROOT + f"{CLAIMS}{sort}/".encode()
