@@ -14,6 +14,8 @@ LONG = (
     "tests/e2e/test_bad_connections.py",
     "tests/e2e/test_docs.py::test_demo_passes_all_its_checks",
     "tests/testing/test_plugin.py",
+    "tests/testing/test_store_cluster.py",
+    "tests/store/client/",
     "tests/cluster/faults/test_faults.py",
     "tests/cluster/faults/test_split_processes.py",
     "tests/conformance/clients/test_kopf.py",

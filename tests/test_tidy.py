@@ -74,7 +74,7 @@ ALLOWED = {
         "kit",
         "wire",
     },
-    "testing": {"cluster_copy", "install", "ui", "timeline", "cluster", "kubectl", "api", "kit"},
+    "testing": {"cluster_copy", "install", "ui", "timeline", "cluster", "kubectl", "store", "api", "kit", "wire"},
 }
 # Siblings that meet only at the API or at CRI, never by import.
 INDEPENDENT = {
@@ -145,7 +145,7 @@ ORDER = {
     "store": """
         errors steps protobuf_encoding initial_cluster state raft consensus backups services in_process_store servers
         member
-        verify
+        client embedded verify
     """,
     "store/raft": """
         errors cluster_configuration config leader_silence election frames snapshots journal messages pysyncobj_loader
@@ -160,6 +160,7 @@ ORDER = {
 GRPC_ADAPTERS = {
     "cluster/clients/store_members.py",
     "cluster/faults/outage.py",
+    "store/client/grpc_transports.py",
 }
 
 
@@ -397,8 +398,9 @@ def test_time_and_randomness_are_injected():
                 # The class random.Random names a type; the module's functions share hidden state.
                 if node.value.id == "random" and node.attr != "Random":
                     violations.append(f"{place}:{node.lineno}: {dotted}: take a random.Random")
-                # That file is a program of its own, whose input is its environment.
-                if dotted == "os.environ" and place != "node/runtime/engines/exact_environment.py":
+                # The first is a program of its own, and the second is part of users' programs.
+                readers = ("node/runtime/engines/exact_environment.py", "store/client/settings.py")
+                if dotted == "os.environ" and place not in readers:
                     violations.append(f"{place}:{node.lineno}: the environment is read in cli/ and cluster/ only")
     assert violations == []
 
@@ -502,7 +504,7 @@ def test_only_allowed_top_level_packages_exist_and_no_module_is_named_like_utils
 # Names that several packages use in the same sense, or that upstream's configuration files and protocols have.
 SHARED_NAMES = frozenset(
     "Change ClientConnection Cluster Config Configuration Grant Identity Index Key LeaderElection Plan Program "  # noqa: SIM905
-    "Provider Requirement State Store Watch WatchStream Watcher".split()
+    "Provider Requirement State Store StoreClient StoreError Watch WatchStream Watcher".split()
 )
 
 

@@ -1,0 +1,274 @@
+"""The blocking client. It has no rules of its own: it runs those of `async_client` on the blocking transport."""
+
+from collections.abc import Generator, Sequence
+from typing import Self
+
+from minik8s.store.client.async_client import AsyncStoreClient
+from minik8s.store.client.grpc_transports import BlockingTransport
+from minik8s.store.client.lease import AsyncLease
+from minik8s.store.client.lock import AsyncLeadership, AsyncLock
+from minik8s.store.client.operations import Compare, LeaseReference, LockReference, Operation, Text
+from minik8s.store.client.results import EndpointStatus, Event, KeyValue, RangeResult, TxnResult
+from minik8s.store.client.settings import File, TlsFiles
+from minik8s.store.client.transport import ClientTransport, run_blocking
+from minik8s.store.client.watch import AsyncWatch
+from minik8s.store.client.writer import FENCE_KEY
+
+
+class StoreClient:
+    """A blocking client of the store or of etcd. Many threads can share it. Its calls raise StoreError.
+
+    `endpoints` are the members, as HOST:PORT or URLs, in a list or separated by commas. Without them, the client uses
+    the variables of `minik8s env` and etcdctl, or else 127.0.0.1:2379. `cacert`, `cert` and `key` are PEM files.
+
+    A call fails after `timeout_s`, and leaves a silent member after `attempt_timeout_s`. The client writes `fence_key`
+    when it has lost the response to a write, to find out the outcome. With None, it raises OutcomeUnknown instead.
+    """
+
+    def __init__(
+        self,
+        endpoints: str | Sequence[str] | None = None,
+        *,
+        cacert: File | None = None,
+        cert: File | None = None,
+        key: File | None = None,
+        user: str = "",
+        password: str = "",
+        timeout_s: float = 30.0,
+        attempt_timeout_s: float = 2.0,
+        fence_key: Text | None = FENCE_KEY,
+    ) -> None:
+        self._client = _ClientThatBlocks(
+            endpoints,
+            cacert=cacert,
+            cert=cert,
+            key=key,
+            user=user,
+            password=password,
+            timeout_s=timeout_s,
+            attempt_timeout_s=attempt_timeout_s,
+            fence_key=fence_key,
+        )
+
+    def get(self, key: Text, *, revision: int = 0, serializable: bool = False) -> KeyValue | None:
+        """Return a key, now or at a past revision; None if it does not exist.
+
+        A serializable read needs no leader, and may be out of date.
+        """
+        return run_blocking(self._client.get(key, revision=revision, serializable=serializable))
+
+    def range(
+        self,
+        key: Text | None = None,
+        end: Text | None = None,
+        *,
+        prefix: Text | None = None,
+        limit: int = 0,
+        revision: int = 0,
+        serializable: bool = False,
+        keys_only: bool = False,
+    ) -> RangeResult:
+        """Return the keys from `key` up to but excluding `end`, or those with a prefix. A limit of 0 means all."""
+        call = self._client.range(
+            key, end, prefix=prefix, limit=limit, revision=revision, serializable=serializable, keys_only=keys_only
+        )
+        return run_blocking(call)
+
+    def put(self, key: Text, value: Text, *, lease: LeaseReference | int = 0, lock: LockReference | None = None) -> int:
+        """Write a key, and return the revision. Raises LeaseExpired, and LockLost unless the `lock` is held."""
+        return run_blocking(self._client.put(key, value, lease=lease, lock=lock))
+
+    def delete(
+        self,
+        key: Text | None = None,
+        end: Text | None = None,
+        *,
+        prefix: Text | None = None,
+        lock: LockReference | None = None,
+    ) -> int:
+        """Delete a key, a range or a prefix, and return the number of keys. Raises LockLost as `put` does."""
+        return run_blocking(self._client.delete(key, end, prefix=prefix, lock=lock))
+
+    def txn(
+        self,
+        compare: Sequence[Compare] = (),
+        success: Sequence[Operation] = (),
+        failure: Sequence[Operation] = (),
+        *,
+        lock: LockReference | None = None,
+    ) -> TxnResult:
+        """Run `success` if all of `compare` hold, else `failure`, as one step. Raises LockLost as `put` does."""
+        return run_blocking(self._client.txn(compare, success, failure, lock=lock))
+
+    def compact(self, revision: int) -> None:
+        """Discard the history before a revision, unless that is already done."""
+        run_blocking(self._client.compact(revision))
+
+    def watch(
+        self,
+        key: Text | None = None,
+        end: Text | None = None,
+        *,
+        prefix: Text | None = None,
+        start_revision: int = 0,
+        prev_kv: bool = False,
+    ) -> "Watch":
+        """Watch a key, a range or a prefix, from a revision or from now on. With `prev_kv`, events have the old key."""
+        opening = self._client.watch(key, end, prefix=prefix, start_revision=start_revision, prev_kv=prev_kv)
+        return Watch(run_blocking(opening))
+
+    def lease(self, ttl_s: int) -> "Lease":
+        """Get a lease that is kept alive in the background. The store may grant a longer TTL."""
+        return Lease(run_blocking(self._client.lease(ttl_s)))
+
+    def lock(self, name: Text, *, ttl_s: int = 10, wait_s: float | None = None) -> "Lock":
+        """Wait for a lock, in the order of arrival. If its holder fails, the lock is free again after `ttl_s`.
+
+        Raises LockTimeout after `wait_s`, and LockLost if the client loses its lease while it waits.
+        """
+        return Lock(run_blocking(self._client.lock(name, ttl_s=ttl_s, wait_s=wait_s)))
+
+    def campaign(self, name: Text, value: Text, *, ttl_s: int = 10, wait_s: float | None = None) -> "Leadership":
+        """Wait until this client leads an election, and publish `value`. The rest is as with `lock`."""
+        return Leadership(run_blocking(self._client.campaign(name, value, ttl_s=ttl_s, wait_s=wait_s)))
+
+    def leader(self, name: Text) -> KeyValue | None:
+        """Return the key and the value of an election's leader; None if there is none."""
+        return run_blocking(self._client.leader(name))
+
+    def observe(self, name: Text) -> Generator[KeyValue, None, None]:
+        """Yield the leader of an election, each later one, and each value that they proclaim."""
+        leaders = self._client.observe(name)
+        try:
+            while True:
+                yield run_blocking(anext(leaders))
+        finally:
+            run_blocking(leaders.aclose())
+
+    def status(self) -> EndpointStatus:
+        """Return the status of the member that the client uses."""
+        return run_blocking(self._client.status())
+
+    def close(self) -> None:
+        """End the client's watches, leases and locks, and close its connections."""
+        run_blocking(self._client.close())
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self.close()
+
+
+class Watch:
+    """The changes of some keys, each once and in order. Iterate over it, or call `poll`, in one thread at a time.
+
+    Both raise Compacted if the next change is compacted. After StoreUnavailable you can go on reading.
+    """
+
+    def __init__(self, watch: AsyncWatch) -> None:
+        self._watch = watch
+
+    def poll(self, timeout_s: float | None = None) -> list[Event]:
+        """Return the events of the next revision; none if the time has passed or the watch is closed.
+
+        A change of the member can take longer than `timeout_s`.
+        """
+        return run_blocking(self._watch.poll(timeout_s))
+
+    def close(self) -> None:
+        """End the watch. An iteration in another thread ends, too."""
+        self._watch.close()
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Event:
+        try:
+            return run_blocking(anext(self._watch))
+        except StopAsyncIteration:
+            raise StopIteration from None
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self.close()
+
+
+class Lease:
+    """A lease that is kept alive until it is revoked or lost. Its keys are deleted when it ends."""
+
+    id: int
+    ttl_s: int
+
+    def __init__(self, lease: AsyncLease) -> None:
+        self.id, self.ttl_s, self._lease = lease.id, lease.ttl_s, lease
+
+    @property
+    def is_alive(self) -> bool:
+        """Whether the lease was renewed within its TTL, and is not known to be revoked. Once false, it stays so."""
+        return self._lease.is_alive
+
+    def wait_until_lost(self, timeout_s: float | None = None) -> bool:
+        """Wait until `is_alive` is false, or the time has passed. Returns whether the lease is lost."""
+        return run_blocking(self._lease.wait_until_lost(timeout_s))
+
+    def revoke(self) -> None:
+        """End the lease, and delete its keys. If the store cannot be reached, the lease expires by itself."""
+        run_blocking(self._lease.revoke())
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self.revoke()
+
+
+class Lock:
+    """A lock that the client holds. Pass it as `lock` to a write, which is then applied only while it is held.
+
+    `revision` is higher for each later holder, so other systems can use it as a fencing token.
+    """
+
+    key: bytes
+    revision: int
+
+    def __init__(self, lock: AsyncLock) -> None:
+        self.key, self.revision, self._lock = lock.key, lock.revision, lock
+
+    @property
+    def is_held(self) -> bool:
+        """Whether the lock is held, as far as the client can know. Once false, it stays so."""
+        return self._lock.is_held
+
+    def wait_until_lost(self, timeout_s: float | None = None) -> bool:
+        """Wait until `is_held` is false, or the time has passed. Returns whether the lock is lost."""
+        return run_blocking(self._lock.wait_until_lost(timeout_s))
+
+    def release(self) -> None:
+        """Pass the lock on to the next client. If the store cannot be reached, that happens after the TTL."""
+        run_blocking(self._lock.release())
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self.release()
+
+
+class Leadership(Lock):
+    """The lock of an election's leader, which also has a value that others can read. To release it is to resign."""
+
+    def __init__(self, leadership: AsyncLeadership) -> None:
+        super().__init__(leadership)
+        self._leadership = leadership
+
+    def proclaim(self, value: Text) -> None:
+        """Change the leader's value without an election. Raises LockLost."""
+        run_blocking(self._leadership.proclaim(value))
+
+
+class _ClientThatBlocks(AsyncStoreClient):
+    def _new_transport(self, tls: TlsFiles | None) -> ClientTransport:
+        return BlockingTransport(tls)

@@ -1,0 +1,63 @@
+"""What the failure of one call to one member means for the client. Pure."""
+
+from enum import Enum, auto
+
+from minik8s.store import errors as etcd
+from minik8s.store.client.errors import Compacted, LeaseExpired, PermissionDenied, StoreError
+from minik8s.store.client.transport import CallFailure
+
+
+class FailureKind(Enum):
+    """Whether a failed call can have had an effect, and whether another attempt can succeed."""
+
+    REJECTED = auto()  # It had no effect, and every member would say the same.
+    NEEDS_TOKEN = auto()  # It had no effect, and the client must authenticate again.
+    NOT_ACCEPTED = auto()  # It had no effect, and another member may serve it.
+    UNANSWERED = auto()  # It may have had an effect, or may still have one.
+
+
+_NEEDS_TOKEN = (etcd.INVALID_AUTH_TOKEN.text, etcd.USER_EMPTY.text, "etcdserver: revision of auth store is old")
+_NOT_ACCEPTED = (
+    etcd.NO_LEADER.text,
+    etcd.TOO_MANY_REQUESTS.text,
+    "etcdserver: rpc not supported for learner",
+    "failed to connect to all addresses",  # from grpcio, before it has sent anything
+)
+_REJECTING_CODES = {
+    "INVALID_ARGUMENT",
+    "OUT_OF_RANGE",
+    "NOT_FOUND",
+    "FAILED_PRECONDITION",
+    "PERMISSION_DENIED",
+    "UNAUTHENTICATED",
+    "RESOURCE_EXHAUSTED",
+    "DATA_LOSS",
+    "UNIMPLEMENTED",
+}
+_RESPONSE_TOO_LARGE = "grpc: trying to send message larger than max"
+_ERRORS: dict[str, type[StoreError]] = {
+    etcd.COMPACTED.text: Compacted,
+    etcd.LEASE_NOT_FOUND.text: LeaseExpired,
+    etcd.PERMISSION_DENIED.text: PermissionDenied,
+    etcd.AUTH_FAILED.text: PermissionDenied,
+    etcd.NO_PASSWORD_USER.text: PermissionDenied,
+    **dict.fromkeys(_NEEDS_TOKEN, PermissionDenied),
+}
+
+
+def classify(failure: CallFailure, *, is_repeatable: bool) -> FailureKind:
+    """Judge a failure. What is not known to be harmless counts as unanswered."""
+    if failure.text in _NEEDS_TOKEN:
+        return FailureKind.NEEDS_TOKEN
+    if failure.text.startswith(_NOT_ACCEPTED):
+        return FailureKind.NOT_ACCEPTED
+    if failure.text.startswith(_RESPONSE_TOO_LARGE) and not is_repeatable:
+        return FailureKind.UNANSWERED
+    if failure.code in _REJECTING_CODES or failure.text in _ERRORS:
+        return FailureKind.REJECTED
+    return FailureKind.UNANSWERED
+
+
+def to_error(text: str) -> StoreError:
+    """Return the error for the text of a rejection."""
+    return _ERRORS.get(text, StoreError)(text)

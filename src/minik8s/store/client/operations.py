@@ -1,0 +1,119 @@
+"""The operations and conditions of transactions, each with its message for etcd's API. Pure."""
+
+from typing import Literal, Protocol
+
+from minik8s.wire.etcd import rpc_pb2
+
+Text = str | bytes
+"""A key or a value. Strings are encoded as UTF-8."""
+Operator = Literal["==", "!=", "<", ">"]
+
+_RESULTS = {"==": "EQUAL", "!=": "NOT_EQUAL", "<": "LESS", ">": "GREATER"}
+_FROM_KEY = b"\0"
+
+
+class LeaseReference(Protocol):
+    """A lease of either client, blocking or asyncio."""
+
+    @property
+    def id(self) -> int: ...
+
+
+class Put:
+    """Writes a key. With a lease or its id, the key is deleted when the lease ends."""
+
+    def __init__(self, key: Text, value: Text, *, lease: LeaseReference | int = 0) -> None:
+        self.message = rpc_pb2.RequestOp()
+        put = self.message.request_put
+        put.key, put.value = to_bytes(key), to_bytes(value)
+        put.lease = lease if isinstance(lease, int) else lease.id
+
+
+class Delete:
+    """Deletes a key, the keys from `key` up to but excluding `end`, or those with a prefix."""
+
+    def __init__(self, key: Text | None = None, end: Text | None = None, *, prefix: Text | None = None) -> None:
+        key, end = key_range(key, end, prefix)
+        self.message = rpc_pb2.RequestOp(request_delete_range=rpc_pb2.DeleteRangeRequest(key=key, range_end=end))
+
+
+class Get:
+    """Reads a key, the keys from `key` up to but excluding `end`, or those with a prefix."""
+
+    def __init__(
+        self, key: Text | None = None, end: Text | None = None, *, prefix: Text | None = None, limit: int = 0
+    ) -> None:
+        key, end = key_range(key, end, prefix)
+        self.message = rpc_pb2.RequestOp(request_range=rpc_pb2.RangeRequest(key=key, range_end=end, limit=limit))
+
+
+Operation = Put | Delete | Get
+
+
+class Compare:
+    """A condition of a transaction, such as `Compare.version("key", "==", 0)`. A missing key has 0 for all numbers."""
+
+    def __init__(self, message: rpc_pb2.Compare) -> None:
+        self.message = message
+
+    @staticmethod
+    def value(key: Text, operator: Operator, value: Text) -> "Compare":
+        """Compare the value. For a missing key, every operator gives false."""
+        return _compare(key, operator, rpc_pb2.Compare(target="VALUE", value=to_bytes(value)))
+
+    @staticmethod
+    def version(key: Text, operator: Operator, version: int) -> "Compare":
+        """Compare the number of puts since the key was created."""
+        return _compare(key, operator, rpc_pb2.Compare(target="VERSION", version=version))
+
+    @staticmethod
+    def create_revision(key: Text, operator: Operator, revision: int) -> "Compare":
+        """Compare the revision at which the key was created."""
+        return _compare(key, operator, rpc_pb2.Compare(target="CREATE", create_revision=revision))
+
+    @staticmethod
+    def mod_revision(key: Text, operator: Operator, revision: int) -> "Compare":
+        """Compare the revision of the key's last put."""
+        return _compare(key, operator, rpc_pb2.Compare(target="MOD", mod_revision=revision))
+
+    @staticmethod
+    def lease(key: Text, operator: Operator, lease_id: int) -> "Compare":
+        """Compare the id of the key's lease."""
+        return _compare(key, operator, rpc_pb2.Compare(target="LEASE", lease=lease_id))
+
+
+class LockReference(Protocol):
+    """A lock or a leadership of either client, blocking or asyncio."""
+
+    @property
+    def key(self) -> bytes: ...
+
+    @property
+    def revision(self) -> int: ...
+
+
+def key_range(key: Text | None, end: Text | None, prefix: Text | None) -> tuple[bytes, bytes]:
+    """Return the `key` and `range_end` of a request. Raises ValueError."""
+    if key is not None and prefix is None:
+        return to_bytes(key), to_bytes(end or b"")
+    if prefix is None or key is not None or end is not None:
+        raise ValueError("give either a key, with or without an end, or a prefix")
+    start = to_bytes(prefix)
+    stem = start.rstrip(b"\xff")
+    return start or _FROM_KEY, stem[:-1] + bytes([stem[-1] + 1]) if stem else _FROM_KEY
+
+
+def to_bytes(text: Text) -> bytes:
+    """Encode a key or a value. Raises TypeError."""
+    if isinstance(text, str):
+        return text.encode()
+    if isinstance(text, bytes):
+        return text
+    raise TypeError(f"keys and values are str or bytes, not {type(text).__name__}")
+
+
+def _compare(key: Text, operator: Operator, message: rpc_pb2.Compare) -> Compare:
+    if operator not in _RESULTS:
+        raise ValueError(f"{operator!r} is not one of the operators {', '.join(_RESULTS)}")
+    message.MergeFrom(rpc_pb2.Compare(key=to_bytes(key), result=_RESULTS[operator]))
+    return Compare(message)

@@ -1,0 +1,93 @@
+"""What the client's calls return, and how it is made from etcd's messages. Pure."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Literal
+
+from minik8s.wire.etcd import kv_pb2, rpc_pb2
+
+
+@dataclass(frozen=True, slots=True)
+class KeyValue:
+    """One version of a key. `version` counts its puts since it was created, and `lease` is 0 if it has none."""
+
+    key: bytes
+    value: bytes
+    create_revision: int
+    mod_revision: int
+    version: int
+    lease: int
+
+
+@dataclass(frozen=True, slots=True)
+class RangeResult:
+    """Keys in their order. `count` includes those beyond the limit. `revision` is the one at which they were read."""
+
+    kvs: list[KeyValue]
+    count: int
+    revision: int
+
+    def __iter__(self) -> Iterator[KeyValue]:
+        return iter(self.kvs)
+
+    def __len__(self) -> int:
+        return len(self.kvs)
+
+
+@dataclass(frozen=True, slots=True)
+class TxnResult:
+    """The result of a transaction. `ranges` has an item for each Get that ran, and `deleted` counts deleted keys."""
+
+    succeeded: bool
+    revision: int
+    ranges: list[RangeResult]
+    deleted: int
+
+
+@dataclass(frozen=True, slots=True)
+class Event:
+    """A change of a key at the revision `kv.mod_revision`. After a deletion, `kv` has nothing else but the key."""
+
+    type: Literal["PUT", "DELETE"]
+    kv: KeyValue
+    prev_kv: KeyValue | None
+
+
+@dataclass(frozen=True, slots=True)
+class EndpointStatus:
+    """What the member at `endpoint` reports. `leader` is a member's id, and `raft_term` grows with each election."""
+
+    endpoint: str
+    member_id: int
+    leader: int
+    raft_term: int
+    revision: int
+    version: str
+
+
+def decode_status(endpoint: str, status: rpc_pb2.StatusResponse) -> EndpointStatus:
+    header = status.header
+    return EndpointStatus(endpoint, header.member_id, status.leader, status.raftTerm, header.revision, status.version)
+
+
+def decode_key_value(kv: kv_pb2.KeyValue) -> KeyValue:
+    return KeyValue(kv.key, kv.value, kv.create_revision, kv.mod_revision, kv.version, kv.lease)
+
+
+def decode_range(response: rpc_pb2.RangeResponse, revision: int) -> RangeResult:
+    return RangeResult([decode_key_value(kv) for kv in response.kvs], response.count, revision)
+
+
+def decode_txn(request: rpc_pb2.TxnRequest, response: rpc_pb2.TxnResponse, revision: int) -> TxnResult:
+    operations = request.success if response.succeeded else request.failure
+    ranges, deleted = [], 0
+    for operation, result in zip(operations, response.responses, strict=True):
+        if operation.HasField("request_range"):
+            ranges.append(decode_range(result.response_range, operation.request_range.revision or revision))
+        deleted += result.response_delete_range.deleted
+    return TxnResult(response.succeeded, revision, ranges, deleted)
+
+
+def decode_event(event: kv_pb2.Event) -> Event:
+    prev_kv = decode_key_value(event.prev_kv) if event.HasField("prev_kv") else None
+    return Event("DELETE" if event.type == event.DELETE else "PUT", decode_key_value(event.kv), prev_kv)

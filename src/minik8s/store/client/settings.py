@@ -1,0 +1,89 @@
+"""Where a client connects, and as whom: from its arguments, or from etcdctl's environment variables."""
+
+import os
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from urllib.parse import urlsplit
+
+DEFAULT_ENDPOINT = "127.0.0.1:2379"
+File = str | os.PathLike[str]
+
+
+@dataclass(frozen=True, slots=True)
+class TlsFiles:
+    """The contents of the PEM files for TLS. Without `cacert`, the public authorities are trusted."""
+
+    cacert: bytes | None
+    cert: bytes | None
+    key: bytes | None = field(repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class ConnectionSettings:
+    """The members of a store as HOST:PORT, and the client's credentials."""
+
+    addresses: tuple[str, ...]
+    tls: TlsFiles | None
+    user: str
+    password: str = field(repr=False)
+
+
+def load_settings(
+    endpoints: str | Sequence[str] | None,
+    *,
+    cacert: File | None,
+    cert: File | None,
+    key: File | None,
+    user: str,
+    password: str,
+) -> ConnectionSettings:
+    """Check the arguments of a client, and read its files. Raises ValueError, OSError.
+
+    The variables count only without `endpoints`, so that the credentials for one store are not sent to another.
+    """
+    if endpoints is None:
+        endpoints = os.environ.get("ETCDCTL_ENDPOINTS") or DEFAULT_ENDPOINT
+        cacert = cacert or os.environ.get("ETCDCTL_CACERT")
+        cert = cert or os.environ.get("ETCDCTL_CERT")
+        key = key or os.environ.get("ETCDCTL_KEY")
+        if not user:
+            user, _, appended_password = os.environ.get("ETCDCTL_USER", "").partition(":")
+            password = password or appended_password
+        if user:
+            password = password or os.environ.get("ETCDCTL_PASSWORD", "")
+    if bool(cert) != bool(key):
+        raise ValueError("cert and key must be given together")
+    if bool(user) != bool(password):
+        raise ValueError("user and password must be given together")
+    urls = endpoints.split(",") if isinstance(endpoints, str) else endpoints
+    parsed = [_parse_endpoint(url.strip()) for url in urls]
+    if not parsed:
+        raise ValueError("no endpoint is given")
+    schemes = {scheme for scheme, _ in parsed}
+    uses_tls = bool("https" in schemes or cacert or cert)
+    if uses_tls and "http" in schemes:
+        raise ValueError("an http:// endpoint cannot be used together with certificates or https:// endpoints")
+    tls = TlsFiles(_read_pem(cacert), _read_pem(cert), _read_pem(key)) if uses_tls else None
+    return ConnectionSettings(tuple(address for _, address in parsed), tls, user, password)
+
+
+def _parse_endpoint(endpoint: str) -> tuple[str, str]:
+    """Return the scheme, which may be empty, and HOST:PORT."""
+    try:
+        url = urlsplit(endpoint if "://" in endpoint else f"//{endpoint}")
+        has_address = url.hostname and url.port and url.username is None
+        if has_address and url.scheme in ("", "http", "https") and url.path in ("", "/"):
+            return url.scheme, url.netloc
+    except ValueError:
+        pass
+    raise ValueError(f"the endpoint {endpoint!r} is neither HOST:PORT nor http(s)://HOST:PORT")
+
+
+def _read_pem(file: File | None) -> bytes | None:
+    if not file:
+        return None
+    content = Path(file).read_bytes()
+    if b"-----BEGIN " not in content:
+        raise ValueError(f"{file} is not a PEM file")
+    return content

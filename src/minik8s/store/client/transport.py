@@ -1,0 +1,69 @@
+"""Everything for which the client waits. Its rules are coroutines that await nothing but a ClientTransport.
+
+With asyncio, these methods suspend as usual. Those of the blocking transport block instead, so a coroutine of the
+client never suspends, and `run_blocking` runs it in the caller's thread without an event loop.
+"""
+
+from collections.abc import Awaitable, Coroutine
+from typing import Protocol, TypeVar
+
+_T = TypeVar("_T")
+Metadata = tuple[tuple[str, str], ...]
+
+
+class CallFailure(Exception):
+    """The status with which one call to one member has failed. `code` is a name such as UNAVAILABLE."""
+
+    def __init__(self, code: str, text: str) -> None:
+        super().__init__(text)
+        self.code, self.text = code, text
+
+
+class MessageStream(Protocol):
+    """A call in which both sides send messages."""
+
+    async def send(self, message: bytes) -> None:
+        """Send a message. A failure shows in `receive`."""
+
+    async def receive(self, timeout_s: float) -> bytes | None:
+        """Return the next message; None if none has come in time. Raises CallFailure when the stream has ended."""
+
+    def cancel(self) -> None:
+        """End the stream, also while another thread or task waits in `receive`."""
+
+
+class OneTimeSignal(Protocol):
+    """A flag that is set once, and for which threads or tasks can wait."""
+
+    def set(self) -> None: ...
+
+    def is_set(self) -> bool: ...
+
+    async def wait(self, timeout_s: float) -> bool:
+        """Wait until the flag is set or the time has passed. Returns whether it is set."""
+
+
+class ClientTransport(Protocol):
+    """The connections to the members, and the means to wait and to work in the background."""
+
+    async def call(self, address: str, path: str, request: bytes, metadata: Metadata, timeout_s: float) -> bytes:
+        """Make one call. Raises CallFailure."""
+
+    def open_stream(self, address: str, path: str, metadata: Metadata) -> MessageStream: ...
+
+    def new_signal(self) -> OneTimeSignal: ...
+
+    def start(self, work: Coroutine[None, None, None]) -> None:
+        """Run a coroutine in the background."""
+
+    async def close(self) -> None: ...
+
+
+def run_blocking(call: Awaitable[_T]) -> _T:
+    """Return the result of a call that awaits only the blocking transport."""
+    try:
+        next(call.__await__())
+    except StopIteration as end:
+        result: _T = end.value
+        return result
+    raise AssertionError("a blocking call has waited for an event loop")

@@ -1,0 +1,106 @@
+"""The blocking client, its settings and its credentials."""
+
+import asyncio
+import inspect
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from minik8s.kit.crypto.tls import CertificateAuthority
+from minik8s.store import client as api
+from minik8s.store.client import Compacted, Compare, Delete, Get, PermissionDenied, Put, StoreClient, StoreError
+from minik8s.store.client.operations import key_range
+from minik8s.store.services.auth import AuthService
+from minik8s.wire.etcd import rpc_pb2
+from tests.factories import scenario
+from tests.ports import free_port
+from tests.store.serving import serving
+from tests.store.users import enable_auth
+
+
+@pytest.mark.parametrize("name", ["StoreClient", "Watch", "Lease", "Lock", "Leadership"])
+def test_blocking_and_asyncio_classes_have_the_same_methods(name):
+    def describe(kind: type) -> dict[str, object]:
+        members = {name: member for name, member in inspect.getmembers(kind) if not name.startswith("_")}
+        return {name: callable(member) and inspect.signature(member).parameters for name, member in members.items()}
+
+    assert describe(getattr(api, name)) == describe(getattr(api, f"Async{name}"))
+
+
+@scenario
+async def test_blocking_client_passes_a_dead_member_and_serves_many_threads():
+    def use(client: StoreClient) -> None:
+        def increment(_: int) -> None:
+            with client.lock("lock") as lock:
+                client.put("n", str(int(client.get("n").value) + 1), lock=lock)
+
+        first = client.put("n", "0")
+        with client.watch("n") as watch, ThreadPoolExecutor(4) as pool:
+            values = pool.submit(lambda: [int(next(watch).kv.value) for _ in range(9)])
+            list(pool.map(increment, range(9)))
+            assert values.result() == list(range(1, 10))
+            rest = pool.submit(list, watch)
+            watch.close()
+            assert rest.result() == []
+        assert client.get("n", revision=first).value == b"0"
+        result = client.txn([Compare.value("n", "!=", "9")], [Put("a", "")], [Get("n"), Delete("n")])
+        assert (result.succeeded, result.ranges[0].kvs[0].version, result.deleted) == (False, 10, 1)
+        client.compact(result.revision)
+        with pytest.raises(Compacted):
+            client.get("n", revision=first)
+        client.campaign("e", "me")
+        assert next(client.observe("e")).value == b"me"
+        client.close()
+        with pytest.raises(StoreError, match="closed"):
+            client.get("n")
+
+    async with serving() as (service, server):
+        await asyncio.to_thread(use, StoreClient([f"127.0.0.1:{free_port()}", server]))
+        assert not service.mvcc.key_count
+
+
+@scenario
+async def test_variables_give_certificates_and_a_password_and_an_invalid_token_is_replaced(tmp_path, monkeypatch):
+    authority = CertificateAuthority(tmp_path)
+    mine = authority.issue("client", user="nobody")
+    async with serving(authority.issue("server", user="server", hosts=["127.0.0.1"])) as (service, server):
+        files = {"CACERT": mine.ca_file, "CERT": mine.cert_file, "KEY": mine.key_file}
+        for name, value in {"ENDPOINTS": f"https://{server}", "USER": "alice:secret", **files}.items():
+            monkeypatch.setenv(f"ETCDCTL_{name}", str(value))
+        async with api.AsyncStoreClient() as client, api.AsyncStoreClient(user="alice", password="wrong") as wrong:
+            await client.put("other", "without authentication")
+            await enable_auth(service)
+            await client.get("team/a")
+            change = rpc_pb2.AuthUserChangePasswordRequest(name="alice", password="secret")
+            await AuthService(service).change("UserChangePassword", change, "root")
+            assert await client.get("team/a") is None
+            with pytest.raises(PermissionDenied, match="permission denied"):
+                await client.get("other")
+            with pytest.raises(PermissionDenied, match="invalid user ID or password"):
+                await wrong.put("team/a", "")
+
+
+@pytest.mark.parametrize(
+    ("endpoints", "options", "message"),
+    [
+        ("localhost", {}, "neither HOST:PORT"),
+        ("localhost:99999", {}, "neither HOST:PORT"),
+        ([], {}, "no endpoint"),
+        ("http://localhost:1,https://localhost:2", {}, "cannot be used together"),
+        ("localhost:1", {"cacert": __file__.replace("test_blocking_client", "__init__")}, "not a PEM file"),
+        ("localhost:1", {"cert": "a"}, "cert and key"),
+        ("localhost:1", {"user": "a"}, "user and password"),
+        ("localhost:1", {"timeout_s": 0}, "must be positive"),
+    ],
+)
+def test_bad_settings_are_refused(endpoints, options, message):
+    with pytest.raises(ValueError, match=message):
+        StoreClient(endpoints, **options)
+
+
+@pytest.mark.parametrize(
+    ("prefix", "expected"),
+    [("a/", (b"a/", b"a0")), (b"a\xff", (b"a\xff", b"b")), (b"\xff", (b"\xff", b"\0")), ("", (b"\0", b"\0"))],
+)
+def test_prefix_becomes_a_range(prefix, expected):
+    assert key_range(None, None, prefix) == expected

@@ -1,0 +1,112 @@
+"""Leases, locks and elections of the client."""
+
+import asyncio
+
+import pytest
+
+from minik8s.store.client import LeaseExpired, LockLost, LockTimeout
+from minik8s.store.services.concurrency import LockService
+from minik8s.wire.etcd import lock_pb2, rpc_pb2
+from tests.clocks import HandClock
+from tests.factories import scenario
+from tests.store.client.faulty import FaultyClient
+from tests.store.serving import serving
+from tests.waiting import until
+
+
+@pytest.fixture
+def clock(monkeypatch):
+    """The time of the clients."""
+    clock = HandClock()
+    monkeypatch.setattr("minik8s.store.client.async_client.MachineClock", lambda: clock)
+    return clock
+
+
+@scenario
+async def test_lease_is_renewed_at_another_member_and_learns_of_its_revocation(clock):
+    async with serving() as (service, server), FaultyClient(server) as client, client.lease(60) as lease:
+        client.transport.frozen.add("a:1")
+        clock.at_s += 50
+        await until(lambda: service.machine.space.leases.get(lease.id).renewals)
+        await client.put("key", "", lease=lease)
+        clock.at_s += 50
+        assert lease.is_alive
+
+        revoked = await client.lease(60)
+        service.machine.space.leases.remove(revoked.id)
+        clock.at_s += 20
+        assert await revoked.wait_until_lost()
+        with pytest.raises(LeaseExpired):
+            await client.put("key", "", lease=revoked)
+
+
+@scenario
+async def test_holder_that_could_not_renew_gives_the_lock_up_before_the_store_does(clock):
+    async with serving() as (service, server), FaultyClient(server) as client:
+        async with client.lock("lock", ttl_s=60) as lock:
+            clock.at_s += 60
+            assert not lock.is_held
+            assert service.mvcc.get(lock.key)
+        assert not service.mvcc.get(lock.key)
+
+
+@scenario
+async def test_lock_has_one_holder_and_shares_its_queue_with_the_lock_service():
+    async with serving() as (service, server), FaultyClient(server) as client:
+        theirs = await LockService(service).lock(lock_pb2.LockRequest(name=b"lock"))
+        with pytest.raises(LockTimeout):
+            await client.lock("lock", wait_s=0)
+        cancelled = asyncio.ensure_future(client.lock("lock"))
+        await until(lambda: service.mvcc.key_count == 2)
+        client.lose_response(b"lock/")
+        waiting = asyncio.ensure_future(client.lock("lock"))
+        await until(lambda: service.mvcc.key_count == 3)
+        cancelled.cancel()
+        await until(lambda: service.mvcc.key_count == 2)
+        assert not waiting.done()
+        await client.delete(theirs.key)
+        lock = await waiting
+        assert [(kv.key, kv.create_revision) for kv in await client.range(prefix="lock/")] == [
+            (lock.key, lock.revision)
+        ]
+
+
+@scenario
+async def test_holder_learns_that_its_key_is_deleted_and_cannot_write():
+    async with serving() as (_, server), FaultyClient(server) as client, client.lock("lock", ttl_s=3600) as lock:
+        await client.delete(lock.key)
+        with pytest.raises(LockLost):
+            await client.put("key", "", lock=lock)
+        assert await lock.wait_until_lost()
+
+
+@scenario
+async def test_waiter_whose_lease_has_ended_does_not_get_the_lock():
+    async with serving() as (service, server), FaultyClient(server) as client:
+        first = await client.lock("lock")
+        waiting = asyncio.ensure_future(client.lock("lock", ttl_s=3600))
+        await until(lambda: service.mvcc.key_count == 2)
+        (lease_id,) = [kv.lease for kv in await client.range(prefix="lock/") if kv.key != first.key]
+        await service.lease_revoke(rpc_pb2.LeaseRevokeRequest(ID=lease_id))
+        await first.release()
+        with pytest.raises(LockLost):
+            await waiting
+
+
+@scenario
+async def test_observer_sees_each_leader_and_value():
+    async with serving() as (service, server), FaultyClient(server) as client:
+        assert await client.leader("e") is None
+        first = await client.campaign("e", "a1")
+        leaders = client.observe("e")
+        assert (await anext(leaders)).value == b"a1"
+        second = asyncio.ensure_future(client.campaign("e", "b1"))
+        await until(lambda: service.mvcc.key_count == 2)
+        await first.proclaim("a2")
+        await first.release()
+        await (await second).proclaim("b2")
+        assert [(await anext(leaders)).value for _ in range(3)] == [b"a2", b"b1", b"b2"]
+        assert (await client.leader("e")).value == b"b2"
+        with pytest.raises(LockLost):
+            await first.proclaim("a3")
+        await leaders.aclose()
