@@ -103,6 +103,11 @@ class Member:
             "data_corruption": self._check_corruption,
         }
 
+    def why_not_serving(self) -> str | None:
+        """Return the reason why clients cannot use this member; None if they can."""
+        reasons = [check() for check in self.checks().values()]
+        return next(filter(None, reasons), None if self._server.started.is_set() else "its port is not open yet")
+
     def _check_corruption(self) -> str | None:
         is_stopped = self.service.machine.alarms.list_alarms(rpc_pb2.CORRUPT)
         return "alarm activated: CORRUPT" if is_stopped else None

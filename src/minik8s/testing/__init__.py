@@ -5,8 +5,8 @@
         with cluster.leader_killed():
             ...
 
-pytest imports this package in every run, because of the plugin. Therefore `Cluster` and `sweep` are loaded on first
-use.
+`StoreCluster` runs a store without Kubernetes. pytest imports this package in every run, because of the plugin.
+Therefore these names are loaded on first use.
 """
 
 from typing import TYPE_CHECKING
@@ -14,8 +14,9 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from minik8s.sweep.decorator import sweep
     from minik8s.testing.cluster import Cluster
+    from minik8s.testing.store_cluster import StoreCluster
 
-__all__ = ["Cluster", "sweep"]
+__all__ = ["Cluster", "StoreCluster", "sweep"]
 
 
 def __getattr__(name: str) -> object:
@@ -27,6 +28,10 @@ def __getattr__(name: str) -> object:
         from minik8s.testing.cluster import Cluster
 
         return Cluster
+    if name == "StoreCluster":
+        from minik8s.testing.store_cluster import StoreCluster
+
+        return StoreCluster
     if name == "sweep":
         from minik8s.sweep.decorator import sweep
 

@@ -1,4 +1,4 @@
-"""The pytest plugin of minik8s: the fixtures `minik8s` and `namespace`, and cluster diagnostics for failed tests.
+"""The pytest plugin of minik8s: the fixtures `minik8s`, `namespace` and `minik8s_store`, and diagnostics of failures.
 
 pytest imports this file in every run of an environment that has minik8s installed. Nothing else is loaded until a test
 uses a fixture.
@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from minik8s.api.redaction import Redactor
     from minik8s.testing.cluster import Cluster
     from minik8s.testing.fault_injection import FaultInjection
+    from minik8s.testing.store_cluster import StoreCluster
 
 _USED: "pytest.StashKey[tuple[FaultInjection, str]]" = pytest.StashKey()
 _REDACTOR: "pytest.StashKey[Redactor]" = pytest.StashKey()
@@ -124,6 +125,21 @@ def namespace(minik8s: "FaultInjection", request: pytest.FixtureRequest) -> Iter
     with minik8s.namespace(request.node.name) as name:
         request.node.stash[_USED] = minik8s, name
         yield name
+
+
+@pytest.fixture
+def minik8s_store(pytestconfig: pytest.Config, monkeypatch: pytest.MonkeyPatch) -> "Iterator[StoreCluster]":
+    """Start an empty store without Kubernetes for one test.
+
+    Returns a minik8s.testing.StoreCluster. $ETCDCTL_ENDPOINTS names its members during the test.
+    """
+    from minik8s.testing import StoreCluster
+
+    with StoreCluster(_int_setting(pytestconfig, "minik8s_stores")) as store:
+        monkeypatch.setenv("ETCDCTL_ENDPOINTS", ",".join(store.endpoints))
+        for credential in ("CACERT", "CERT", "KEY", "USER", "PASSWORD"):
+            monkeypatch.delenv(f"ETCDCTL_{credential}", raising=False)
+        yield store
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
