@@ -18,7 +18,14 @@ from minik8s.kit.time.clock import SystemClock
 if TYPE_CHECKING:
     from minik8s.store.services.autocompaction import Retention
 
+_KEY_COMMANDS = {
+    "put": "Write a key.",
+    "get": "Print keys and their values.",
+    "del": "Delete keys.",
+    "watch": "Print each change of keys.",
+}
 _COMMANDS = {
+    **_KEY_COMMANDS,
     "member": "List, add, promote, repair and remove the members of a running store.",
     "snapshot": "Back up a running store; start a new cluster from a backup.",
 }
@@ -44,6 +51,8 @@ class _StoreCommandGroup(click.Group):
     def get_command(self, ctx: click.Context, name: str) -> click.Command | None:
         if name not in _COMMANDS:
             return None
+        if name in _KEY_COMMANDS:
+            return importlib.import_module("minik8s.cli.store_keys").COMMANDS[name]
         return importlib.import_module(f"minik8s.cli.store_{name}").command
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
@@ -58,7 +67,7 @@ class _StoreCommandGroup(click.Group):
     epilog="""\b
 Example, a cluster of one without certificates:
   minik8s store --name s1 --data-dir /tmp/s1 --listen-client-urls http://127.0.0.1:2379
-  ETCDCTL_API=3 etcdctl --endpoints 127.0.0.1:2379 put greeting hello""",
+  minik8s store put greeting hello""",
 )
 @click.option(
     "--name", default="default", show_default=True, help="Name of this member, which must be in --initial-cluster."

@@ -1,0 +1,163 @@
+"""`minik8s store put`, `get`, `del` and `watch`: the keys of a running store, with the output of etcdctl."""
+
+import functools
+import os
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from minik8s.cli.options.option_types import POSITIVE_DURATION, exit_with_message_on_error, option_group
+
+if TYPE_CHECKING:
+    from minik8s.store.client import KeyValue, StoreClient
+
+_FILE = click.Path(path_type=Path, dir_okay=False)
+_CONNECTION_FLAGS = option_group(
+    click.option(
+        "--endpoints",
+        metavar="HOST:PORT,…",
+        help="Client addresses or URLs of the members, separated by commas. With this flag, all ETCDCTL variables are "
+        "ignored.  [default: $ETCDCTL_ENDPOINTS, which `minik8s env` sets, or else 127.0.0.1:2379]",
+    ),
+    click.option(
+        "--cacert",
+        type=_FILE,
+        help="CA certificate that signed the members' serving certificates.  [default: $ETCDCTL_CACERT]",
+    ),
+    click.option(
+        "--cert",
+        type=_FILE,
+        help="Client certificate to present to the members. Requires --key.  [default: $ETCDCTL_CERT]",
+    ),
+    click.option("--key", type=_FILE, help="Private key of the certificate in --cert.  [default: $ETCDCTL_KEY]"),
+    click.option(
+        "--user",
+        metavar="NAME[:PASSWORD]",
+        help="User of the store. Without a password, the command asks for it.  [default: $ETCDCTL_USER]",
+    ),
+    click.option(
+        "--command-timeout",
+        type=POSITIVE_DURATION,
+        default="10s",
+        show_default=True,
+        help="Time after which the command fails if no member serves it.",
+    ),
+)
+_KEY = click.argument("name", metavar="KEY", type=os.fsencode)
+_PREFIX = click.option("--prefix", is_flag=True, help="Select all keys that begin with KEY.  [default: only KEY]")
+
+
+def _with_client(function: Callable[..., None]) -> Callable[..., None]:
+    """Adds etcdctl's flags to a command, which gets a client as its first argument."""
+
+    @functools.wraps(function)
+    def command(
+        endpoints: str | None,
+        cacert: Path | None,
+        cert: Path | None,
+        key: Path | None,
+        user: str | None,
+        command_timeout: float,
+        **arguments: object,
+    ) -> None:
+        os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC reads the variable when it is imported.
+        from minik8s.store.client import StoreClient, StoreError
+
+        user, _, password = (user or "").partition(":")
+        if user and not password:
+            password = click.prompt("Password", hide_input=True, err=True)
+        with (
+            exit_with_message_on_error(StoreError, ValueError),
+            StoreClient(
+                endpoints, cacert=cacert, cert=cert, key=key, user=user, password=password, timeout_s=command_timeout
+            ) as client,
+        ):
+            try:
+                function(client, **arguments)
+            except BrokenPipeError:  # The reader, such as `head`, has enough.
+                os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+
+    return _CONNECTION_FLAGS(command)
+
+
+@click.command("put")
+@_KEY
+@click.argument("value", required=False)
+@_with_client
+def put(client: "StoreClient", name: bytes, value: str | None) -> None:
+    """Write a key. Without VALUE, the value is read from standard input.
+
+    \b
+    minik8s store put greeting hello
+    """
+    client.put(name, sys.stdin.buffer.read() if value is None else os.fsencode(value))
+    click.echo("OK")
+
+
+@click.command("get")
+@_KEY
+@_PREFIX
+@click.option("--rev", type=click.IntRange(0, 2**63 - 1), default=0, help="Read at this revision.  [default: now]")
+@click.option("--keys-only", is_flag=True, help="Print only the keys.  [default: keys and values]")
+@click.option("--print-value-only", is_flag=True, help="Print only the values.  [default: keys and values]")
+@_with_client
+def get(client: "StoreClient", name: bytes, prefix: bool, rev: int, keys_only: bool, print_value_only: bool) -> None:
+    """Print keys and their values, each on a line. A key that does not exist prints nothing.
+
+    \b
+    minik8s store get greeting
+    minik8s store get --prefix --keys-only ""
+    """
+    if keys_only and print_value_only:
+        raise click.UsageError("--keys-only and --print-value-only cannot be used together")
+    for kv in client.range(
+        None if prefix else name, prefix=name if prefix else None, revision=rev, keys_only=keys_only
+    ):
+        if print_value_only:
+            click.echo(kv.value)
+        else:
+            _print_key_value(kv)
+
+
+@click.command("del")
+@_KEY
+@_PREFIX
+@_with_client
+def delete(client: "StoreClient", name: bytes, prefix: bool) -> None:
+    """Delete keys, and print their number.
+
+    \b
+    minik8s store del greeting
+    """
+    click.echo(client.delete(prefix=name) if prefix else client.delete(name))
+
+
+@click.command("watch")
+@_KEY
+@_PREFIX
+@click.option(
+    "--rev",
+    type=click.IntRange(0, 2**63 - 1),
+    default=0,
+    help="Begin with the changes of this revision.  [default: now]",
+)
+@_with_client
+def watch(client: "StoreClient", name: bytes, prefix: bool, rev: int) -> None:
+    """Print each change of keys, until you press Ctrl-C. If a member fails, the watch continues at another.
+
+    \b
+    minik8s store watch --prefix services/
+    """
+    for event in client.watch(None if prefix else name, prefix=name if prefix else None, start_revision=rev):
+        click.echo(event.type)
+        _print_key_value(event.kv)
+
+
+def _print_key_value(kv: "KeyValue") -> None:
+    click.echo(kv.key + b"\n" + kv.value)
+
+
+COMMANDS = {command.name: command for command in (put, get, delete, watch)}
