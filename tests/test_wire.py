@@ -13,7 +13,7 @@ def test_committed_protobuf_stubs_match_the_generated_ones(tmp_path):
     pytest.importorskip("grpc_tools", reason="grpcio-tools is not installed (scripts/setup installs it)")
     subprocess.run([sys.executable, str(ROOT / "scripts/gen"), "--out", str(tmp_path)], check=True)
     committed = ROOT / "src/minik8s/wire"
-    made = {path.relative_to(tmp_path): path.read_text() for path in tmp_path.rglob("*.py*")}
+    made = {path.relative_to(tmp_path): path.read_text() for path in tmp_path.rglob("*.*")}
     stale = [str(place) for place, text in made.items() if (committed / place).read_text() != text]
     assert stale == [], "run scripts/gen and commit what it changes"
 
