@@ -6,6 +6,7 @@ ratios are medians over rounds of ours to etcd's. A server of the same grpcio th
 put_tls_4k_100 has client certificates, TLS between the members and values of 4 kB; the other rows have plain text.
 event_N is the time in ms from a put to its event with N watchers. idle_watchers is the factor by which 10,000 idle
 watchers slow down a put. For these two, as for all times, a ratio below 1 means that we are ahead.
+client_put and async_client_put are the factors by which a put through our client takes longer than through grpcio.
 
     scripts/bench store
     scripts/bench store --rounds 5 --json
@@ -33,7 +34,7 @@ from typing import Any
 import grpc
 
 from minik8s.wire.etcd import rpc_pb2 as rpc
-from tests.bench import catchup, large, long_requests, store_clients
+from tests.bench import catchup, large, long_requests, store_clients, store_python_client
 from tests.bench.h2load import h2load, has_h2load
 from tests.chaos.cluster import Cluster
 from tests.ports import free_port
@@ -55,7 +56,19 @@ UNARY: dict[str, tuple[str, Any, int]] = {
     "range_serializable_100": ("KV/Range", rpc.RangeRequest(key=KEY, serializable=True), 100),
 }
 _EVENT_ROWS = {1: ("event_1_p50", "event_1_p99"), 1000: ("event_1000_p50", "event_1000_p99")}
-OTHERS = ("watch_p99", *_EVENT_ROWS[1], *_EVENT_ROWS[1000], "idle_watchers", "put_tls_4k_100", "failover")
+_CLIENT_ROWS = {
+    "client_put": store_python_client.blocking_put_ratio,
+    "async_client_put": store_python_client.asyncio_put_ratio,
+}
+OTHERS = (
+    "watch_p99",
+    *_EVENT_ROWS[1],
+    *_EVENT_ROWS[1000],
+    "idle_watchers",
+    *_CLIENT_ROWS,
+    "put_tls_4k_100",
+    "failover",
+)
 ECHOED = ("put_1", "put_100", "range_linearizable_100", "range_serializable_100")
 """The ceiling is measured with as many clients as these."""
 
@@ -124,6 +137,9 @@ class Bench:
                 "memory_mb", max(large.memory_bytes(process.pid) for process in cluster.processes.values()) / (1 << 20)
             )
             await self._measure_watchers(cluster, figures)
+            for name, measure in _CLIENT_ROWS.items():
+                if name in self.wanted:
+                    figures.add(name, await measure(cluster.address[await cluster.leader()], self.seconds))
             if "failover" in self.wanted:
                 for _ in range(self.failovers):
                     figures.add("failover", await failover_s(cluster))

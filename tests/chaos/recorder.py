@@ -59,16 +59,24 @@ class Recorder:
                 answer = h.CallResponse(error=text)
             elif text in _REFUSALS:
                 refused = text
-        end_s = time.monotonic()
-        if answer or refused or not isinstance(request, h.Range):
-            self.write(h.RecordedCall(client, member, begin_s, end_s, request, answer, refused))
-        if answer and not answer.error:
-            self.revision = max(self.revision, answer.revision)
-            if not isinstance(request, h.Range) and begin_s > self.last_begun_s:
-                self.last_begun_s = begin_s
-                self.progress.set()
-                self.progress = asyncio.Event()
+        self.add_call(h.RecordedCall(client, member, begin_s, time.monotonic(), request, answer, refused))
         return answer
+
+    def add_call(self, call: h.RecordedCall) -> None:
+        is_read = isinstance(call.request, h.Range)
+        if not (is_read and call.has_unknown_outcome):
+            self.write(call)
+        if call.answer and not call.answer.error:
+            self.revision = max(self.revision, call.answer.revision)
+            if not is_read:
+                self.note_write(call.begin_s)
+
+    def note_write(self, begin_s: float) -> None:
+        """A write that began then is acknowledged."""
+        if begin_s > self.last_begun_s:
+            self.last_begun_s = begin_s
+            self.progress.set()
+            self.progress = asyncio.Event()
 
     async def watch(self, watch: h.RecordedWatch, channel: grpc.aio.Channel, *, asks_s: float = 0.0) -> None:
         """Watch until the stream ends. The watch is recorded however it ends, and where to go on is noted.

@@ -7,6 +7,11 @@ calls precede. Then `minik8s.store.verify` decides.
     scripts/chaos store --seconds 600
     scripts/chaos store --seconds 3600 --faults all    # also delays, slow disks, and members that lose only the leader
     scripts/chaos store --seconds 60 --faults kill --seed 7 --history /tmp/history.jsonl
+    scripts/chaos store --seconds 600 --faults all --client
+    scripts/chaos store --seconds 600 --faults kill --client --etcd etcd
+
+With --client, the calls and watches go through `minik8s.store.client`. Then, for as long again and under the same kinds
+of faults, blocking clients increment a counter under a lock.
 """
 
 import argparse
@@ -14,6 +19,7 @@ import asyncio
 import contextlib
 import json
 import random
+import shutil
 import statistics
 import sys
 import tempfile
@@ -23,9 +29,18 @@ from pathlib import Path
 
 import grpc
 
+from minik8s.store.client import AsyncStoreClient
 from minik8s.store.verify import history as h
 from minik8s.store.verify.report import VerificationReport, verify
 from minik8s.wire.etcd import rpc_pb2
+from tests.chaos.client import (
+    LockedCounter,
+    client_arguments,
+    is_for_client,
+    record_call,
+    record_watch,
+    with_fence_writes,
+)
 from tests.chaos.cluster import Cluster
 from tests.chaos.faults import ALL_KINDS, KINDS, Faults
 from tests.chaos.links import Links
@@ -36,6 +51,8 @@ from tests.waiting import until
 GUARD = "guard"
 _ALL = ("\0", "\0")
 _TIMEOUT_S = 2.0
+_ONLY_FOR_OURS = ("delay", "slow-disk")
+_KEPT_REVISIONS = 1500  # more, so that a watch that leaves a frozen member is seldom overtaken by a compaction
 
 
 @dataclass
@@ -82,7 +99,9 @@ class Load:
         finally:
             for task in self._tasks:
                 task.cancel()
-            await asyncio.gather(*self._tasks, return_exceptions=True)
+            for ending in await asyncio.gather(*self._tasks, return_exceptions=True):
+                if isinstance(ending, Exception):
+                    raise ending
         await self.cluster.settled()
         await self._hash_all(last)
         return True
@@ -98,8 +117,7 @@ class Load:
             member = names[turn % len(names)]
             self._busy += 1
             try:
-                channel = self.cluster.channel(member)
-                answer = await self.recorder.call(number, member, channel, request, _TIMEOUT_S)
+                answer = await self._call(number, member, request)
             finally:
                 self._busy -= 1
             if answer:
@@ -107,6 +125,9 @@ class Load:
             else:
                 turn += 1
             await asyncio.sleep(rng.expovariate(self.calls_per_s / self.clients) if answer else 0.02)
+
+    async def _call(self, number: int, member: str, request: h.Request) -> h.CallResponse | None:
+        return await self.recorder.call(number, member, self.cluster.channel(member), request, _TIMEOUT_S)
 
     async def _watch(self, number: int) -> None:
         """Half the watchers follow everything, each from replica to replica; the others a part, from now on."""
@@ -157,12 +178,38 @@ class Load:
 
 
 @dataclass
+class ClientLoad(Load):
+    """The same load through the Python client, which chooses its members itself."""
+
+    _clients: dict[int, AsyncStoreClient] = field(default_factory=dict)
+
+    async def _client(self, number: int) -> None:
+        async with AsyncStoreClient(**client_arguments(self.cluster, number)) as self._clients[number]:
+            await super()._client(number)
+
+    async def _call(self, number: int, member: str, request: h.Request) -> h.CallResponse | None:
+        if is_for_client(request):
+            return await record_call(self.recorder, number, self._clients[number], request)
+        if isinstance(request, h.Compact):
+            request = h.Compact(max(1, request.revision - _KEPT_REVISIONS))
+        return await super()._call(number, member, request)
+
+    async def _watch(self, number: int) -> None:
+        keys = _ALL if number in self._whole else ("k", "l")
+        async with AsyncStoreClient(**client_arguments(self.cluster, number)) as client:
+            while True:
+                start_revision = self.recorder.next_revisions.get(number, 1)
+                await record_watch(self.recorder, client, h.RecordedWatch(number, "any", *keys, start_revision))
+
+
+@dataclass
 class Outcome:
     """A run's verdict."""
 
     report: VerificationReport
     faults: Faults
     seed: int
+    counter: LockedCounter | None = None
 
     def as_json(self) -> dict[str, object]:
         """As scripts/chaos --json prints it."""
@@ -178,13 +225,14 @@ class Outcome:
                 "max": round(max(gaps), 3) if gaps else None,
             },
             "seed": self.seed,
+            **({"counter": self.counter.as_json()} if self.counter else {}),
         }
 
 
 @contextlib.asynccontextmanager
 async def hurt(faults: Faults) -> AsyncIterator[None]:
     """Faults while the context lasts, all mended after it. A harness that gives up raises."""
-    task = asyncio.ensure_future(faults.run())
+    task = asyncio.ensure_future(faults.run() if faults.kinds else asyncio.sleep(0))
     try:
         yield
     finally:
@@ -203,28 +251,42 @@ async def run(
     kinds: tuple[str, ...] = KINDS,
     episode_s: float = 8.0,
     calls_per_s: float = 300.0,
+    through_client: bool = False,
+    etcd_program: str = "",
 ) -> Outcome:
     """One run on a fresh cluster, its history in `file`."""
-    cluster = Cluster(directory, with_tls=True, flags=("--watch-progress-notify-interval=700ms",))
-    cluster.faults_directory = directory / "faults"
+    if etcd_program:
+        cluster = Cluster(directory, with_tls=True, kind="etcd", etcd_program=etcd_program)
+    else:
+        cluster = Cluster(directory, with_tls=True, flags=("--watch-progress-notify-interval=700ms",))
+        cluster.faults_directory = directory / "faults"
+    counter = None
     with file.open("wb") as output:
         recorder = Recorder(output)
         async with Links(cluster) as links, cluster:
             await cluster.settled()
             # Each with chance of its own, so that faults come in the same order however many calls there are.
             faults = Faults(cluster, links, recorder, random.Random(seed), kinds)
-            load = Load(cluster, recorder, random.Random(seed), calls_per_s=calls_per_s)
-            if kinds:
-                async with hurt(faults):
-                    await load.run(seconds, episode_s)
-            else:
+            load_type = ClientLoad if through_client else Load
+            load = load_type(cluster, recorder, random.Random(seed), calls_per_s=calls_per_s)
+            async with hurt(faults):
                 await load.run(seconds, episode_s)
             is_complete = await load.end()
+            if through_client:
+                counter = LockedCounter(cluster, recorder)
+                async with hurt(faults):
+                    await counter.run(seconds)
+                await counter.read_result()
+    if through_client:
+        records = list(h.read_history(file.read_bytes().splitlines()))
+        file.write_bytes(b"".join(map(h.encode_line, with_fence_writes(records))))
     with file.open("rb") as lines:
         report = verify(h.read_history(lines))
     if not is_complete:
         report.violations.append("a watch of everything did not come to the last revision within a minute")
-    return Outcome(report, faults, seed)
+    if counter and not counter.is_exact:
+        report.violations.append(f"the counter under the lock is wrong after {counter.puts} puts: {counter.as_json()}")
+    return Outcome(report, faults, seed, counter)
 
 
 def main() -> int:
@@ -237,17 +299,34 @@ def main() -> int:
     parser.add_argument("--seed", type=int, help="of traffic and faults; timing is the machine's (random)")
     parser.add_argument("--rate", type=float, default=300, help="calls per second, about (300)")
     parser.add_argument("--history", type=Path, help="keep the history here, for minik8s verify")
+    parser.add_argument("--client", action="store_true", help="use the Python client, and also count under its lock")
+    parser.add_argument("--etcd", metavar="PROGRAM", default="", help="run this etcd instead of our store")
     parser.add_argument("--json", action="store_true", help="print the verdict as JSON")
     args = parser.parse_args()
     named = tuple(kind for kind in args.faults.split(",") if kind and kind != "none")
     kinds = ALL_KINDS if named == ("all",) else named
     if unknown := set(kinds) - set(ALL_KINDS):
         parser.error(f"no such fault: {', '.join(sorted(unknown))}")
+    if args.etcd and not shutil.which(args.etcd):
+        parser.error(f"--etcd: {args.etcd} is not a program")
+    if args.etcd and set(named) & set(_ONLY_FOR_OURS):
+        parser.error(f"etcd cannot have the faults {' and '.join(_ONLY_FOR_OURS)}")
+    if args.etcd:
+        kinds = tuple(kind for kind in kinds if kind not in _ONLY_FOR_OURS)
     seed = args.seed if args.seed is not None else random.SystemRandom().randrange(1 << 30)
     with tempfile.TemporaryDirectory(prefix="minik8s-chaos-") as directory:
         file = args.history or Path(directory) / "history.jsonl"
         outcome = asyncio.run(
-            run(Path(directory), file, seconds=args.seconds, seed=seed, kinds=kinds, calls_per_s=args.rate)
+            run(
+                Path(directory),
+                file,
+                seconds=args.seconds,
+                seed=seed,
+                kinds=kinds,
+                calls_per_s=args.rate,
+                through_client=args.client,
+                etcd_program=args.etcd,
+            )
         )
     if args.json:
         print(json.dumps(outcome.as_json()))

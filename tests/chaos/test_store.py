@@ -14,3 +14,11 @@ def test_store_keeps_its_guarantees_under_kills_pauses_and_partitions(tmp_path):
     assert outcome.report.has_passed, outcome.report.violations
     assert outcome.report.acked and outcome.faults.kills
     assert set(outcome.as_json()) == {"acked", "lost", "violations", "linearizable", "kills", "failover_s", "seed"}
+
+
+@pytest.mark.slow
+def test_client_keeps_its_guarantees_and_counts_exactly_while_leaders_are_killed(tmp_path):
+    history = tmp_path / "history.jsonl"
+    outcome = asyncio.run(run(tmp_path, history, seconds=4, seed=92, kinds=("kill",), through_client=True))
+    assert outcome.report.has_passed, outcome.report.violations
+    assert outcome.report.events and outcome.faults.kills and outcome.counter.acked
