@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from importlib.abc import Loader
 
 PUBLIC_MODULES = re.compile(
-    r"testing(\.cluster|\.plugin)?|api\.(errors|\w+_v\d)"
+    r"testing(\.cluster|\.plugin|\.store_cluster)?|api\.(errors|\w+_v\d)|store\.(client(\.\w+)?|embedded)"
     r"|client\.(client|transport_rest|transport_grpc|informer|controller|workqueue|leader)"
     r"|control\.scheduler\.extension|control\.cloud\.provider|node\.disks\.server"
 )
