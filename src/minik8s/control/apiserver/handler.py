@@ -298,12 +298,16 @@ _VIEWS = {
     "finalize": subresources.FINALIZE,
     "resize": subresources.RESIZE,
     "scale": subresources.SCALE,
-    "status": subresources.STATUS,
 }
 
 
 def _subresource_view(resource: Resource, subresource: str) -> SubresourceView:
-    view = subresource_view(resource, subresource) if resource.custom else _VIEWS.get(subresource)
+    if resource.custom:
+        view = subresource_view(resource, subresource)
+    elif subresource == "status":
+        view = subresources.status_view(version_conversion.stored_version(resource))
+    else:
+        view = _VIEWS.get(subresource)
     if view is None:
         raise StatusError("MethodNotAllowed", f"{resource.plural}/{subresource} is not supported yet")
     return version_conversion.view_in_version(resource, view)

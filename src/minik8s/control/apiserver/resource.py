@@ -18,6 +18,9 @@ from minik8s.kit.data.json_tree import deep_copy
 
 Document = dict[str, Any]
 
+CLIENT_METADATA = ("annotations", "finalizers", "labels", "ownerReferences")
+"""The fields of the metadata that clients can change."""
+
 
 class ClusterUniqueValue(msgspec.Struct, frozen=True):
     """A value that only one object may hold, such as the IP address of a Service or a node port.
@@ -51,6 +54,10 @@ def _no_warnings(document: Document, old: Document | None) -> list[str]:
 
 def _no_op_post_admission_hook(document: Document) -> Sequence[str]:
     """The default of `settle`: changes nothing, and returns no warnings."""
+    return ()
+
+
+def _no_finalizers(document: Document) -> Sequence[str]:
     return ()
 
 
@@ -126,6 +133,19 @@ class Resource:
     selectable: Mapping[str, str] | None = None  # name in selectors → key of `fields`, where they differ
     validate_name: Callable[[str], str | None] = subdomain_name_error  # returns the error in a name, or None
     prepare_delete: Callable[[Document], None] = _no_op_hook  # when the deletion begins: finalizers, conditions
+    # Then, if the object is not removed at once: changes it after it has got its deletionTimestamp.
+    on_terminate: Callable[[Document], None] = _no_op_hook
+    # The grace period with which a deletion begins, given the one in the request. None: the kind has no grace periods.
+    grace_period_s: Callable[[Document, int | None], int] | None = None
+    spec_finalizers: Callable[[Document], Sequence[str]] = _no_finalizers  # finalizers outside of the metadata
+    orphans_by_default: bool = False  # A deletion without a propagation policy keeps the dependents,
+    orphan_warning: str = ""  # and gets this warning.
+    has_generation: bool = True  # whether a new object gets metadata.generation
+    increments_generation: bool = True  # whether a change of the spec increments it
+    allows_create_on_update: bool = False  # whether a PUT creates a missing object
+    validates_only_spec: bool = False  # `validate` reads only the spec, so it is skipped while that is unchanged
+    # The fields of CLIENT_METADATA that a write of the status does not change. Kubelets set labels of nodes this way.
+    kept_by_status: tuple[str, ...] = ()
     # For a version that is not stored: the conversion from and to the stored version. The hooks of the stored version
     # apply, except for `validate`, `validate_create` and `validate_update`: those of this version check the converted
     # document.

@@ -10,7 +10,7 @@ from tests.control.apiserver.resources.kinds import KINDS
 from tests.control.apiserver.seeds import SEEDS
 
 
-@pytest.mark.parametrize("kind", sorted(admission_pipeline.SPEC_ALONE))
+@pytest.mark.parametrize("kind", sorted(kind for kind, resource in KINDS.items() if resource.validates_only_spec))
 def test_validation_of_spec_only_kinds_ignores_status_and_metadata(kind):
     resource = KINDS[kind]
     seed = copy.deepcopy(SEEDS[kind])

@@ -1,10 +1,8 @@
 """What the server writes into metadata, and what clients cannot."""
 
-import pytest
-
 from minik8s.api.request import JSON, MERGE_PATCH
-from minik8s.control.apiserver.writes.metadata import bump_generation
-from tests.control.apiserver.harness import local_api, scenario
+from tests.control.apiserver.extensions.samples import call
+from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.control.apiserver.writes.client import DEPLOYMENT, Client, refused
 
 
@@ -75,9 +73,10 @@ async def test_generate_name_must_be_a_valid_prefix():
         assert [cause.field for cause in error.causes] == ["metadata.generateName"]
 
 
-@pytest.mark.parametrize(("kind", "generation"), [("PriorityClass", 1), ("StorageClass", 2)])
-def test_priority_class_update_does_not_increment_the_generation(kind, generation):
-    old = {"kind": kind, "metadata": {"generation": 1}, "description": "a"}
-    new = {"kind": kind, "metadata": {"generation": 1}, "description": "b"}
-    bump_generation(new, old)
-    assert new["metadata"]["generation"] == generation
+@scenario
+async def test_priority_class_update_does_not_increment_the_generation():
+    classes = ("scheduling.k8s.io", "v1", "priorityclasses")
+    async with local_api() as api:
+        created = await call(api.as_user(ADMIN), "create", classes, document={"metadata": {"name": "a"}, "value": 1})
+        updated = await call(api.as_user(ADMIN), "update", classes, name="a", document=created | {"description": "b"})
+        assert (updated["description"], updated["metadata"]["generation"]) == ("b", 1)

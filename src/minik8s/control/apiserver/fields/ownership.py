@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from functools import cache, partial
 from typing import Any
 
+from minik8s.api.errors import qualified
 from minik8s.api.request import Request
 from minik8s.control.apiserver.bodies import decoding
 from minik8s.control.apiserver.fields import apply as applying
@@ -27,13 +28,13 @@ _STATUS = {
     "f:metadata": {"f:deletionTimestamp": _ALL, "f:labels": _ALL, "f:ownerReferences": _ALL},
 }
 _STATUS_OF = {
-    "Deployment": _STATUS,
+    "Deployment.apps": _STATUS,
     "Pod": {"f:spec": _ALL, "f:metadata": {"f:deletionTimestamp": _ALL, "f:ownerReferences": _ALL}},
 }
 # Fields that the server adds on creation, which the client therefore does not own.
 _GIVEN_AT_CREATION: dict[str, FieldSet] = {
     "Namespace": {"f:spec": {"f:finalizers": _ALL}},
-    "Job": {
+    "Job.batch": {
         "f:spec": {
             "f:selector": _ALL,
             "f:template": {
@@ -112,7 +113,7 @@ def _field_manager(requested: Resource, request: Request, operation: str = manag
 def _build_field_tracking_rules(
     stored: Resource, requested: Resource, subresource: str, versions: Sequence[Resource], *, is_new: bool
 ) -> FieldTrackingRules:
-    ignored = _ignored_fields(stored.kind, stored.has_status(), subresource, is_new)
+    ignored = _ignored_fields(qualified(stored.kind, stored.group), stored.has_status(), subresource, is_new)
     topology, beginning = _topology_and_empty_object(requested)
     convert = partial(_convert_to_version, stored, requested, versions)
     return FieldTrackingRules(
@@ -122,6 +123,7 @@ def _build_field_tracking_rules(
 
 @cache
 def _ignored_fields(kind: str, has_status: bool, subresource: str, is_new: bool) -> FieldSet:
+    """Returns the fields that a write does not own. `kind` has its group, as in `Job.batch`."""
     if subresource:
         return _STATUS_OF.get(kind, {"f:spec": _ALL}) if subresource == "status" else {}
     ignored = dict(_MAIN) if has_status or kind == "Namespace" else {}

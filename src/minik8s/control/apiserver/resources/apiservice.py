@@ -16,7 +16,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     required,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import CLIENT_METADATA, Document, Resource
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 AVAILABLE = "Available"
@@ -125,4 +125,6 @@ APISERVICES = Resource(
     validate=_validate,
     validate_status=_validate_status,
     validate_name=path_segment_name_error,
+    has_generation=False,
+    kept_by_status=CLIENT_METADATA,
 )

@@ -184,4 +184,5 @@ CERTIFICATESIGNINGREQUESTS = Resource(
     validate_status=validate_signer_update,
     validate_name=path_segment_name_error,
     fields=_selectable_fields,
+    has_generation=False,
 )

@@ -33,4 +33,6 @@ CLUSTERROLES = Resource(
     on_update=keep_empty_rules_list_on_update,
     validate=_validate,
     validate_name=path_segment_name_error,
+    has_generation=False,
+    allows_create_on_update=True,
 )

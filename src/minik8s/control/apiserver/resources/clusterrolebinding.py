@@ -26,4 +26,6 @@ CLUSTERROLEBINDINGS = Resource(
     validate=_validate,
     validate_update=validate_binding_update,
     validate_name=path_segment_name_error,
+    has_generation=False,
+    allows_create_on_update=True,
 )

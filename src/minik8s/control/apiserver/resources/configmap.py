@@ -49,4 +49,5 @@ CONFIGMAPS = Resource(
     cells=_table_cells,
     validate=_validate,
     validate_update=_validate_update,
+    has_generation=False,
 )

@@ -47,4 +47,5 @@ CONTROLLERREVISIONS = Resource(
     validate=_validate,
     validate_create=_validate_create,
     validate_update=_validate_update,
+    has_generation=False,
 )

@@ -119,4 +119,5 @@ CSIDRIVERS = Resource(
     validate=_validate,
     warn=_collect_warnings,
     validate_update=_validate_update,
+    has_generation=False,
 )

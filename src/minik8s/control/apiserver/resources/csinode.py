@@ -75,4 +75,5 @@ CSINODES = Resource(
     default=_set_defaults,
     validate=_validate,
     validate_update=_validate_update,
+    has_generation=False,
 )

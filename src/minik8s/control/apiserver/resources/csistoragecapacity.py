@@ -36,4 +36,5 @@ CSISTORAGECAPACITIES = Resource(
     validate=_validate,
     warn=_collect_warnings,
     validate_update=_validate_update,
+    has_generation=False,
 )

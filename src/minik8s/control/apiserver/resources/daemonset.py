@@ -140,4 +140,5 @@ DAEMONSETS = Resource(
     warn=make_template_warnings_hook("spec", "template"),
     validate_status=_validate_status,
     field_annotations=frozenset({_TEMPLATE_GENERATION}),
+    validates_only_spec=True,
 )

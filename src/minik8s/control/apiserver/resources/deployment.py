@@ -109,4 +109,6 @@ DEPLOYMENTS = Resource(
     validate_update=validate_selector_unchanged,
     warn=make_template_warnings_hook("spec", "template"),
     validate_status=_validate_status,
+    validates_only_spec=True,
+    kept_by_status=("labels",),
 )

@@ -110,4 +110,6 @@ ENDPOINTS = Resource(
     validate=_validate,
     warn=_collect_warnings,
     deprecated="v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice",
+    has_generation=False,
+    allows_create_on_update=True,
 )

@@ -116,4 +116,6 @@ EVENTS = Resource(
     default=_set_defaults,
     validate=_validate,
     fields=_selectable_fields,
+    has_generation=False,
+    allows_create_on_update=True,
 )

@@ -16,7 +16,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     required,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import CLIENT_METADATA, Document, Resource
 from minik8s.control.apiserver.rules.conditions import validate_condition_types
 from minik8s.control.apiserver.table_columns import AGE, NAME, NONE, Column
 
@@ -192,4 +192,5 @@ FLOWSCHEMAS = Resource(
     default=_set_defaults,
     validate=_validate,
     validate_status=_validate_status,
+    kept_by_status=CLIENT_METADATA,
 )

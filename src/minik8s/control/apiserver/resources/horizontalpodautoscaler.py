@@ -154,4 +154,5 @@ HORIZONTALPODAUTOSCALERS = Resource(
     validate_create=_validate_create,
     validate_update=_validate_update,
     validate_status=_validate_status,
+    has_generation=False,
 )

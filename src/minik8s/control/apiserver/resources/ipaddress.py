@@ -84,4 +84,5 @@ IPADDRESSES = Resource(
     validate=_validate,
     validate_update=_validate_update,
     validate_name=_name_error,
+    has_generation=False,
 )

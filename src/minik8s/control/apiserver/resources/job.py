@@ -184,6 +184,11 @@ def _selectable_fields(job: Document) -> dict[str, str]:
     return {"status.successful": str(job.get("status", {}).get("succeeded", 0))}
 
 
+_ORPHAN_WARNING = (
+    "child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to remove them or set "
+    "propagationPolicy=Orphan to suppress this warning"
+)
+
 JOBS = Resource(
     batch_v1.JOBS,
     categories=("all",),
@@ -205,4 +210,6 @@ JOBS = Resource(
     warn=_collect_warnings,
     validate_status=validate_job_status,
     fields=_selectable_fields,
+    orphans_by_default=True,
+    orphan_warning=_ORPHAN_WARNING,
 )

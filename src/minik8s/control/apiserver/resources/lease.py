@@ -40,4 +40,6 @@ LEASES = Resource(
     on_create=_prepare_for_create,
     on_update=_prepare_for_update,
     validate=_validate,
+    has_generation=False,
+    allows_create_on_update=True,
 )

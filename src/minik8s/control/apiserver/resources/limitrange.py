@@ -130,4 +130,6 @@ LIMITRANGES = Resource(
     default=_set_defaults,
     on_create=_prepare_for_create,
     validate=_validate,
+    has_generation=False,
+    allows_create_on_update=True,
 )

@@ -72,4 +72,5 @@ MUTATINGADMISSIONPOLICIES = Resource(
     cells=lambda policy, now_s: [len(policy.get("spec", {}).get("mutations", ()))],
     default=_set_defaults,
     validate=_validate,
+    validates_only_spec=True,
 )

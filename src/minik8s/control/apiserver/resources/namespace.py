@@ -31,9 +31,21 @@ def _set_defaults(namespace: Document) -> None:
         namespace["metadata"].setdefault("labels", {})[NAME_LABEL] = name
 
 
+def _keep_name_label(new: Document, old: Document) -> None:
+    new["metadata"]["labels"] = new["metadata"].get("labels", {}) | {NAME_LABEL: new["metadata"]["name"]}
+
+
+def _spec_finalizers(namespace: Document) -> list[str]:
+    return namespace.get("spec", {}).get("finalizers") or []
+
+
+def _mark_as_terminating(namespace: Document) -> None:
+    namespace["metadata"].pop("deletionGracePeriodSeconds", None)  # As upstream: namespaces have no grace period.
+    namespace.setdefault("status", {})["phase"] = "Terminating"
+
+
 def _validate(namespace: Document) -> list[Cause]:
-    finalizers = namespace.get("spec", {}).get("finalizers", [])
-    return [cause for each in finalizers for cause in validate_finalizer(each, "spec.finalizers")]
+    return [cause for each in _spec_finalizers(namespace) for cause in validate_finalizer(each, "spec.finalizers")]
 
 
 def _validate_status(new: Document, old: Document) -> list[Cause]:
@@ -64,4 +76,8 @@ NAMESPACES = Resource(
     validate_status=_validate_status,
     validate_name=dns_label_name_error,
     fields=_selectable_fields,
+    has_generation=False,
+    prepare_status=_keep_name_label,
+    spec_finalizers=_spec_finalizers,
+    on_terminate=_mark_as_terminating,
 )

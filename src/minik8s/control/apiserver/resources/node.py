@@ -206,4 +206,5 @@ NODES = Resource(
     warn=_collect_warnings,
     validate_update=_validate_update,
     fields=_selectable_fields,
+    has_generation=False,
 )

@@ -214,4 +214,5 @@ PERSISTENTVOLUMES = Resource(
     validate_status=accept_any_status,
     warn=_collect_warnings,
     validate_update=_validate_update,
+    has_generation=False,
 )

@@ -160,4 +160,5 @@ PERSISTENTVOLUMECLAIMS = Resource(
     validate_status=_validate_status,
     warn=_collect_warnings,
     validate_update=_validate_update,
+    has_generation=False,
 )

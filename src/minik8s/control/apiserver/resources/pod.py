@@ -93,6 +93,14 @@ def _row_conditions(pod: Document) -> list[Document]:
     return [{"type": "Completed", "status": "True", "reason": phase, "message": _ENDS[phase]}]
 
 
+def _grace_period_s(pod: Document, requested_s: int | None) -> int:
+    """Returns the grace period of a deletion: 0 unless the pod may be running."""
+    spec, status = pod.get("spec", {}), pod.get("status", {})
+    if not spec.get("nodeName") or status.get("phase") in ("Succeeded", "Failed"):
+        return 0
+    return spec.get("terminationGracePeriodSeconds", 30) if requested_s is None else requested_s
+
+
 def _table_cells(pod: Document, now_s: float) -> list[Any]:
     spec, status = pod.get("spec", {}), pod.get("status", {})
     summary = summarize(pod, now_s)
@@ -154,4 +162,7 @@ PODS = Resource(
     warn=new_pod_warnings,
     warn_status=pod_status_ip_warnings,
     fields=_selectable_fields,
+    validates_only_spec=True,
+    grace_period_s=_grace_period_s,
+    kept_by_status=("ownerReferences",),
 )

@@ -61,4 +61,5 @@ PRIORITYCLASSES = Resource(
     validate=_validate,
     validate_update=_validate_update,
     undeletable=dict.fromkeys(SYSTEM_CLASSES, "this is a system priority class and cannot be deleted"),
+    increments_generation=False,
 )

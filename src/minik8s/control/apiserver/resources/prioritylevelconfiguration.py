@@ -9,7 +9,7 @@ from typing import Any
 from minik8s.api import flowcontrol_v1
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, required, validate_one_of
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import CLIENT_METADATA, Document, Resource
 from minik8s.control.apiserver.rules.conditions import validate_condition_types
 from minik8s.control.apiserver.table_columns import AGE, NAME, NONE, Column
 
@@ -119,4 +119,5 @@ PRIORITYLEVELCONFIGURATIONS = Resource(
     default=_set_defaults,
     validate=_validate,
     validate_status=_validate_status,
+    kept_by_status=CLIENT_METADATA,
 )

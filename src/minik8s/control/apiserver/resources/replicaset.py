@@ -63,4 +63,5 @@ REPLICASETS = Resource(
     validate_update=validate_selector_unchanged,
     warn=make_template_warnings_hook("spec", "template"),
     validate_status=_validate_status,
+    validates_only_spec=True,
 )

@@ -69,4 +69,5 @@ REPLICATIONCONTROLLERS = Resource(
     warn=make_template_warnings_hook("spec", "template"),
     validate_status=_validate_status,
     fields=_selectable_fields,
+    orphans_by_default=True,
 )

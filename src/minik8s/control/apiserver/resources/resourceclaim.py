@@ -162,4 +162,6 @@ RESOURCECLAIMS = Resource(
     validate_update=_validate_update,
     prepare_status=_prepare_status,
     validate_status=_validate_status,
+    has_generation=False,
+    kept_by_status=("labels", "ownerReferences"),
 )

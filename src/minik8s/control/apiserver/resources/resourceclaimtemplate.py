@@ -36,4 +36,5 @@ RESOURCECLAIMTEMPLATES = Resource(
     default=_set_defaults,
     validate=_validate,
     validate_update=_validate_update,
+    has_generation=False,
 )

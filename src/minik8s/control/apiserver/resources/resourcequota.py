@@ -143,4 +143,5 @@ RESOURCEQUOTAS = Resource(
     validate=_validate,
     validate_update=_validate_update,
     validate_status=_validate_status,
+    has_generation=False,
 )

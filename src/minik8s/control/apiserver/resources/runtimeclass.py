@@ -54,4 +54,6 @@ RUNTIMECLASSES = Resource(
     validate=_validate,
     warn=_collect_warnings,
     validate_update=_validate_update,
+    has_generation=False,
+    allows_create_on_update=True,
 )

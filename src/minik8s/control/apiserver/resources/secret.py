@@ -106,4 +106,5 @@ SECRETS = Resource(
     warn=_collect_warnings,
     validate_update=_validate_update,
     fields=_selectable_fields,
+    has_generation=False,
 )

@@ -149,4 +149,6 @@ SERVICES = Resource(
     validate_name=dns_label_name_error,
     claims=unique_ips_and_node_ports,
     fields=_selectable_fields,
+    has_generation=False,
+    allows_create_on_update=True,
 )

@@ -21,4 +21,5 @@ SERVICEACCOUNTS = Resource(
     subresources=("token",),
     columns=(NAME, AGE),
     warn=_collect_warnings,
+    has_generation=False,
 )

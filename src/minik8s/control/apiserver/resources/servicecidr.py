@@ -89,4 +89,6 @@ SERVICECIDRS = Resource(
     validate=_validate,
     validate_update=_validate_update,
     validate_status=accept_any_status,
+    has_generation=False,
+    kept_by_status=("labels", "ownerReferences"),
 )

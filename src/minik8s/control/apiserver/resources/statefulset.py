@@ -210,4 +210,5 @@ STATEFULSETS = Resource(
     prepare_status=make_count_defaulting_hook("availableReplicas"),
     validate_status=_validate_status,
     validate_name=dns_label_name_error,
+    validates_only_spec=True,
 )

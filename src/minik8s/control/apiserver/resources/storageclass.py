@@ -128,4 +128,5 @@ STORAGECLASSES = Resource(
     validate=_validate,
     warn=_collect_warnings,
     validate_update=_validate_update,
+    has_generation=False,
 )

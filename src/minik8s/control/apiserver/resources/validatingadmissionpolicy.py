@@ -140,4 +140,6 @@ VALIDATINGADMISSIONPOLICIES = Resource(
     on_update=_prepare_for_update,
     validate=_validate,
     validate_status=_validate_status,
+    validates_only_spec=True,
+    kept_by_status=("labels", "ownerReferences"),
 )

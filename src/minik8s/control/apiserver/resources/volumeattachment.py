@@ -100,4 +100,6 @@ VOLUMEATTACHMENTS = Resource(
     first_status={"attached": False},
     validate=_validate,
     validate_update=_validate_update,
+    has_generation=False,
+    kept_by_status=("labels", "ownerReferences"),
 )

@@ -39,4 +39,5 @@ VOLUMEATTRIBUTESCLASSES = Resource(
     cells=lambda attributes, now_s: [attributes.get("driverName", "")],
     validate=_validate,
     validate_update=_validate_update,
+    has_generation=False,
 )

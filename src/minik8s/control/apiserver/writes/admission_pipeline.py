@@ -37,23 +37,9 @@ _INVALID_MANAGED_FIELDS = (
 )
 
 
-SPEC_ALONE = frozenset(
-    (
-        "DaemonSet",
-        "Deployment",
-        "MutatingAdmissionPolicy",
-        "Pod",
-        "ReplicaSet",
-        "StatefulSet",
-        "ValidatingAdmissionPolicy",
-    )
-)
-"""Kinds whose validation depends only on the spec."""
-
-
 def can_skip_validation(resource: Resource, document: Document, old: Document | None) -> bool:
     """Whether validation can be skipped, because only the status has changed."""
-    return old is not None and resource.kind in SPEC_ALONE and document.get("spec") == old.get("spec")
+    return old is not None and resource.validates_only_spec and document.get("spec") == old.get("spec")
 
 
 def _complete_after_admission(resource: Resource, document: Document) -> Sequence[str]:

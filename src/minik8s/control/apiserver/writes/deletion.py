@@ -16,13 +16,6 @@ from minik8s.control.apiserver.request.delete_options import FOREGROUND, ORPHAN,
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.kit.data.json_tree import deep_copy
 
-# Kinds that orphan their dependents by default, because they are older than the garbage collector.
-_ORPHANING = frozenset(("Job", "ReplicationController"))
-_JOB_WARNING = (
-    "child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to remove them or set "
-    "propagationPolicy=Orphan to suppress this warning"
-)
-
 
 class DeletionDecision(msgspec.Struct, frozen=True):
     """The effect of a delete request on an object: unchanged, marked as being deleted, or removed."""
@@ -35,7 +28,7 @@ class DeletionDecision(msgspec.Struct, frozen=True):
 def delete_option_warnings(resource: Resource, options: DeleteOptions) -> list[str]:
     """Returns warnings about options that the client may not have intended."""
     is_silent = options.propagationPolicy is None and options.orphanDependents is None
-    return [_JOB_WARNING] if resource.kind == "Job" and is_silent else []
+    return [resource.orphan_warning] if resource.orphan_warning and is_silent else []
 
 
 def should_respond_202_accepted(options: DeleteOptions) -> bool:
@@ -69,11 +62,11 @@ def decide_deletion(resource: Resource, document: Document, options: DeleteOptio
         resource.prepare_delete(document)
     metadata = document["metadata"]
     grace_s = _grace_period_s(resource, document, options)
-    finalizers = _finalizers_for_policy(resource.kind, metadata.get("finalizers") or [], options)
+    finalizers = _finalizers_for_policy(resource, metadata.get("finalizers") or [], options)
     is_deleting = "deletionTimestamp" in metadata
     if is_deleting and 0 < metadata.get("deletionGracePeriodSeconds", 0) <= grace_s:
         return DeletionDecision(document)
-    if not finalizers and not _spec_finalizers(resource, document) and grace_s == 0:
+    if not finalizers and not resource.spec_finalizers(document) and grace_s == 0:
         return DeletionDecision(_final_object_state(resource, document, now_s), is_gone=True)
     marked = deep_copy(document)
     marked["metadata"]["finalizers"] = finalizers
@@ -81,12 +74,9 @@ def decide_deletion(resource: Resource, document: Document, options: DeleteOptio
         del marked["metadata"]["finalizers"]
     if not is_deleting:
         _mark_for_deletion(marked, now_s, grace_s)
-        if resource.kind == "Namespace":
-            del marked["metadata"]["deletionGracePeriodSeconds"]  # As upstream: namespaces have no grace period.
     elif grace_s < metadata.get("deletionGracePeriodSeconds", 0):
         _shorten_grace_period(marked["metadata"], grace_s, now_s)
-    if resource.kind == "Namespace":
-        marked.setdefault("status", {})["phase"] = "Terminating"
+    resource.on_terminate(marked)
     return DeletionDecision(marked, is_changed=not is_deleting or marked != document)
 
 
@@ -97,16 +87,16 @@ def is_ready_for_removal(resource: Resource, document: Document) -> bool:
         "deletionTimestamp" in metadata
         and not metadata.get("finalizers")
         and not metadata.get("deletionGracePeriodSeconds")
-        and not _spec_finalizers(resource, document)
+        and not resource.spec_finalizers(document)
     )
 
 
 def _final_object_state(resource: Resource, document: Document, now_s: float) -> Document:
     """Returns the object for the response if it is removed at once.
 
-    As upstream, a pod has a deletionTimestamp even then.
+    As upstream, an object of a kind with grace periods has a deletionTimestamp even then.
     """
-    if resource.kind != "Pod":
+    if resource.grace_period_s is None:
         return document
     gone = deep_copy(document)
     if "deletionTimestamp" not in gone["metadata"]:
@@ -133,39 +123,31 @@ def _shorten_grace_period(metadata: Document, grace_s: int, now_s: float) -> Non
 
 
 def _grace_period_s(resource: Resource, document: Document, options: DeleteOptions) -> int:
-    """Returns the grace period: 0 except for pods that may be running."""
-    if resource.kind != "Pod":
+    """Returns the grace period that the object has after the request."""
+    if resource.grace_period_s is None:
         return 0
-    metadata, spec, status = document["metadata"], document.get("spec", {}), document.get("status", {})
-    requested_s = options.gracePeriodSeconds
-    if requested_s is not None and requested_s < 0:
-        requested_s = 1  # as upstream: a negative grace is the shortest one
+    metadata, requested_s = document["metadata"], options.gracePeriodSeconds
     if "deletionTimestamp" in metadata:  # Only a shorter period in the request changes the one that has begun.
-        current_s: int = metadata.get("deletionGracePeriodSeconds", 0)
-        return current_s if requested_s is None else min(requested_s, current_s)
-    if not spec.get("nodeName") or status.get("phase") in ("Succeeded", "Failed"):
-        return 0
-    grace_s: int = spec.get("terminationGracePeriodSeconds", 30) if requested_s is None else requested_s
-    return 1 if grace_s < 0 else grace_s
+        current_s = metadata.get("deletionGracePeriodSeconds", 0)
+        grace_s: int = current_s if requested_s is None or not current_s else min(requested_s, current_s)
+    else:
+        grace_s = resource.grace_period_s(document, requested_s)
+    return 1 if grace_s < 0 else grace_s  # as upstream: a negative grace is the shortest one
 
 
-def _finalizers_for_policy(kind: str, finalizers: list[str], options: DeleteOptions) -> list[str]:
+def _finalizers_for_policy(resource: Resource, finalizers: list[str], options: DeleteOptions) -> list[str]:
     """Returns the finalizers of the object after applying the propagation policy."""
     if options.orphanDependents is not None:
         policy = "Orphan" if options.orphanDependents else "Background"
     elif options.propagationPolicy is not None:
         policy = options.propagationPolicy
-    elif kind in _ORPHANING and ORPHAN not in finalizers and FOREGROUND not in finalizers:
+    elif resource.orphans_by_default and ORPHAN not in finalizers and FOREGROUND not in finalizers:
         policy = "Orphan"
     else:
         return list(finalizers)
     finalizer = POLICIES[policy]
     kept = [name for name in finalizers if name not in (ORPHAN, FOREGROUND) or name == finalizer]
     return [*kept, finalizer] if finalizer and finalizer not in kept else kept
-
-
-def _spec_finalizers(resource: Resource, document: Document) -> list[str]:
-    return document.get("spec", {}).get("finalizers") or [] if resource.kind == "Namespace" else []
 
 
 def _format_timestamp(at_s: float) -> str:

@@ -15,44 +15,6 @@ from minik8s.control.apiserver.storage.stored_object import object_key
 from minik8s.kit.data import ids
 from minik8s.kit.data.json_tree import is_same_json
 
-# Kinds whose generation upstream leaves unset.
-_WITHOUT_GENERATION = frozenset(
-    [
-        "CertificateSigningRequest",
-        "APIService",
-        "ClusterRole",
-        "ClusterRoleBinding",
-        "ConfigMap",
-        "ControllerRevision",
-        "CSIDriver",
-        "CSINode",
-        "CSIStorageCapacity",
-        "Endpoints",
-        "Event",
-        "HorizontalPodAutoscaler",
-        "IPAddress",
-        "Lease",
-        "LimitRange",
-        "Namespace",
-        "Node",
-        "PersistentVolume",
-        "PersistentVolumeClaim",
-        "ResourceClaim",
-        "ResourceClaimTemplate",
-        "ResourceQuota",
-        "Role",
-        "RoleBinding",
-        "RuntimeClass",
-        "Secret",
-        "Service",
-        "ServiceAccount",
-        "ServiceCIDR",
-        "StorageClass",
-        "VolumeAttachment",
-        "VolumeAttributesClass",
-    ]
-)
-_UNCOUNTED = ("PriorityClass",)  # kinds whose generation stays 1, as upstream
 _EXTENSION_GROUPS = ("apiextensions.k8s.io", "apiregistration.k8s.io")
 _SUFFIX_LENGTH = 5
 _COLLECTIONS = ("labels", "annotations", "finalizers", "ownerReferences")
@@ -96,7 +58,7 @@ def set_creation_metadata(resource: Resource, document: Document, *, now: str, r
         metadata["name"] = prefix[: 63 - _SUFFIX_LENGTH] + ids.random_name_suffix(rng, _SUFFIX_LENGTH)
     metadata["uid"] = ids.new_uuid(rng)
     metadata["creationTimestamp"] = now
-    if resource.kind not in _WITHOUT_GENERATION:
+    if resource.has_generation:
         metadata["generation"] = 1
 
 
@@ -206,7 +168,7 @@ def drop_empty_fields(document: Document) -> None:
 
 def bump_generation(new: Document, old: Document, *, is_custom: bool = False) -> None:
     """Increments the generation if anything except metadata and status has changed."""
-    if "generation" not in old["metadata"] or new.get("kind") in _UNCOUNTED:
+    if "generation" not in old["metadata"]:
         return
     before, after = _without_metadata_and_status(old), _without_metadata_and_status(new)
     # A field of a custom object may change its type, from 1 to true.

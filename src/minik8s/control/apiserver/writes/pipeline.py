@@ -49,22 +49,6 @@ from minik8s.kit.time.clock import Clock, timestamp
 
 _NAME_GUESSES = 8  # attempts to find a free generated name, as upstream
 
-# Kinds that a PUT may create, as upstream's AllowCreateOnUpdate.
-_MADE_BY_REPLACING = frozenset(
-    {
-        "ClusterRole",
-        "ClusterRoleBinding",
-        "Endpoints",
-        "Event",
-        "Lease",
-        "LimitRange",
-        "Role",
-        "RoleBinding",
-        "RuntimeClass",
-        "Service",
-    }
-)
-
 _encode = msgspec.json.Encoder().encode
 
 T = TypeVar("T")
@@ -200,7 +184,7 @@ class WritePipeline:
     async def update(self, call: WriteCall, view: SubresourceView) -> Response:
         """Handles a PUT of an object or subresource. For some kinds it creates a missing object."""
         change = await _decode_request_body(call, partial(object_updates.make_replace_change, call, view))
-        if call.request.subresource or call.resource.kind not in _MADE_BY_REPLACING:
+        if call.request.subresource or not call.resource.allows_create_on_update:
             return await self._update_with_retries(call, view, change)
         creating = replace(call, request=replace(call.request, verb="create"))
         decode = partial(object_updates.object_to_create, creating, view, is_replacement=True)
@@ -318,7 +302,7 @@ class WritePipeline:
         admitted = await self._admission.admit(
             call, new, old, view, warnings, size_bytes=size_bytes, taken_values=taken.names
         )
-        if call.request.subresource != "binding":  # as upstream
+        if resource.increments_generation and call.request.subresource != "binding":  # as upstream
             metadata.bump_generation(new, old, is_custom=resource.custom is not None)
         try:
             response = await self._replace_if_changed(call, stored, old, new, admitted)

@@ -3,13 +3,15 @@
 Called by `pipeline` and `handler`.
 """
 
+from functools import partial
+
 import msgspec
 
 from minik8s.api import errors
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import required, validate_one_of
 from minik8s.control.apiserver.request.subresource_views import SubresourceView
-from minik8s.control.apiserver.resource import Document
+from minik8s.control.apiserver.resource import CLIENT_METADATA, Document, Resource
 from minik8s.control.apiserver.resources.namespace import NAME_LABEL
 from minik8s.control.apiserver.resources.scale import SCALES, read_scale, write_scale
 from minik8s.control.apiserver.rules.csr_status import validate_approval
@@ -20,25 +22,17 @@ from minik8s.control.apiserver.rules.ephemeralcontainers import (
 from minik8s.control.apiserver.rules.podresize import apply_resize_to_pod, validate_resize
 from minik8s.kit.data.json_tree import deep_copy
 
-# Metadata that a status update does not change. Other metadata does change: kubelets set node labels this way.
-_ALL = frozenset({"annotations", "finalizers", "labels", "ownerReferences"})
-_DESCRIBED = frozenset({"labels", "ownerReferences"})
-_LEFT_ALONE: dict[str, frozenset[str]] = {
-    "APIService": _ALL,
-    "Deployment": frozenset({"labels"}),
-    "FlowSchema": _ALL,
-    "Pod": frozenset({"ownerReferences"}),
-    "PriorityLevelConfiguration": _ALL,
-    "ResourceClaim": _DESCRIBED,
-    "ServiceCIDR": _DESCRIBED,
-    "ValidatingAdmissionPolicy": _DESCRIBED,
-    "VolumeAttachment": _DESCRIBED,
-}
+
+def status_view(resource: Resource) -> SubresourceView:
+    """Returns the view of the subresource status of a built-in kind."""
+    if not resource.kept_by_status:
+        return STATUS
+    return SubresourceView(write=partial(_write_status, kept=resource.kept_by_status), parts=STATUS.parts)
 
 
-def _write_status(old: Document, update: Document) -> Document:
+def _write_status(old: Document, update: Document, kept: tuple[str, ...] = ()) -> Document:
     """Returns the object with the given status and metadata. As upstream; the rest is shared with the old object."""
-    new = old | {"metadata": _merge_metadata(old, update, _LEFT_ALONE.get(old["kind"], frozenset()))}
+    new = old | {"metadata": _merge_metadata(old, update, kept)}
     _copy_field(new, update, "status")
     return new
 
@@ -55,20 +49,20 @@ def _write_finalizers(old: Document, update: Document) -> Document:
     """Returns a Namespace with the given spec.finalizers and metadata."""
     new = deep_copy(old)
     new["metadata"] = _merge_metadata(new, update)
+    new["metadata"]["labels"] = new["metadata"].get("labels", {}) | {NAME_LABEL: new["metadata"]["name"]}
     new.setdefault("spec", {})["finalizers"] = update.get("spec", {}).get("finalizers") or []
     return new
 
 
-def _merge_metadata(old: Document, update: Document, left_alone: frozenset[str] = frozenset()) -> Document:
+def _merge_metadata(old: Document, update: Document, kept: tuple[str, ...] = ()) -> Document:
     """Returns the old metadata with the given changes, and the given resourceVersion and uid."""
     metadata = dict(old["metadata"])
-    for name in _ALL - left_alone:
-        _copy_field(metadata, update["metadata"], name)
+    for name in CLIENT_METADATA:
+        if name not in kept:
+            _copy_field(metadata, update["metadata"], name)
     for name in ("uid", "resourceVersion"):
         if update["metadata"].get(name):
             metadata[name] = update["metadata"][name]
-    if old["kind"] == "Namespace":  # Namespaces always have their name as a label.
-        metadata["labels"] = metadata.get("labels", {}) | {NAME_LABEL: metadata["name"]}
     return metadata
 
 
