@@ -1,5 +1,7 @@
 """API aggregation over real TLS: an extension server behind a Service answers a group and version of its own."""
 
+import json
+
 import aiohttp
 import pytest
 from yarl import URL
@@ -34,7 +36,13 @@ async def test_apiservice_requests_are_proxied_to_the_extension_server(tmp_path)
         # Clients of the gRPC face and in process can read it, too.
         place = ("fruit.example.org", "v1", "fruits")
         # What they may is decided by verb, namespace and name: nothing else must be asked for.
-        for verb, name in (("get", ""), ("list", "apple"), ("get", "../../b/fruits/apple"), ("get", "..")):
+        for verb, name in (
+            ("get", ""),
+            ("list", "apple"),
+            ("get", "../../b/fruits/apple"),
+            ("get", ".."),
+            ("delete", ""),
+        ):
             with pytest.raises(StatusError, match="fruits named"):
                 await call(server.api.as_user(ADMIN), verb, place, namespace="a", name=name)
         assert len(scene.extension.passed_on) == asked
@@ -43,7 +51,10 @@ async def test_apiservice_requests_are_proxied_to_the_extension_server(tmp_path)
         _, target, seen, _, _ = scene.extension.passed_on[-1]
         assert target == "/apis/fruit.example.org/v1/namespaces/a/fruits/apple?a=b+c"
         assert seen["X-Remote-User"] == ADMIN.name
-        asked += 1
+        await call(server.api.as_user(ADMIN), "delete", place, namespace="a", name="apple", document={"a": 1})
+        method, _, seen, _, body = scene.extension.passed_on[-1]
+        assert (method, seen["Content-Type"], json.loads(body)) == ("DELETE", "application/json", {"a": 1})
+        asked += 2
         sly = URL("/apis/fruit.example.org/v1/%2e%2e/secret", encoded=True)
         async with session.get(sly) as answer:
             assert (answer.status, len(scene.extension.passed_on)) == (400, asked)

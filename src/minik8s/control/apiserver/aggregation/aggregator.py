@@ -121,7 +121,7 @@ class Aggregator:
         method: str,
         target: URL,
         headers: Iterable[tuple[str, str]] = (),
-        body: AsyncIterator[bytes] | None = None,
+        body: AsyncIterator[bytes] | bytes | None = None,
         client: str = "",
         timeout_s: float | None = None,
     ) -> aiohttp.ClientResponse:

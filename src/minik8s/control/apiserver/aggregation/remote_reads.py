@@ -1,23 +1,30 @@
-"""Reads objects from aggregated API servers, for our own components, which use gRPC instead of REST.
+"""Reads, patches and deletes objects of aggregated API servers, for our own components, which use gRPC instead of REST.
 
 Called by `handler` after authorization. REST requests are forwarded unchanged (`rest.http`).
 """
 
+import msgspec
 from yarl import URL
 
 from minik8s.api import errors
-from minik8s.api.request import JSON, Request, Response
+from minik8s.api.request import JSON, MERGE_PATCH, Request, Response
 from minik8s.api.syntax.names import path_segment_name_error
-from minik8s.control.apiserver.aggregation.aggregator import AggregatedApi, Aggregator, BackendUnavailable
+from minik8s.control.apiserver.aggregation.aggregated_discovery import empty_resource_list
+from minik8s.control.apiserver.aggregation.aggregator import (
+    AggregatedApi,
+    Aggregator,
+    BackendNotRunning,
+    BackendUnavailable,
+)
 from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.resource_registry import ServedResources
 from minik8s.control.apiserver.webhooks.webhook_client import WebhookFailed, read_bounded_body
 
-_READS = frozenset({"get", "list"})
+_METHODS = {"get": "GET", "list": "GET", "patch": "PATCH", "delete": "DELETE"}
 
 
 class AggregatedApiReader:
-    """Handles get and list requests for resources of aggregated API servers."""
+    """Handles get, list, patch and delete requests for resources of aggregated API servers."""
 
     def __init__(self, aggregator: Aggregator, served: ServedResources) -> None:
         self._aggregator = aggregator
@@ -25,7 +32,7 @@ class AggregatedApiReader:
 
     def find_server(self, request: Request) -> AggregatedApi | None:
         """Returns the aggregated API server for a request, or None. Local resources take precedence."""
-        if not request.group or request.verb not in _READS:
+        if not request.group or request.verb not in _METHODS:
             return None
         if self._served.serves_group_version(f"{request.group}/{request.version}"):
             return None
@@ -37,16 +44,25 @@ class AggregatedApiReader:
         Authorization has checked verb and names, so a request whose path would mean something else is rejected.
         """
         names = (request.resource, request.namespace, request.name, request.subresource)
-        if (request.verb == "get") != bool(request.name) or any(map(path_segment_name_error, names)):
+        is_complete = not request.name if request.verb == "list" else bool(request.resource and request.name)
+        if not is_complete or any(map(path_segment_name_error, names)):
             raise errors.bad_request(f"cannot {request.verb} {request.resource} named {request.name!r}")
+        headers = [("Accept", JSON)]
+        body = request.body if request.verb in ("patch", "delete") else b""
+        if body:
+            if request.content_type not in (JSON, MERGE_PATCH):
+                raise errors.bad_request(f"cannot send {request.content_type!r} to an aggregated API server over gRPC")
+            headers.append(("Content-Type", request.content_type))
         target = URL.build(path=request.path, query=dict(request.query))
         try:
             response = await self._aggregator.forward_request(
-                remote, user, method="GET", target=target, headers=[("Accept", JSON)]
+                remote, user, method=_METHODS[request.verb], target=target, headers=headers, body=body or None
             )
             async with response:
                 body = await read_bounded_body(response)
         except (BackendUnavailable, WebhookFailed) as error:
+            if isinstance(error, BackendNotRunning) and request.path == remote.path:
+                return Response(msgspec.json.encode(empty_resource_list(remote.group, remote.version)))
             raise errors.service_unavailable(str(error)) from error
         if response.status >= 400:
             raise errors.from_answer(response.status, body)
