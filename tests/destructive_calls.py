@@ -10,14 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 PAGE = Path(__file__).resolve().parent.parent / "src/minik8s/control/controllers/DESIGN.md"
-FOLDERS = (
-    "control/controllers/namespaces/",
-    "control/controllers/volumes/",
-    "control/controllers/devices/",
-    "control/scheduler/",
-    "control/storage/",
-    "node/kubelet/",
-)
+FOLDERS = ("control/controllers/", "control/cloud/", "control/scheduler/", "control/storage/", "node/kubelet/")
 
 _CALLS = re.compile(
     r"""Victim(\.\w+)?

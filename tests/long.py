@@ -21,6 +21,7 @@ LONG = (
     "tests/conformance/clients/test_kopf.py",
     "tests/cluster/faults/test_connection_faults.py",
     "tests/sim/control/",
+    "tests/control/controllers/test_old_news.py",
     "tests/mutants/test_quick.py",
     "tests/sim/store/test_store_simulation.py",
     # Every command of kubectl and etcdctl, every kind of workload, and forks of clusters.

@@ -52,7 +52,9 @@ class Reconciler(Protocol):
     """The interface of a controller: which objects it watches, and how it reconciles a key.
 
     It can have an attribute `workers`: the least number of keys that it processes at the same time. It can have
-    a method `on_elected`, which is called whenever its process becomes the leader.
+    a method `on_elected`, which is called whenever its process becomes the leader. A controller that trusts no cache
+    can have an attribute `sync_timeout_s`: it starts after this time even if a kind cannot be listed, and it has no
+    barrier.
     """
 
     name: str

@@ -54,6 +54,7 @@ class Manager:
         self._context.follow, self._context.unfollow = self._add_dynamic_watch, self._remove_dynamic_watch
         self._on_elected: list[Callable[[], None]] = []
         self._reads: dict[Controller, list[Informer[Any]]] = {}
+        self._sync_timeouts_s: dict[str, float] = {}  # by the name of the controller
         for make in controllers:
             context.asked.clear()
             loop = self._build_controller(make(context))
@@ -94,9 +95,9 @@ class Manager:
             for loop, reads in self._reads.items():
                 tasks.create_task(self._run_controller_after_sync(loop, [shown[informer] for informer in reads]))
 
-    async def _run_controller_after_sync(self, loop: Controller, shown: Iterable[asyncio.Task[None]]) -> None:
-        for each in shown:
-            await each
+    async def _run_controller_after_sync(self, loop: Controller, shown: list[asyncio.Task[None]]) -> None:
+        if shown:
+            await asyncio.wait(shown, timeout=self._sync_timeouts_s.get(loop.name))
         # Changes during the previous leader's term are processed once more.
         shared = set(self.informers.values())
         for queue, watch, informer in list(self._watches):
@@ -141,12 +142,15 @@ class Manager:
             informer = self._context.informer(watch.kind)
             informer.add_handler(_make_enqueue_handler(watch, queue, adds))
             self._watches.append((queue, watch, informer))
+        informers = {watch.kind.plural: self._context.informer(watch.kind) for watch in watches}
+        if sync_timeout_s := getattr(reconciler, "sync_timeout_s", None):
+            self._sync_timeouts_s[reconciler.name], informers = sync_timeout_s, {}
         return Controller(
             reconciler.name,
             reconciler.reconcile,
             queue=queue,
             client=self._client,
-            informers={watch.kind.plural: self._context.informer(watch.kind) for watch in watches},
+            informers=informers,
             workers=max(self._config.workers, getattr(reconciler, "workers", 0)),
         )
 

@@ -8,6 +8,7 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api import errors
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import ObjectMeta
 from minik8s.api.request import Request
@@ -25,6 +26,21 @@ class PartialObject(msgspec.Struct, omit_defaults=True):
 def metadata_kind(kind: Kind[Any]) -> Kind[PartialObject]:
     """Return the same kind with the model PartialObject."""
     return kind.read_as(PartialObject)
+
+
+class _PartialObjectList(msgspec.Struct):
+    """A list without its resourceVersion, which is any text at an aggregated API server."""
+
+    items: list[PartialObject] | None = None
+
+
+async def list_metadata(client: Client, kind: Kind[Any], *, namespace: str = "") -> list[PartialObject]:
+    """List the objects of any kind, also of an aggregated API server. Raises StatusError."""
+    response = await client.transport.call(Request("list", kind.group, kind.version, kind.plural, namespace))
+    try:
+        return msgspec.json.decode(response.body, type=_PartialObjectList).items or []
+    except msgspec.DecodeError as error:
+        raise errors.internal(f"the response is not a list of {kind.plural}: {error}") from error
 
 
 async def delete_collection(client: Client, kind: Kind[Any], *, namespace: str) -> None:

@@ -148,5 +148,5 @@ async def read_again(client: Client, kind: Kind[T], cached: StoredObject) -> T |
 
 def _stored_metadata(obj: StoredObject) -> ObjectMeta:
     meta = obj.metadata
-    assert meta is not None and meta.uid and meta.resourceVersion, "the object was not read from the API server"
+    assert meta is not None, "the object was not read from the API server"
     return meta

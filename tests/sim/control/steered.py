@@ -10,6 +10,7 @@ from minik8s.api.errors import StatusError
 from minik8s.api.request import Request, Response, WatchEvent
 from minik8s.client.client import Client
 from minik8s.client.transport import Transport, WatchStream
+from minik8s.control.controllers.shared.context import Config
 from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.harness import ADMIN, local_api, running
 from tests.control.controllers.running import manager_of
@@ -91,11 +92,13 @@ class _HeldWatch:
 
 
 @contextlib.asynccontextmanager
-async def steered_controllers(*which: Any) -> AsyncIterator[tuple[Client, SteeredTransport]]:
+async def steered_controllers(
+    *which: Any, config: Config | None = None
+) -> AsyncIterator[tuple[Client, SteeredTransport]]:
     """Runs controllers in virtual time. Yields an administrator's client, and the transport of the controllers."""
     async with local_api(clock=LoopClock()) as api:
         transport = SteeredTransport(api.as_user(ADMIN))
-        manager = manager_of(Client(transport, field_manager="controllers"), *which, clock=LoopClock())
+        manager = manager_of(Client(transport, field_manager="controllers"), *which, clock=LoopClock(), config=config)
         async with running(manager.run()):
             await settle(1)
             yield Client(api.as_user(ADMIN), field_manager="test"), transport

@@ -11,6 +11,7 @@ from minik8s.api.meta_v1 import document_of, key_of
 from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL
+from minik8s.client.victims import Victim
 from minik8s.control.cloud.context import Context, Watch
 from minik8s.control.cloud.node import UNINITIALIZED
 from minik8s.control.cloud.provider import CloudError, Provider
@@ -69,7 +70,7 @@ class CloudNodeLifecycleController:
             return self._again_s
         why = f"Deleting node {key} because it does not exist in the cloud provider"
         self._events.event(node, NORMAL, "DeletingNode", why, component="cloud-node-lifecycle-controller")
-        await writes.delete(NODES, key, uid=node.metadata.uid)
+        await Victim.unchanged(NODES, node).delete(writes)
         return None
 
     def _is_newly_registered(self, node: Node) -> bool:

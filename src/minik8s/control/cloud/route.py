@@ -10,11 +10,13 @@ from ipaddress import ip_network
 from typing import Any
 
 from minik8s.api.core_v1 import NODES, Node
+from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.controller import Writes
 from minik8s.client.events import WARNING
+from minik8s.client.victims import read_live
 from minik8s.control.cloud.context import Context, Watch
 from minik8s.control.cloud.provider import CloudError, Provider, Route, wanted_routes
 from minik8s.kit.process.log import get_logger
@@ -105,10 +107,13 @@ class RouteController:
         return config.route_reconciliation_s
 
     async def _delete_route(self, route: Route) -> None:
+        """Deletes a route, unless its node needs it after all. The cloud's routes have no uid."""
         try:
             async with self._calls:
-                await self._routes.delete_route(route)
-        except CloudError as error:
+                node = await read_live(self._context.client, COMPACT_NODES, route.node) if route.node else None
+                if node is None or not any(is_desired_route(route, wanted) for wanted in wanted_routes(node)):
+                    await self._routes.delete_route(route)
+        except (CloudError, StatusError) as error:
             log.warning("cannot delete a route", cidr=route.cidr, node=route.node, error=str(error))
 
     async def _sync_node_routes(

@@ -16,6 +16,7 @@ from minik8s.api.meta_v1 import key_of
 from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
+from minik8s.client.victims import Victim, read_again
 from minik8s.control.cloud.context import Context, Watch
 from minik8s.control.cloud.provider import CloudError, Ingress, Provider
 
@@ -53,6 +54,7 @@ class ServiceController:
 
     def __init__(self, context: Context, provider: Provider) -> None:
         assert provider.load_balancer is not None
+        self._client = context.client
         self._events = context.events
         self._services = context.informer(SERVICES)
         self._nodes = context.informer(COMPACT_NODES)
@@ -67,7 +69,10 @@ class ServiceController:
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         service = self._services.get(key)
+        before = self._ensured.get(key)
         try:
+            if service is not None and before is not None and before.service.metadata.uid != service.metadata.uid:
+                await self._delete_balancer(key, None, writes)  # that of an earlier Service of this name
             if service is not None and wants_balancer(service):
                 await self._ensure_balancer(key, service, writes)
             else:
@@ -110,13 +115,20 @@ class ServiceController:
             return
         about = service or (before and before.service)
         assert about is not None
-        self._emit_event(about, "DeletingLoadBalancer", "Deleting load balancer")
-        await self._balancers.ensure_load_balancer_deleted(about)
-        if service is not None and has_finalizer:
-            left = [name for name in service.metadata.finalizers or () if name != FINALIZER]
-            await _patch_service_status(writes, service, finalizers=left, ingress=())
-        self._ensured.pop(key, None)
-        self._emit_event(about, "DeletedLoadBalancer", "Deleted load balancer")
+
+        async def needs_no_balancer() -> bool:
+            live = await read_again(self._client, SERVICES, about)
+            return live is None or not wants_balancer(live)
+
+        for victim in await Victim.confirmed(SERVICES, [about], needs_no_balancer):
+            self._emit_event(about, "DeletingLoadBalancer", "Deleting load balancer")
+            await self._balancers.ensure_load_balancer_deleted(about)
+            self._ensured.pop(key, None)
+            if has_finalizer:
+                left = [name for name in about.metadata.finalizers or () if name != FINALIZER]
+                patch = {"metadata": {"finalizers": left}, "status": {"loadBalancer": {"ingress": None}}}
+                await victim.patch(writes, patch, subresource="status")
+            self._emit_event(about, "DeletedLoadBalancer", "Deleted load balancer")
 
     def _emit_event(self, service: Service, reason: str, message: str, *, type_: str = NORMAL) -> None:
         self._events.event(service, type_, reason, message, component="service-controller")
@@ -146,7 +158,7 @@ async def _patch_service_status(
     patch: dict[str, Any] = {"metadata": {"uid": meta.uid}}
     if finalizers is not None:
         # The patch replaces the whole list, so it must fail if the Service has changed since it was read.
-        patch["metadata"] |= {"resourceVersion": meta.resourceVersion, "finalizers": finalizers}
+        patch["metadata"] |= {"resourceVersion": meta.resourceVersion, "finalizers": [*finalizers]}
     if ingress is not None:
         patch["status"] = {"loadBalancer": {"ingress": ingress or None}}
     await writes.patch(SERVICES, meta.name, patch, namespace=meta.namespace or "", subresource="status")

@@ -1,13 +1,19 @@
 """Autoscalers on an apiserver in process; what is used comes from a metrics API of the test's own."""
 
+from minik8s.api import errors
 from minik8s.api.request import MERGE_PATCH
+from minik8s.client.client import Client
+from minik8s.control.controllers.autoscaling.horizontalpodautoscaler import HorizontalPodAutoscalerController
+from minik8s.control.controllers.shared.context import Config
+from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.extensions.samples import call
-from tests.control.apiserver.harness import scenario
+from tests.control.apiserver.harness import ADMIN, local_api, running, scenario
 from tests.control.controllers.autoscalers import (
     AUTOSCALERS,
     DEPLOYMENTS,
     EVENTS,
     WHERE,
+    MetricsApis,
     add_deployment,
     add_pods,
     autoscaler,
@@ -15,6 +21,8 @@ from tests.control.controllers.autoscalers import (
     replicas,
     world,
 )
+from tests.control.controllers.running import manager_of
+from tests.sim.control.steered import SteeredTransport, in_virtual_time, settle
 from tests.waiting import until
 
 
@@ -119,3 +127,31 @@ async def test_hpa_stops_scaling_if_the_target_is_scaled_to_zero_while_metrics_a
         await call(handler, "create", AUTOSCALERS, **WHERE, document=autoscaler())
         await reason(handler, "ScalingActive", "ScalingDisabled")
         assert metrics.looks == 1
+
+
+@in_virtual_time
+async def test_a_process_that_leads_again_waits_for_a_whole_stabilization_window():
+    async def cut_off(request):
+        raise errors.service_unavailable("cut off by a test")
+
+    async def replicas_after(duration_s):
+        await settle(duration_s)
+        return (await call(handler, "get", DEPLOYMENTS, **WHERE, name="web"))["spec"]["replicas"]
+
+    async with local_api(clock=LoopClock()) as api:
+        metrics = api.remote_reads = MetricsApis(metrics={"a": "80m", "b": "80m"})
+        handler, transport = api.as_user(ADMIN), SteeredTransport(api.as_user(ADMIN))
+        await add_deployment(handler, 2)
+        await add_pods(handler, "a", "b")
+        await call(handler, "create", AUTOSCALERS, **WHERE, document=autoscaler())
+        client = Client(transport, field_manager="controllers")
+        async with running(
+            manager_of(client, HorizontalPodAutoscalerController, clock=LoopClock(), config=Config()).run()
+        ):
+            assert await replicas_after(30) == 2
+            transport.before = cut_off
+            await settle(400)
+            metrics.groups["metrics"] = {"a": "1m", "b": "1m"}
+            transport.before = None
+            assert await replicas_after(200) == 2
+            assert await replicas_after(200) == 1

@@ -192,11 +192,12 @@ def test_a_missing_owner_is_read_once_for_all_its_dependents() -> None:
         async def delete(kind: object, name: str, **_: object) -> None:
             deleted.append(name)
 
+        context.client.delete = delete
         for dependent in pods:
-            await collector.reconcile(f"pods/n/{dependent.metadata.name}", SimpleNamespace(delete=delete))  # type: ignore
+            await collector.reconcile(f"pods/n/{dependent.metadata.name}", None)  # type: ignore
         assert deleted == ["p0", "p1", "p2"]
         context.clock.at_s += 60
-        await collector.reconcile("pods/n/p0", SimpleNamespace(delete=delete))  # type: ignore[arg-type]
+        await collector.reconcile("pods/n/p0", None)  # type: ignore[arg-type]
 
     asyncio.run(main())
     assert reads == ["a", "a"]

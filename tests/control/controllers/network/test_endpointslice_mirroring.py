@@ -9,6 +9,7 @@ from minik8s.control.controllers.network.apiserver_endpoints import ApiServerEnd
 from minik8s.control.controllers.network.endpointslice_mirroring import EndpointSliceMirroringController
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.control.controllers.running import controllers
+from tests.sim.control.steered import in_virtual_time, settle, steered_controllers
 from tests.waiting import until
 
 
@@ -66,3 +67,33 @@ async def test_endpoints_of_the_kubernetes_service_are_built_from_its_endpoint_s
         await client.delete(ENDPOINTSLICES, "192.0.2.1", namespace="default")
         await until(lambda: says("127.0.0.1", "192.0.2.2"))
         assert len((await client.list(ENDPOINTSLICES, namespace="default")).items) == 2, "nothing is mirrored back"
+
+
+async def create_service_and_endpoints(client, name, **annotations):
+    metadata = {"name": name, "namespace": "default", "annotations": annotations}
+    await client.create(SERVICES, {"metadata": metadata, "spec": {"ports": [{"port": 80}]}})
+    subset = {"addresses": [{"ip": "192.0.2.1"}], "ports": [{"port": 80}]}
+    await client.create(ENDPOINTS, {"metadata": metadata, "subsets": [subset]})
+
+
+async def slices_of(client, name):
+    await settle()
+    return (await client.list(ENDPOINTSLICES, label_selector=f"kubernetes.io/service-name={name}")).items
+
+
+@in_virtual_time
+async def test_services_whose_long_names_begin_alike_each_get_a_slice():
+    async with steered_controllers(EndpointSliceMirroringController) as (client, _):
+        for name in ("a" * 50, "a" * 50 + "b", "a" * 50 + "c"):
+            await create_service_and_endpoints(client, name)
+            assert len(await slices_of(client, name)) == 1
+
+
+@in_virtual_time
+async def test_a_slice_follows_the_annotations_of_its_endpoints():
+    async with steered_controllers(EndpointSliceMirroringController) as (client, _):
+        await create_service_and_endpoints(client, "db", first="1")
+        assert (await slices_of(client, "db"))[0].metadata.annotations == {"first": "1"}
+        annotations = {"first": None, "second": "2", "kubectl.kubernetes.io/last-applied-configuration": "{}"}
+        await client.patch(ENDPOINTS, "db", {"metadata": {"annotations": annotations}}, namespace="default")
+        assert (await slices_of(client, "db"))[0].metadata.annotations == {"second": "2"}

@@ -6,12 +6,13 @@ import pytest
 
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import ObjectMeta
-from minik8s.api.networking_v1 import ServiceCIDR, ServiceCIDRSpec
+from minik8s.api.networking_v1 import SERVICECIDRS, ServiceCIDR, ServiceCIDRSpec
 from minik8s.control.controllers.network.servicecidr import FINALIZER, ServiceCidrController, is_cidr_needed
 from tests.clocks import HandClock
 from tests.control.apiserver.admission.world import cluster
 from tests.control.apiserver.harness import scenario
 from tests.control.controllers.running import controllers
+from tests.sim.control.steered import in_virtual_time, settle, steered_controllers
 from tests.waiting import until
 
 
@@ -70,3 +71,17 @@ async def test_deleted_service_cidr_keeps_its_finalizer_until_its_last_ip_is_rel
         clock.at_s += 11
         await made.call("delete", "services", "a")
         await until(is_gone)
+
+
+@in_virtual_time
+async def test_a_finalizer_that_the_cache_does_not_show_yet_is_kept():
+    async with steered_controllers(ServiceCidrController) as (client, transport):
+
+        async def add_finalizer(request):
+            transport.before = None
+            await client.patch(SERVICECIDRS, "a", {"metadata": {"finalizers": ["example.com/hold"]}})
+
+        transport.before = add_finalizer
+        await client.create(SERVICECIDRS, cidr("192.0.2.0/24"))
+        await settle()
+        assert (await client.get(SERVICECIDRS, "a")).metadata.finalizers == ["example.com/hold", FINALIZER]

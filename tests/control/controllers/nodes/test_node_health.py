@@ -71,15 +71,16 @@ def taint(key=UNREACHABLE, effect="NoExecute", added_s=-100.0):
         ([], [taint()], 0),
         ([], [taint(effect="NoSchedule")], None),
         ([{"operator": "Exists"}], [taint()], None),
-        ([{"key": UNREACHABLE, "operator": "Exists", "tolerationSeconds": 300}], [taint()], 200),
-        ([{"key": UNREACHABLE, "operator": "Exists", "tolerationSeconds": 60}], [taint()], 0),
+        ([{"key": UNREACHABLE, "operator": "Exists", "tolerationSeconds": 300}], [taint()], 300),
+        ([{"key": UNREACHABLE, "operator": "Exists", "tolerationSeconds": -5}], [taint()], 0),
+        ([{"operator": "Exists"}, {"key": UNREACHABLE, "operator": "Exists", "tolerationSeconds": 9}], [taint()], None),
         ([{"key": NOT_READY, "operator": "Exists"}], [taint()], 0),
     ],
 )
 def test_pods_are_evicted_when_their_toleration_expires(tolerations, taints, expected):
     one = pod()
     one.spec.tolerations = [msgspec.convert(each, Toleration) for each in tolerations]
-    assert node_health.seconds_until_eviction(one, taints, NOW_S) == expected
+    assert node_health.seconds_until_eviction(one, taints) == expected
 
 
 def test_nothing_is_evicted_when_no_node_is_ready():

@@ -1,5 +1,6 @@
 """Who controls what: by selector and owner."""
 
+from minik8s.api.apps_v1 import REPLICASETS
 from minik8s.control.controllers.shared import controller_refs
 from tests.control.controllers.factories import at, pod, replicaset
 
@@ -22,3 +23,10 @@ def test_pods_are_kept_adopted_or_released_by_selector_and_controller_ref():
         ],
     )
     assert (names(found.owned), names(found.adopt), names(found.release)) == (["mine"], ["orphan"], ["changed"])
+
+
+def test_an_adoption_replaces_a_reference_that_already_names_the_owner():
+    owner, orphan = replicaset("web"), pod("orphan", owner="web")
+    orphan.metadata.ownerReferences[0].controller = None
+    references = controller_refs.adoption_patch(owner, REPLICASETS, orphan)["metadata"]["ownerReferences"]
+    assert references == [controller_refs.owner_reference(owner, REPLICASETS)]

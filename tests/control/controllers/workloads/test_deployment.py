@@ -1,7 +1,9 @@
 """What a Deployment decides beyond the arithmetic: revisions, conditions, history, pauses."""
 
 import msgspec
+import pytest
 
+from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.control.controllers.workloads import deployment_revisions
 from tests.control.controllers.deployments import condition, decide, numbered
 from tests.control.controllers.factories import deployment
@@ -39,3 +41,10 @@ def test_second_reconcile_changes_nothing():
     status = msgspec.to_builtins(first.status.status)
     second = decide(deployment(status=status), [numbered("new", 3, 1)])
     assert second.status.status == first.status.status
+
+
+@pytest.mark.parametrize("name", ["a" * 253, "a" * 241 + ".b"], ids=["long", "cut after a dot"])
+def test_the_name_of_a_replicaset_is_valid_for_a_long_name_of_its_deployment(name):
+    long = deployment()
+    long.metadata.name = name
+    assert not dns_subdomain_errors(decide(long, []).create["metadata"]["name"])

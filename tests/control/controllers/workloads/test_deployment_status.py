@@ -91,3 +91,12 @@ def test_replica_failure_condition_is_copied_from_the_replicaset_to_the_deployme
     failure = {"type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": "quota"}
     new.status.conditions = [msgspec.convert(failure, ReplicaSetCondition)]
     assert condition(decide(deployment(), [new]), "ReplicaFailure")["message"] == "quota"
+
+
+def test_a_rollback_reports_progress_and_restarts_the_deadline():
+    progressing = {"type": "Progressing", "status": "True", "reason": "ReplicaSetUpdated", "lastUpdateTime": at(-500)}
+    rolled_back = deployment(status={"conditions": [progressing]})
+    rolled_back.metadata.annotations = {deployment_revisions.REVISION: "2"}
+    actions = decide(rolled_back, [numbered("first", 3, 1, available=0), numbered("second", 1, 2, image="v2")])
+    found = condition(actions, "Progressing")
+    assert (found["reason"], found["lastUpdateTime"]) == ("ReplicaSetUpdated", at(0))

@@ -47,7 +47,7 @@ def scale(sizes):
         ({"maxUnavailable": 5}, pods(3), {"web": 3}, 3, 0, 3, 3),
         # Sets of several sizes add up; pods of nobody are not expected by anybody.
         ({"maxUnavailable": 1}, pods(2) + pods(1, owner="b") + pods(1, owner=""), {"web": 2, "b": 4}, 6, 5, 4, 0),
-        ({}, pods(2), {}, 2, 0, 2, 2),
+        ({}, pods(2), {}, 0, 0, 2, 0),
     ],
 )
 def test_budget_status_is_calculated(spec, found, sizes, expected, desired, healthy, allowed):

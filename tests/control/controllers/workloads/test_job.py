@@ -11,6 +11,8 @@ from tests.control.apiserver.harness import local_api, scenario
 from tests.control.controllers.factories import job_pod, pod
 from tests.control.controllers.jobs import decide, running
 from tests.control.controllers.running import controllers
+from tests.control.controllers.test_outdated_caches import HERE, workload
+from tests.sim.control.steered import in_virtual_time, settle, steered_controllers
 from tests.waiting import until
 
 
@@ -113,3 +115,14 @@ async def test_pods_of_a_job_that_is_deleted_lose_their_finalizer():
             return not any(one.metadata.finalizers for one in await pods())
 
         await until(are_free)
+
+
+@in_virtual_time
+async def test_a_pod_that_is_taken_from_its_job_loses_the_finalizer():
+    async with steered_controllers(JobController) as (client, _):
+        await client.create(JOBS, workload(JOBS))
+        await settle()
+        name = (await client.list(PODS)).items[0].metadata.name
+        await client.patch(PODS, name, {"metadata": {"ownerReferences": None, "labels": None}}, **HERE)
+        await settle()
+        assert not (await client.get(PODS, name, **HERE)).metadata.finalizers

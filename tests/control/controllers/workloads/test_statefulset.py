@@ -2,9 +2,15 @@
 
 import pytest
 
+from minik8s.api.apps_v1 import STATEFULSETS
+from minik8s.api.core_v1 import PODS
 from minik8s.control.controllers.workloads.revision_history import HASH
+from minik8s.control.controllers.workloads.stateful_pods import POD_INDEX, POD_NAME
+from minik8s.control.controllers.workloads.statefulset import StatefulSetController
 from tests.control.controllers.factories import at, pod
 from tests.control.controllers.statefulsets import PARALLEL, decide, names
+from tests.control.controllers.test_outdated_caches import HERE, workload
+from tests.sim.control.steered import in_virtual_time, settle, steered_controllers
 
 
 def one(number, *, revision="new", **fields):
@@ -103,3 +109,20 @@ def test_only_pods_named_after_the_statefulset_and_an_ordinal_are_adopted():
     ]
     assert not decide(pods).adopt
     assert names(decide([pod("web-7", labels={"app": "web"})]).adopt) == ["web-7"]
+
+
+def test_a_failed_pod_does_not_count_as_ready():
+    failed = one(0)
+    failed.status.phase = "Failed"
+    assert decide([failed]).status["readyReplicas"] is None
+
+
+@in_virtual_time
+async def test_the_labels_of_a_pods_identity_are_restored():
+    async with steered_controllers(StatefulSetController) as (client, _):
+        await client.create(STATEFULSETS, workload(STATEFULSETS))
+        await settle()
+        await client.patch(PODS, "web-0", {"metadata": {"labels": {POD_NAME: None, POD_INDEX: None}}}, **HERE)
+        await settle()
+        labels = (await client.get(PODS, "web-0", **HERE)).metadata.labels
+        assert (labels.get(POD_NAME), labels.get(POD_INDEX)) == ("web-0", "0")

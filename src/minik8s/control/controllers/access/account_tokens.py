@@ -10,7 +10,9 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.api.core_v1 import SECRETS, SERVICEACCOUNTS, Secret, ServiceAccount
 from minik8s.api.meta_v1 import key_of
+from minik8s.api.syntax.names import path_segment_name_error
 from minik8s.client.controller import Writes
+from minik8s.client.victims import Victim, read_live
 from minik8s.control.controllers.shared.context import Context, Watch
 
 if TYPE_CHECKING:
@@ -22,6 +24,7 @@ _UID = "kubernetes.io/service-account.uid"
 _ISSUER = "kubernetes/serviceaccount"
 _CLAIM = "kubernetes.io/serviceaccount/"
 _BY_ACCOUNT = "account"
+_RECHECK_S = 10.0  # A cache that lists again has no event for an account that has come and gone.
 
 
 class AccountTokensController:
@@ -33,6 +36,7 @@ class AccountTokensController:
     name = "serviceaccount-token"
 
     def __init__(self, context: Context) -> None:
+        self._client = context.client
         self._key = context.config.account_key
         self._root_ca = context.config.root_ca
         self._secrets = context.informer(SECRETS)
@@ -46,15 +50,17 @@ class AccountTokensController:
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         secret = self._secrets.get(key)
-        if secret is None or secret.metadata.deletionTimestamp is not None or self._key is None:
+        if secret is None or secret.type != TYPE or secret.metadata.deletionTimestamp is not None or self._key is None:
             return None
         namespace, name = secret.metadata.namespace or "", secret.metadata.name or ""
         annotations = secret.metadata.annotations or {}
         account = self._accounts.get(f"{namespace}/{annotations.get(_NAME)}")
-        uid = account.metadata.uid if account else ""
-        if account is None or annotations.get(_UID, uid) != uid:
-            await writes.delete(SECRETS, name, namespace=namespace, uid=secret.metadata.uid or "")
-            return None
+        if account is not None and _UID not in annotations:
+            # With the UID of an earlier account of this name, the Secret would be deleted later.
+            account = await self._read_account(secret)
+        if account is None or not _is_token_of(secret, account):
+            return await self._delete_if_account_is_gone(secret, writes)
+        uid = account.metadata.uid
         values = {"ca.crt": self._root_ca, "namespace": namespace}
         data = {each: _encode_base64(value) for each, value in values.items() if value}
         # An existing token may be in use, so it is never replaced.
@@ -67,6 +73,21 @@ class AccountTokensController:
             patch = {"metadata": {**meta, "annotations": {_UID: uid}}, "data": data}
             await writes.patch(SECRETS, name, patch, namespace=namespace)
         return None
+
+    async def _delete_if_account_is_gone(self, secret: Secret, writes: Writes) -> float | None:
+        async def is_account_gone() -> bool:
+            account = await self._read_account(secret)
+            return account is None or not _is_token_of(secret, account)
+
+        for victim in await Victim.confirmed(SECRETS, [secret], is_account_gone):
+            await victim.delete(writes)
+        return _RECHECK_S
+
+    async def _read_account(self, secret: Secret) -> ServiceAccount | None:
+        name = (secret.metadata.annotations or {}).get(_NAME, "")
+        if not name or path_segment_name_error(name):
+            return None
+        return await read_live(self._client, SERVICEACCOUNTS, name, namespace=secret.metadata.namespace or "")
 
     def _sign_token(self, key: "SigningKey", secret: Secret, account: ServiceAccount) -> str:
         assert secret.metadata is not None and account.metadata is not None
@@ -84,6 +105,11 @@ class AccountTokensController:
 
     def _secret_keys_of_account(self, account: ServiceAccount) -> list[str]:
         return [key_of(secret) for secret in self._secrets.by_index(_BY_ACCOUNT, key_of(account))]
+
+
+def _is_token_of(secret: Secret, account: ServiceAccount) -> bool:
+    """Whether a Secret that names the account does not name the UID of another one."""
+    return (secret.metadata.annotations or {}).get(_UID) in (None, account.metadata.uid)
 
 
 def _token_secret_keys(secret: Secret) -> list[str]:

@@ -13,6 +13,7 @@ from cryptography import x509
 from minik8s.api.certificates_v1 import CERTIFICATESIGNINGREQUESTS, CertificateSigningRequest
 from minik8s.api.meta_v1 import key_of
 from minik8s.client.controller import Writes
+from minik8s.client.victims import Victim
 from minik8s.control.controllers.shared.context import Context, Watch
 
 _ANSWERED_S, _WAITING_S = 3600.0, 86_400.0
@@ -54,7 +55,7 @@ class CertificateCleaner:
             return None
         if (left_s := end_s - self._clock.now_s()) > 0:
             return left_s
-        await writes.delete(CERTIFICATESIGNINGREQUESTS, key, uid=request.metadata.uid)
+        await Victim.unchanged(CERTIFICATESIGNINGREQUESTS, request).delete(writes)
         return None
 
 

@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from minik8s.api.core_v1 import SECRETS, Secret
 from minik8s.api.meta_v1 import key_of
 from minik8s.client.controller import Writes
+from minik8s.client.victims import Victim
 from minik8s.control.controllers.shared.context import Context, Watch
 
 BOOTSTRAP_TYPE = "bootstrap.kubernetes.io/token"
@@ -29,7 +30,7 @@ class TokenCleaner:
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         secret = self._secrets.get(key)
-        if secret is None:
+        if secret is None or secret.type != BOOTSTRAP_TYPE:
             return None
         expires_s = expiration_s(secret)
         if expires_s is None:
@@ -37,7 +38,7 @@ class TokenCleaner:
         left_s = expires_s - self._clock.now_s()
         if left_s > 0:
             return min(left_s, _LOOK_AGAIN_S_MAX)
-        await writes.delete(SECRETS, secret.metadata.name or "", namespace=_NAMESPACE, uid=secret.metadata.uid or "")
+        await Victim.unchanged(SECRETS, secret).delete(writes)
         return None
 
 

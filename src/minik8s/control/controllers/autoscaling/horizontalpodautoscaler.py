@@ -61,6 +61,7 @@ class EvaluationFailed(Exception):
 class _AutoscalerState:
     """The state of an autoscaler that the controller keeps in memory."""
 
+    uid: str | None = None
     generation: int | None = None  # of the spec, at the last evaluation
     next_s: float = 0.0  # time of the next evaluation
     selector: ParsedLabelSelector | None = None  # of its target's pods
@@ -94,12 +95,18 @@ class HorizontalPodAutoscalerController:
     def watches(self) -> Iterable[Watch]:
         return (Watch(HORIZONTALPODAUTOSCALERS, lambda autoscaler: [key_of(autoscaler)]),)
 
+    def on_elected(self) -> None:
+        """Forgets the recommendations of an earlier term: those of the leader in between are unknown."""
+        self._states.clear()
+
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         autoscaler = self._autoscalers.get(key)
         if autoscaler is None:
             self._states.pop(key, None)
             return None
-        state, now_s = self._states.setdefault(key, _AutoscalerState()), self._context.clock.monotonic_s()
+        if key not in self._states or self._states[key].uid != autoscaler.metadata.uid:
+            self._states[key] = _AutoscalerState(autoscaler.metadata.uid)
+        state, now_s = self._states[key], self._context.clock.monotonic_s()
         generation = autoscaler.metadata.generation
         if state.generation == generation and now_s < state.next_s:
             return RoutineDelay(state.next_s - now_s)  # The change is this controller's own write of the status.

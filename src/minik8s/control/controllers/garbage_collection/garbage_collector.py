@@ -13,6 +13,8 @@ An owner must have the UID in the reference, and be in the dependent's namespace
 reference to an object in another namespace counts as a reference to a missing owner. An object whose reference
 names a kind or version that is not served stays, unless the collector has seen the deletion of that owner.
 
+The objects of aggregated API servers have no caches and no keys. One further key lists and checks them all.
+
 `dependent_action` and `is_deletion_blocked` are pure.
 """
 
@@ -22,26 +24,41 @@ from typing import Any
 
 import msgspec
 
-from minik8s.api.core_v1 import EVENTS
+from minik8s.api.apiregistration_v1 import APISERVICES
+from minik8s.api.core_v1 import EVENTS, NAMESPACES
 from minik8s.api.errors import StatusError
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import OwnerReference, key_of
 from minik8s.client.controller import Writes
 from minik8s.client.events import WARNING
-from minik8s.client.informer import Informer, reach_all
-from minik8s.client.unstructured import PartialObject, metadata_kind
+from minik8s.client.informer import Informer
+from minik8s.client.unstructured import PartialObject, list_metadata, metadata_kind
+from minik8s.client.victims import Victim, read_again
+from minik8s.control.controllers.garbage_collection.uncached_dependents import lagging_caches, list_dependents
+from minik8s.control.controllers.shared.aggregated_kinds import discover_aggregated_kinds
 from minik8s.control.controllers.shared.builtin_kinds import KINDS
 from minik8s.control.controllers.shared.concurrent_writes import write_concurrently
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.custom_kinds import DEFINITIONS, Definition, kind_of
 from minik8s.kit.data.bounded_cache import BoundedCache
+from minik8s.kit.process.log import get_logger
+from minik8s.kit.time.cluster_timers import RoutineDelay
+
+log = get_logger(__name__)
 
 ORPHAN = "orphan"
 FOREGROUND = "foregroundDeletion"
 
 _GONE_MAX = 500  # as upstream
 _ABSENT_S = 30.0  # A UID that is gone can only return when the store is restored from a backup.
+_AGGREGATED = "aggregated"  # the key for all objects of aggregated API servers
+_POLL_S = 30.0
+_LOOK_AGAIN_S = 2.0  # for blocking dependents whose end has no event
+_ORPHAN_PATIENCE_S = 10.0  # A dependent that is not orphaned is deleted later, so a short failure must not hide it.
 _COMPONENT = "garbage-collector-controller"
+
+Dependents = list[tuple[Kind[Any], Any]]
+"""Objects, each with its kind."""
 
 SOLID, WAITING, ABSENT = "solid", "waiting", "absent"
 """The states of an owner: it exists; it is being deleted in the foreground; it is gone."""
@@ -83,13 +100,14 @@ def is_deletion_blocked(owner_uid: str, dependents: Iterable[Any]) -> bool:
 
 
 class GarbageCollector:
-    """Deletes the dependents of deleted owners, or only their owner references, for all built-in and custom kinds.
+    """Deletes the dependents of deleted owners, or only their owner references, for all kinds.
 
     Keys are objects of any kind.
     """
 
     name = "garbage"
     workers = 20  # as upstream: most keys are one request each
+    sync_timeout_s = 30.0  # as upstream
 
     def __init__(self, context: Context, kinds: Sequence[Kind[Any]] = KINDS) -> None:
         self._client = context.client
@@ -107,14 +125,19 @@ class GarbageCollector:
         self._context = context
         self._gone: BoundedCache[str, Kind[Any]] = BoundedCache(_GONE_MAX)  # the latest deleted objects, by UID
         self._absent: dict[tuple[str, ...], float] = {}  # owners that the server did not have → until when
+        self._api_services = context.informer(APISERVICES)
+        self._aggregated: dict[tuple[str, str], Kind[PartialObject]] | None = None  # by group and name; None: unknown
         definitions = context.informer(DEFINITIONS)
         definitions.add_handler(self._on_definition_change)
 
     def watches(self) -> Iterable[Watch]:
-        return [
-            Watch(kind, self._event_key_mapper_for_resource(plural, kind), _can_change_ownership)
-            for plural, kind in self._kinds.items()
-        ]
+        for plural, kind in self._kinds.items():
+            yield Watch(kind, self._event_key_mapper_for_resource(plural, kind), _can_change_ownership)
+        yield Watch(APISERVICES, lambda api_service: [_AGGREGATED] if api_service.spec.service else [])
+
+    def on_elected(self) -> None:
+        """Forgets the aggregated kinds, which only a leader discovers."""
+        self._aggregated = None
 
     def _on_definition_change(self, type_: str, old: Definition | None, new: Definition) -> None:
         """Starts, updates or stops the informer of a custom kind when its definition changes."""
@@ -140,27 +163,51 @@ class GarbageCollector:
             self._places[kind.group, kind.name] = place
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
+        if key == _AGGREGATED:
+            return await self._poll_aggregated_kinds()
         plural, _, place = key.partition("/")
         if plural not in self._kinds:
             return None  # The kind has been deleted in the meantime.
-        kind, obj = self._kinds[plural], self._informers[plural].get(place)
-        if obj is None:
-            return None
+        obj = self._informers[plural].get(place)
+        return None if obj is None else await self._check_object(self._kinds[plural], obj)
+
+    async def _check_object(self, kind: Kind[Any], obj: Any) -> float | None:
         meta = obj.metadata
-        finalizers = meta.finalizers or ()
-        try:
-            if meta.deletionTimestamp is not None:
-                if ORPHAN in finalizers:
-                    await self._orphan_dependents(kind, obj, writes)
-                elif FOREGROUND in finalizers:
-                    return await self._delete_in_foreground(kind, obj, writes)
-                return None
+        if meta.deletionTimestamp is None:
             if meta.ownerReferences:
-                await self._collect_if_ownerless(kind, obj, writes)
-        except StatusError as error:
-            if error.reason != "NotFound":
-                raise
+                await self._collect_if_ownerless(kind, obj)
+        elif ORPHAN in (meta.finalizers or ()):
+            await self._orphan_dependents(kind, obj)
+        elif FOREGROUND in (meta.finalizers or ()):
+            return await self._delete_in_foreground(kind, obj)
         return None
+
+    async def _poll_aggregated_kinds(self) -> float | None:
+        """Checks the objects of aggregated API servers, and the cached objects that may have lost such an owner."""
+        for kind in await self._discover_aggregated_kinds():
+            try:
+                objects = await list_metadata(self._client, kind)
+                living = {obj.metadata.uid for obj in objects if obj.metadata.deletionTimestamp is None}
+                entries = [*self._dependents_of_kind(kind, living), *((kind, obj) for obj in objects)]
+                await write_concurrently(entries, lambda entry: self._check_object(*entry))
+            except StatusError as error:
+                log.info("cannot collect the garbage of an aggregated kind", kind=kind.name, error=error.message)
+        has_remote = any(api_service.spec.service for api_service in self._api_services.items.values())
+        return RoutineDelay(_POLL_S) if has_remote else None
+
+    async def _discover_aggregated_kinds(self) -> list[Kind[PartialObject]]:
+        discovered = await discover_aggregated_kinds(self._client, self._api_services.items.values())
+        self._aggregated = {(kind.group, kind.name): kind for kind in discovered.kinds}
+        return discovered.kinds
+
+    def _dependents_of_kind(self, kind: Kind[Any], living: set[str | None]) -> Iterable[tuple[Kind[Any], Any]]:
+        """Yields the cached objects that name an owner of an uncached kind which is not among the `living` UIDs."""
+        for uid in self._by_owner_uid:
+            if uid in living or uid in self._by_own_uid:
+                continue
+            for dependent_kind, dependent in self._dependents_of(uid):
+                if any(_names_kind(reference, kind) for reference in dependent.metadata.ownerReferences):
+                    yield dependent_kind, dependent
 
     def _event_key_mapper_for_resource(self, plural: str, kind: Kind[Any]) -> Any:
         def keys(obj: Any) -> Iterable[str]:
@@ -186,66 +233,76 @@ class GarbageCollector:
         """Whether the caches have all owners of an object, and none is being deleted. If that changes, `keys` of the
         owner returns the object."""
         for reference in obj.metadata.ownerReferences or ():
-            place = self._places.get((_owner_api_group(reference), reference.kind))
-            if place is None:
-                return False
-            namespace = obj.metadata.namespace if self._kinds[place].namespaced else ""
-            owner = self._informers[place].get(f"{namespace}/{reference.name}" if namespace else reference.name)
-            if owner is None or owner.metadata.uid != reference.uid or owner.metadata.deletionTimestamp is not None:
+            owner = self._cached_owner(reference, obj.metadata.namespace)
+            if owner is None or owner.metadata.deletionTimestamp is not None:
                 return False
         return True
 
-    async def _collect_if_ownerless(self, kind: Kind[Any], obj: Any, writes: Writes) -> None:
+    async def _collect_if_ownerless(self, kind: Kind[Any], obj: Any) -> None:
         self._warn_of_owner_namespace(obj)
-        namespace, name = obj.metadata.namespace or "", obj.metadata.name
         states: dict[str, str] = {}
         for reference in obj.metadata.ownerReferences:
-            if not namespace and self._is_namespaced(reference):
+            owner_kind = self._kind_of_owner(reference)
+            if owner_kind and owner_kind.namespaced and not obj.metadata.namespace:
                 return  # As upstream: a cluster-scoped object cannot have a namespaced owner.
             states[reference.uid] = await self._owner_state(reference, obj)
         dependents = [dependent for _, dependent in self._dependents_of(obj.metadata.uid)]
         verdict = dependent_action(obj.metadata.finalizers or (), states, has_dependents=bool(dependents))
-        if verdict.drop:
-            await writes.patch(kind, name, _remove_owners_patch(obj, verdict.drop), namespace=namespace)
-        elif verdict.delete:
-            if WAITING in states.values() and any(map(_is_deleting_dependents, dependents)):
-                # Objects that own each other would otherwise block each other for ever.
-                obj = await writes.patch(kind, name, _unblock_owners_patch(obj), namespace=namespace)
-            # The deletion must fail if the object has changed: its owner reference may just have been removed.
-            seen = {"uid": obj.metadata.uid, "resource_version": obj.metadata.resourceVersion}
-            await writes.delete(kind, name, namespace=namespace, propagation=verdict.delete, **seen)
+        # The server has confirmed the states. The version matters, too: a reference may just have been removed.
+        victim: Victim[Any] | None = Victim.unchanged(kind, obj)
+        if victim and verdict.drop:
+            await victim.patch(self._client, _remove_owners_patch(obj, verdict.drop))
+        if victim and verdict.delete and WAITING in states.values() and any(map(_is_deleting_dependents, dependents)):
+            # Objects that own each other would otherwise block each other for ever.
+            victim = await victim.patch(self._client, _unblock_owners_patch(obj))
+        if victim and verdict.delete:
+            await victim.delete(self._client, propagation=verdict.delete)
 
     async def _owner_state(self, owner: OwnerReference, dependent: Any) -> str:
+        """Returns the state of an owner. The cache is trusted only if it says SOLID, which destroys nothing."""
+        kind, version = self._kind_of_owner(owner), owner.apiVersion.rpartition("/")[2]
+        if kind is None:
+            # The kind is unknown, or the reference names a group that the kind had in earlier releases.
+            waiting = (kind for kind, obj in self._objects_with_uid(owner.uid) if _is_deleting_dependents(obj))
+            kind = next((kind for kind in waiting if _names_kind(owner, kind)), None)
+            if kind is None:
+                return self._unreadable_owner_state(owner)
+            version = kind.version
+        namespace = dependent.metadata.namespace if kind.namespaced else ""
+        cached = self._cached_owner(owner, namespace)
+        if cached is not None and not _is_deleting_dependents(cached):
+            return SOLID
+        try:
+            owner_object = await self._read_owner(replace(metadata_kind(kind), version=version), owner, namespace)
+        except StatusError as error:
+            if error.code != 404:
+                raise
+            if cached is None:
+                return self._unreadable_owner_state(owner)
+            owner_object = await read_again(self._client, metadata_kind(kind), cached)  # in a version that is served
+        if owner_object is None:
+            return ABSENT
+        return WAITING if _is_deleting_dependents(owner_object) else SOLID
+
+    def _kind_of_owner(self, owner: OwnerReference) -> Kind[Any] | None:
+        group_kind = _owner_api_group(owner), owner.kind
+        if group_kind in self._places:
+            return self._kinds[self._places[group_kind]]
+        return (self._aggregated or {}).get(group_kind)
+
+    def _cached_owner(self, owner: OwnerReference, namespace: str) -> Any:
+        """Returns the cached owner of an object in a namespace; None if the cache lacks it, or has another UID."""
         place = self._places.get((_owner_api_group(owner), owner.kind))
         if place is None:
-            # The kind is unknown, or the reference names a group that the kind had in earlier releases.
-            for plural, owner_object in self._objects_with_uid(owner.uid):
-                if _names_kind(owner, self._kinds[plural]) and _is_deleting_dependents(owner_object):
-                    return WAITING
-            return self._unreadable_owner_state(owner)
-        kind = self._kinds[place]
-        namespace = dependent.metadata.namespace if kind.namespaced else ""
-        key = f"{namespace}/{owner.name}" if namespace else owner.name
-        owner_object = self._informers[place].get(key)
-        if owner_object is None or owner_object.metadata.uid != owner.uid:
-            try:
-                owner_object = await self._read_owner(kind, owner, namespace)
-            except StatusError as error:
-                if error.code != 404:
-                    raise
-                return self._unreadable_owner_state(owner)
-            if owner_object is None:
-                return ABSENT
-        return WAITING if _is_deleting_dependents(owner_object) else SOLID
+            return None
+        key = f"{namespace}/{owner.name}" if namespace and self._kinds[place].namespaced else owner.name
+        cached = self._informers[place].get(key)
+        return cached if cached is not None and cached.metadata.uid == owner.uid else None
 
     def _unreadable_owner_state(self, owner: OwnerReference) -> str:
         """An owner whose kind or version is not served counts as existing, unless its deletion was seen."""
         gone = self._gone.get(owner.uid)
         return ABSENT if gone and _names_kind(owner, gone) else SOLID
-
-    def _is_namespaced(self, owner: OwnerReference) -> bool:
-        place = self._places.get((_owner_api_group(owner), owner.kind))
-        return place is not None and self._kinds[place].namespaced
 
     def _warn_of_owner_namespace(self, obj: Any) -> None:
         """Emits a warning event if an owner exists, but in another namespace."""
@@ -258,7 +315,9 @@ class GarbageCollector:
                 message = f'ownerRef {owner} does not exist in namespace "{place}"'
                 self._context.events.event(obj, WARNING, "OwnerRefInvalidNamespace", message, component=_COMPONENT)
 
-    async def _read_owner(self, kind: Kind[Any], owner: OwnerReference, namespace: str) -> PartialObject | None:
+    async def _read_owner(
+        self, kind: Kind[PartialObject], owner: OwnerReference, namespace: str
+    ) -> PartialObject | None:
         """Reads an owner from the server; None if it is gone. Raises StatusError 404 if its version is not served.
 
         A missing owner is not read again for `_ABSENT_S`: it may have had thousands of dependents.
@@ -273,63 +332,65 @@ class GarbageCollector:
             self._absent[place] = now_s + _ABSENT_S
         return owner_object
 
-    async def _request_owner(self, kind: Kind[Any], owner: OwnerReference, namespace: str) -> PartialObject | None:
-        named_kind = replace(metadata_kind(kind), version=owner.apiVersion.rpartition("/")[2])
+    async def _request_owner(
+        self, kind: Kind[PartialObject], owner: OwnerReference, namespace: str
+    ) -> PartialObject | None:
         try:
-            owner_object = await self._client.get(named_kind, owner.name, namespace=namespace)
+            owner_object = await self._client.get(kind, owner.name, namespace=namespace)
         except StatusError as error:
             if error.reason != "NotFound" or not error.name:  # Without a name, the error is about the path.
                 raise
             return None
         return owner_object if owner_object.metadata.uid == owner.uid else None
 
-    async def _orphan_dependents(self, kind: Kind[Any], obj: Any, writes: Writes) -> None:
-        await self._wait_for_fresh_caches(kind)
-        uid = obj.metadata.uid
+    async def _orphan_dependents(self, kind: Kind[Any], obj: Any) -> None:
+        async def orphan(dependent_kind: Kind[Any], dependent: Any) -> None:
+            patch = _remove_owners_patch(dependent, [obj.metadata.uid])
+            await Victim.unchanged(dependent_kind, dependent).patch(self._client, patch)
 
-        async def orphan(entry: tuple[str, Any]) -> None:
-            plural, dependent = entry
-            meta, patch = dependent.metadata, _remove_owners_patch(dependent, [uid])
-            await writes.patch(self._kinds[plural], meta.name, patch, namespace=meta.namespace or "")
+        waited_s = self._context.clock.now_s() - obj.metadata.deletionTimestamp.timestamp()
+        cached, listed = await self._all_dependents(obj, may_skip=waited_s >= _ORPHAN_PATIENCE_S)
+        await write_concurrently([*cached, *listed], lambda entry: orphan(*entry))
+        await Victim.unchanged(kind, obj).remove_finalizer(self._client, ORPHAN)
 
-        await write_concurrently(self._dependents_of(uid), orphan)
-        await self._drop_finalizer(kind, obj, ORPHAN, writes)
-
-    async def _delete_in_foreground(self, kind: Kind[Any], obj: Any, writes: Writes) -> float | None:
+    async def _delete_in_foreground(self, kind: Kind[Any], obj: Any) -> float | None:
         """Removes the finalizer `foregroundDeletion` of an owner once no dependent blocks it.
 
-        Each dependent is deleted under its own key (see `keys`).
+        Each cached dependent is deleted under its own key (see `keys`).
         """
-        if is_deletion_blocked(obj.metadata.uid, self._by_owner_uid.get(obj.metadata.uid, {}).values()):
+        uid = obj.metadata.uid
+        if is_deletion_blocked(uid, self._by_owner_uid.get(uid, {}).values()):
             return None
-        await self._wait_for_fresh_caches(kind)
-        if is_deletion_blocked(obj.metadata.uid, self._by_owner_uid.get(obj.metadata.uid, {}).values()):
-            return None
-        await self._drop_finalizer(kind, obj, FOREGROUND, writes)
+        cached, listed = await self._all_dependents(obj, may_skip=True)
+        living = [entry for entry in listed if entry[1].metadata.deletionTimestamp is None]
+        await write_concurrently(living, lambda entry: self._collect_if_ownerless(*entry))
+        if is_deletion_blocked(uid, (dependent for _, dependent in [*cached, *listed])):
+            return _LOOK_AGAIN_S if listed else None
+        await Victim.unchanged(kind, obj).remove_finalizer(self._client, FOREGROUND)
         return None
 
-    async def _wait_for_fresh_caches(self, kind: Kind[Any]) -> None:
-        """Waits until the caches of all kinds include all objects that exist now, so that no dependent is missed."""
-        await reach_all(self._informers.values(), await self._client.current_revision(kind))
-
-    async def _drop_finalizer(self, kind: Kind[Any], obj: Any, finalizer: str, writes: Writes) -> None:
-        meta = obj.metadata
-        left = [name for name in meta.finalizers or () if name != finalizer]
-        patch = {"metadata": {"uid": meta.uid, "resourceVersion": meta.resourceVersion, "finalizers": left or None}}
-        await writes.patch(kind, meta.name, patch, namespace=meta.namespace or "")
+    async def _all_dependents(self, obj: Any, *, may_skip: bool) -> tuple[Dependents, Dependents]:
+        """Returns the dependents that exist now: those in caches that are up to date, and those of all other kinds."""
+        lagging = await lagging_caches(self._informers, await self._client.current_revision(NAMESPACES))
+        if self._aggregated is None:
+            await self._discover_aggregated_kinds()
+        uncached = [kind for name, kind in self._kinds.items() if name in lagging]
+        uncached += (self._aggregated or {}).values()
+        listed = await list_dependents(self._client, uncached, obj.metadata, may_skip=may_skip)
+        return [entry for entry in self._dependents_of(obj.metadata.uid) if entry[0] not in uncached], listed
 
     def _add_indexes(self, plural: str) -> None:
         store, prefix = self._informers[plural].store, f"{plural}/"
         store.add_index("uid", lambda obj: [obj.metadata.uid], buckets=self._by_own_uid, prefix=prefix)
         store.add_index("owner", _owner_uids, buckets=self._by_owner_uid, prefix=prefix)
 
-    def _dependents_of(self, uid: str) -> list[tuple[str, Any]]:
-        """The objects that name this UID as an owner, each with its plural."""
-        return [(key.partition("/")[0], obj) for key, obj in self._by_owner_uid.get(uid, {}).items()]
+    def _dependents_of(self, uid: str) -> Dependents:
+        """The cached objects that name this UID as an owner."""
+        return [(self._kinds[key.partition("/")[0]], obj) for key, obj in self._by_owner_uid.get(uid, {}).items()]
 
-    def _objects_with_uid(self, uid: str) -> list[tuple[str, Any]]:
-        """The objects with this UID, each with its plural."""
-        return [(key.partition("/")[0], obj) for key, obj in self._by_own_uid.get(uid, {}).items()]
+    def _objects_with_uid(self, uid: str) -> list[tuple[Kind[Any], Any]]:
+        """The cached objects with this UID, each with its kind."""
+        return [(self._kinds[key.partition("/")[0]], obj) for key, obj in self._by_own_uid.get(uid, {}).items()]
 
 
 def _can_change_ownership(type_: str, old: Any, new: Any) -> bool:
@@ -366,13 +427,11 @@ def _unblock_owners_patch(obj: Any) -> dict[str, Any]:
     references = [
         msgspec.to_builtins(reference) | {"blockOwnerDeletion": False} for reference in obj.metadata.ownerReferences
     ]
-    meta = {"uid": obj.metadata.uid, "resourceVersion": obj.metadata.resourceVersion}
-    return {"metadata": meta | {"ownerReferences": references}}
+    return {"metadata": {"ownerReferences": references}}
 
 
 def _remove_owners_patch(obj: Any, uids: Sequence[str]) -> dict[str, Any]:
     left = [
         msgspec.to_builtins(reference) for reference in obj.metadata.ownerReferences or () if reference.uid not in uids
     ]
-    meta = {"uid": obj.metadata.uid, "resourceVersion": obj.metadata.resourceVersion}
-    return {"metadata": meta | {"ownerReferences": left or None}}
+    return {"metadata": {"ownerReferences": left or None}}

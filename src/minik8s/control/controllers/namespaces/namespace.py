@@ -12,18 +12,18 @@ then each object is deleted by its uid. Upstream deletes whole collections, whic
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-import msgspec
-
+from minik8s.api.apiregistration_v1 import APISERVICES
 from minik8s.api.core_v1 import NAMESPACES, PODS, Namespace
 from minik8s.api.errors import StatusError
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import key_of
-from minik8s.api.request import STRATEGIC_MERGE_PATCH, Request
+from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
-from minik8s.client.unstructured import finalize, metadata_kind
+from minik8s.client.unstructured import finalize, list_metadata
 from minik8s.client.victims import Victim, read_again
 from minik8s.control.controllers.namespaces.namespace_content import RemainingNamespaceContent, longest_grace_period_s
+from minik8s.control.controllers.shared.aggregated_kinds import discover_aggregated_kinds
 from minik8s.control.controllers.shared.builtin_kinds import KINDS
 from minik8s.control.controllers.shared.concurrent_writes import write_concurrently
 from minik8s.control.controllers.shared.context import Context, Watch
@@ -48,7 +48,7 @@ class NamespaceController:
         self._client = context.client
         self._clock = context.clock
         self._namespaces = context.informer(NAMESPACES)
-        self._kinds = [metadata_kind(kind) for kind in kinds if kind.namespaced and kind.plural != PODS.plural]
+        self._kinds = [kind for kind in kinds if kind.namespaced and kind.plural != PODS.plural]
 
     def watches(self) -> Iterable[Watch]:
         return (Watch(NAMESPACES, lambda namespace: [key_of(namespace)]),)
@@ -63,12 +63,11 @@ class NamespaceController:
         if FINALIZER not in ((namespace.spec.finalizers if namespace.spec else None) or ()):
             return None  # other finalizers block it
         age_s = self._clock.now_s() - namespace.metadata.deletionTimestamp.timestamp()
-        remains, is_empty = await self._delete_content(namespace, age_s)
-        remains.silent = await self._unavailable_api_groups()
+        remains = await self._delete_content(namespace, age_s)
         if conditions := remains.changed_conditions(namespace, timestamp(self._clock)):
             patch = {"metadata": {"uid": namespace.metadata.uid}, "status": {"conditions": conditions}}
             await writes.patch(NAMESPACES, key, patch, patch_type=STRATEGIC_MERGE_PATCH, subresource="status")
-        if not is_empty or remains.silent:
+        if not remains.is_empty:
             return min(max(_LOOK_AGAIN_S, age_s / 10), _LOOK_AGAIN_MAX_S)
         try:
             await finalize(self._client, NAMESPACES, key, uid=namespace.metadata.uid or "", finalizer=FINALIZER)
@@ -83,43 +82,26 @@ class NamespaceController:
         definitions = (await self._client.list(DEFINITIONS)).items
         return [kind for each in definitions if (kind := kind_of(each)) is not None and kind.namespaced]
 
-    async def _unavailable_api_groups(self) -> list[str]:
-        """Returns the groups of extension API servers that do not respond.
+    async def _delete_content(self, namespace: Namespace, age_s: float) -> RemainingNamespaceContent:
+        """Deletes the pods, or everything else if there are none. Returns what is left."""
+        remains = await self._delete_pods(namespace, age_s)
+        if remains.is_empty:
+            for kind in [*await self._custom_kinds(), *self._kinds]:
+                await self._delete_all_of_kind(kind, namespace, remains)
+        aggregated = await discover_aggregated_kinds(self._client, (await self._client.list(APISERVICES)).items)
+        for kind in aggregated.kinds:
+            if kind.namespaced and not remains.has_pods:
+                await self._delete_all_of_kind(kind, namespace, remains)
+        remains.silent = aggregated.silent  # As upstream, the namespace stays: such a server may have objects in it.
+        return remains
 
-        As upstream, the namespace then stays: its remaining objects in these groups are unknown.
-        """
-        response = await self._client.transport.call(Request("list", "apiregistration.k8s.io", "v1", "apiservices"))
-        group_versions = []
-        for api_service in msgspec.json.decode(response.body)["items"]:
-            spec, conditions = api_service["spec"], api_service.get("status", {}).get("conditions") or ()
-            is_available = any((each["type"], each["status"]) == ("Available", "True") for each in conditions)
-            if spec.get("service") and not is_available:
-                group_versions.append(f"{spec['group']}/{spec['version']}")
-        return group_versions
-
-    async def _delete_content(self, namespace: Namespace, age_s: float) -> tuple[RemainingNamespaceContent, bool]:
-        """Deletes the pods, or everything else if there are none.
-
-        Returns what is left, and whether the namespace is empty.
-        """
-        name = key_of(namespace)
-        pods = (await self._client.list(COMPACT_PODS, namespace=name)).items
-        if pods:
-            left = RemainingNamespaceContent()
-            await self._delete_all_of_kind(
-                COMPACT_PODS, namespace, left, may_take_time=age_s < longest_grace_period_s(pods)
-            )
-            if left.objects or left.failures:
-                # As upstream: the other kinds are counted once the pods are gone.
-                return RemainingNamespaceContent(
-                    failures=[
-                        f"failed to delete pods for namespace: {name}, err: {failure}" for failure in left.failures
-                    ]
-                ), False
-        remains = RemainingNamespaceContent()
-        for kind in [*await self._custom_kinds(), *self._kinds]:
-            await self._delete_all_of_kind(kind, namespace, remains)
-        return remains, not (remains.objects or remains.failures)
+    async def _delete_pods(self, namespace: Namespace, age_s: float) -> RemainingNamespaceContent:
+        """Deletes the pods. As upstream, the result does not count those that are left."""
+        name, left = key_of(namespace), RemainingNamespaceContent()
+        if pods := (await self._client.list(COMPACT_PODS, namespace=name)).items:
+            await self._delete_all_of_kind(PODS, namespace, left, may_take_time=age_s < longest_grace_period_s(pods))
+        failures = [f"failed to delete pods for namespace: {name}, err: {failure}" for failure in left.failures]
+        return RemainingNamespaceContent(failures=failures, has_pods=not left.is_empty)
 
     async def _delete_all_of_kind(
         self, kind: Kind[Any], namespace: Namespace, remains: RemainingNamespaceContent, *, may_take_time: bool = False
@@ -131,13 +113,13 @@ class NamespaceController:
             return await read_again(self._client, NAMESPACES, namespace) is not None
 
         try:
-            objects = (await self._client.list(kind, namespace=name)).items
+            objects = await list_metadata(self._client, kind, namespace=name)
             chosen = [obj for obj in objects if obj.metadata.deletionTimestamp is None]
             if victims := await Victim.confirmed(kind, chosen, is_still_terminating, may_change=True):
                 await write_concurrently(victims, lambda victim: victim.delete(self._client))
-                objects = (await self._client.list(kind, namespace=name)).items
+                objects = await list_metadata(self._client, kind, namespace=name)
         except StatusError as error:
-            if error.reason != "NotFound":  # NotFound: the kind itself has been deleted
+            if error.code not in (404, 405):  # The kind has been deleted, or has no such verb after all.
                 remains.failures.append(error.message)
             return
         remains.record_remaining(kind, name, objects, may_take_time=may_take_time)

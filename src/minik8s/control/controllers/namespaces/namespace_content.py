@@ -36,6 +36,12 @@ class RemainingNamespaceContent:
     finalizers: Counter[str] = field(default_factory=Counter)
     failures: list[str] = field(default_factory=list)
     silent: list[str] = field(default_factory=list)  # `metrics.k8s.io/v1beta1`: groups whose server does not respond
+    has_pods: bool = False  # The other kinds are looked at only once the pods are gone.
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether nothing is left, and nothing is unknown."""
+        return not (self.objects or self.failures or self.silent or self.has_pods)
 
     def record_remaining(
         self, kind: Kind[Any], namespace: str, objects: Iterable[Any], *, may_take_time: bool = False

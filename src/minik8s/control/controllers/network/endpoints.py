@@ -13,9 +13,10 @@ from typing import Any
 import msgspec
 
 from minik8s.api.core_v1 import ENDPOINTS, SERVICES, Endpoints, Service
-from minik8s.api.meta_v1 import key_of, split_key
+from minik8s.api.meta_v1 import key_of
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
+from minik8s.client.victims import Victim
 from minik8s.control.controllers.network.endpoint_subsets import ADDRESSES_MAX, ServiceAddresses
 from minik8s.control.controllers.network.endpoint_subsets import subsets_of as subsets_of
 from minik8s.control.controllers.network.endpoint_subsets import truncate_addresses as truncate_addresses
@@ -29,6 +30,7 @@ from minik8s.control.controllers.network.service_selectors import (
 )
 from minik8s.control.controllers.shared import reconcile_pacing
 from minik8s.control.controllers.shared.context import Context, Watch
+from minik8s.control.controllers.shared.live_checks import is_cache_current
 from minik8s.control.controllers.shared.reconcile_pacing import ReconcilePacing
 from minik8s.control.controllers.shared.selector_indexes import LabelIndex
 
@@ -36,6 +38,7 @@ MANAGED_BY = "endpoints.kubernetes.io/managed-by"
 MANAGER = "endpoint-controller"
 OVER_CAPACITY = "endpoints.kubernetes.io/over-capacity"
 _STEP_PODS = 2000
+_RECHECK_S = 10.0  # A cache that lists again has no event for a Service that has come and gone.
 
 Document = dict[str, Any]
 
@@ -46,6 +49,7 @@ class EndpointsController:
     name = "endpoints"
 
     def __init__(self, context: Context) -> None:
+        self._client = context.client
         self._services = context.informer(SERVICES)
         self._pods = context.informer(COMPACT_PODS)
         self._pods_by_label = LabelIndex(self._pods)
@@ -65,12 +69,14 @@ class EndpointsController:
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         service, endpoints = self._services.get(key), self._endpoints.get(key)
-        if service is None or service.metadata.deletionTimestamp is not None:
+        if service is None:
             self._pacing.forget(key)
-            if endpoints is not None and (endpoints.metadata.labels or {}).get(MANAGED_BY) == MANAGER:
-                namespace, name = split_key(key)
-                await writes.delete(ENDPOINTS, name, namespace=namespace, uid=endpoints.metadata.uid)
-            return None
+            if endpoints is None or (endpoints.metadata.labels or {}).get(MANAGED_BY) != MANAGER:
+                return None
+            is_service_gone = partial(is_cache_current, self._client, SERVICES, key, None)
+            for victim in await Victim.confirmed(ENDPOINTS, [endpoints], is_service_gone):
+                await victim.delete(writes)
+            return _RECHECK_S
         if not service.spec or not service.spec.selector or service.spec.type == "ExternalName":
             return None
         if left_s := self._pacing.pause_left_s(key):

@@ -16,11 +16,12 @@ import msgspec
 from minik8s.api.core_v1 import SERVICES, Pod, Service
 from minik8s.api.discovery_v1 import ENDPOINTSLICES, EndpointSlice
 from minik8s.api.errors import StatusError
-from minik8s.api.meta_v1 import document_of, key_of
+from minik8s.api.meta_v1 import controller_of, document_of, key_of
 from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
+from minik8s.client.victims import Victim
 from minik8s.control.controllers.network.endpoint_hints import (
     ZONE,
     SliceEndpoints,
@@ -39,6 +40,7 @@ from minik8s.control.controllers.network.unchanged_slices import UnchangedSliceC
 from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.controller_refs import owner_reference
+from minik8s.control.controllers.shared.live_checks import is_cache_current
 from minik8s.control.controllers.shared.reconcile_pacing import ReconcilePacing, compute_in_thread_if_large
 from minik8s.control.controllers.shared.selector_indexes import LabelIndex
 
@@ -209,6 +211,7 @@ class EndpointSliceController:
     name = "endpointslice"
 
     def __init__(self, context: Context) -> None:
+        self._client = context.client
         self._events = context.events
         # Services whose endpoints have topology-aware hints, with the IP family of the endpoints.
         self._shared: set[tuple[str, str]] = set()
@@ -233,7 +236,7 @@ class EndpointSliceController:
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         service = self._services.get(key)
         slices = self._slices.by_index("service", key)
-        if service is None or not service.spec or service.metadata.deletionTimestamp is not None:
+        if service is None or not service.spec:
             self._pacing.forget(key)
             self._settled.pop(key, None)
             self._shared = {shared for shared in self._shared if shared[0] != key}
@@ -251,11 +254,9 @@ class EndpointSliceController:
         for family in ip_families_of(service):
             self._emit_hints_event(key, service, family, decided.unshared.get(family, ""))
         try:
-            await self._apply_plan(decided, writes)
+            await self._apply_plan(service, decided, writes)
         except StatusError as error:
-            if error.reason == "AlreadyExists":
-                return 0.1  # created by an earlier request, but not in the cache yet
-            if error.reason != "Conflict":
+            if error.reason not in ("AlreadyExists", "Conflict"):  # These only say that the cache is behind.
                 message = f"Error updating Endpoint Slices for Service {key}: {error.message}"
                 self._events.event(service, WARNING, "FailedToUpdateEndpointSlices", message, component=_COMPONENT)
             raise
@@ -266,15 +267,16 @@ class EndpointSliceController:
         self, key: str, service: Service, pods: list[Pod], slices: list[EndpointSlice], zones: Mapping[str, str]
     ) -> tuple[EndpointSlicePlan, int]:
         """Returns the plan, and the number of pods that it has compared with their endpoints."""
-        settled, taken = self._settled.pop(key, None), set[str]()
+        settled, taken = self._settled.pop(key, None), {slice_.metadata.name for slice_ in slices}
+        # As upstream, slices that are being deleted do not count, and those of an earlier Service are replaced.
+        living = [slice_ for slice_ in slices if slice_.metadata.deletionTimestamp is None]
+        slices = [slice_ for slice_ in living if _is_slice_of(slice_, service)]
         if len(slices) < 2 or wants_topology_hints(service) or len(ip_families_of(service)) > 1:
             settled = None
         else:
             if settled is None or settled.service is not service:
                 settled = UnchangedSliceCache(service, endpoints_max=ENDPOINTS_MAX)
-            taken = {slice_.metadata.name for slice_ in slices}
             pods, slices = settled.unsettled_pods_and_slices(pods, slices, zones)
-            taken -= {slice_.metadata.name for slice_ in slices}
         parts = cpu_shares_by_zone(self._nodes.items.values()) if wants_topology_hints(service) else {}
         decided = await compute_in_thread_if_large(
             len(pods), partial(plan_slices, service, pods, slices, zones, parts, taken=taken)
@@ -283,18 +285,21 @@ class EndpointSliceController:
             written = [*decided.delete, *(slice_ for slice_, _ in decided.patch)]
             settled.mark_settled(pods, slices, {slice_.metadata.name for slice_ in written})
             self._settled[key] = settled
+        if service.metadata.deletionTimestamp is None:
+            decided.delete += [slice_ for slice_ in living if not _is_slice_of(slice_, service)]
+        else:
+            decided.create.clear()  # The garbage collector may be deleting the slices.
         return decided, len(pods)
 
-    async def _apply_plan(self, decided: EndpointSlicePlan, writes: Writes) -> None:
+    async def _apply_plan(self, service: Service, decided: EndpointSlicePlan, writes: Writes) -> None:
         # Create slices before removing endpoints from old ones: an address may appear twice, but is never missing.
         for document in decided.create:
             await writes.create(ENDPOINTSLICES, document)
         for slice_, patch in decided.patch:
             await writes.patch(ENDPOINTSLICES, slice_.metadata.name, patch, namespace=slice_.metadata.namespace)
-        for slice_ in decided.delete:
-            await writes.delete(
-                ENDPOINTSLICES, slice_.metadata.name, namespace=slice_.metadata.namespace, uid=slice_.metadata.uid
-            )
+        is_service_as_cached = partial(is_cache_current, self._client, SERVICES, key_of(service), service)
+        for victim in await Victim.confirmed(ENDPOINTSLICES, decided.delete, is_service_as_cached):
+            await victim.delete(writes)
 
     def _emit_hints_event(self, key: str, service: Service, family: str, unshared: str) -> None:
         """Emits an event when topology-aware hints become enabled or disabled."""
@@ -415,6 +420,11 @@ def _slice_name(service: Service, family: str, ports: list[Document], number: in
         value, letter = divmod(value, len(_ALPHABET))
         letters += _ALPHABET[letter]
     return f"{service.metadata.name[:57]}-{letters}"
+
+
+def _is_slice_of(slice_: EndpointSlice, service: Service) -> bool:
+    controller = controller_of(slice_)
+    return controller is not None and controller.uid == service.metadata.uid
 
 
 def _service_keys(slice_: EndpointSlice) -> list[str]:

@@ -11,19 +11,22 @@ from typing import Any
 
 import msgspec
 
-from minik8s.api.core_v1 import ENDPOINTS, SERVICES, Endpoints
+from minik8s.api.core_v1 import ENDPOINTS, SERVICES, Endpoints, Service
 from minik8s.api.discovery_v1 import ENDPOINTSLICES, EndpointSlice
-from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import document_of, key_of
 from minik8s.client.controller import Writes
+from minik8s.client.victims import Victim
 from minik8s.control.controllers.network.apiserver_endpoints import SKIP_MIRROR
 from minik8s.control.controllers.network.endpointslice import MANAGED_BY, SERVICE_NAME, canonical_json
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.controller_refs import owner_reference
+from minik8s.control.controllers.shared.live_checks import is_cache_current
 
 MANAGER = "endpointslicemirroring-controller.k8s.io"
 _LEADER = "control-plane.alpha.kubernetes.io/leader"  # Endpoints of an old leader election have no addresses
 _ENDPOINTS_MAX = 1000
+_PREFIX_CHARS_MAX = 50
+_NOT_COPIED = ("endpoints.kubernetes.io/last-change-trigger-time", "kubectl.kubernetes.io/last-applied-configuration")
 
 Document = dict[str, Any]
 
@@ -33,19 +36,20 @@ def mirrored_slices(endpoints: Endpoints) -> dict[str, Document]:
     meta = endpoints.metadata
     assert meta is not None and meta.name is not None
     labels = dict(meta.labels or {}) | {SERVICE_NAME: meta.name, MANAGED_BY: MANAGER}
+    annotations = {name: value for name, value in (meta.annotations or {}).items() if name not in _NOT_COPIED}
     slices: dict[str, Document] = {}
     for subset in endpoints.subsets or ():
         ports = document_of(subset.ports or [])
         for is_ready, addresses in ((True, subset.addresses), (False, subset.notReadyAddresses)):
             for address in addresses or ():
                 family = f"IPv{ipaddress.ip_address(address.ip).version}"
-                source = msgspec.json.encode([family, ports], order="sorted")
-                name = f"{meta.name[:50]}-{hashlib.sha256(source).hexdigest()[:10]}"
+                name = _slice_name(meta.name, family, ports)
                 document = slices.setdefault(name, {"addressType": family, "endpoints": [], "ports": ports})
                 document["metadata"] = {
                     "name": name,
                     "namespace": meta.namespace,
                     "labels": labels,
+                    "annotations": annotations,
                     "ownerReferences": [owner_reference(endpoints, ENDPOINTS)],
                 }
                 if len(document["endpoints"]) < _ENDPOINTS_MAX:
@@ -62,6 +66,7 @@ class EndpointSliceMirroringController:
     name = "endpointslicemirroring"
 
     def __init__(self, context: Context) -> None:
+        self._client = context.client
         self._services = context.informer(SERVICES)
         self._endpoints = context.informer(ENDPOINTS)
         self._slices = context.informer(ENDPOINTSLICES)
@@ -75,33 +80,54 @@ class EndpointSliceMirroringController:
         )
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
-        endpoints = self._endpoints.get(key)
-        desired = mirrored_slices(endpoints) if endpoints and self._is_mirrored(endpoints, key) else {}
+        service, endpoints = self._services.get(key), self._endpoints.get(key)
+        desired = mirrored_slices(endpoints) if endpoints and _is_mirrored(endpoints, service) else {}
+        surplus = []
         for slice_ in self._slices.by_index("mirrored", key):
-            name, namespace = slice_.metadata.name, slice_.metadata.namespace
-            document = desired.pop(name, None)
-            if document is None:
-                await writes.delete(ENDPOINTSLICES, name, namespace=namespace, uid=slice_.metadata.uid)
-            elif _comparable_content(slice_) != canonical_json([document["endpoints"], document["metadata"]["labels"]]):
-                meta = {"uid": slice_.metadata.uid}
-                meta |= {"labels": dict.fromkeys(slice_.metadata.labels or {}) | document["metadata"]["labels"]}
-                patch = {"metadata": meta, "endpoints": document["endpoints"]}
-                await writes.patch(ENDPOINTSLICES, name, patch, namespace=namespace)
-        for document in desired.values():
-            try:
+            if document := desired.pop(slice_.metadata.name, None):
+                await _update_slice(slice_, document, writes)
+            else:
+                surplus.append(slice_)
+        if endpoints and endpoints.metadata.deletionTimestamp is None:
+            for document in desired.values():
                 await writes.create(ENDPOINTSLICES, document)
-            except StatusError as error:
-                if error.reason != "AlreadyExists":
-                    raise
-                return 0.1  # created by an earlier request, but not in the cache yet
+
+        async def are_sources_as_cached() -> bool:
+            if not await is_cache_current(self._client, ENDPOINTS, key, endpoints):
+                return False
+            return await is_cache_current(self._client, SERVICES, key, service)
+
+        for victim in await Victim.confirmed(ENDPOINTSLICES, surplus, are_sources_as_cached):
+            await victim.delete(writes)
         return None
 
-    def _is_mirrored(self, endpoints: Endpoints, key: str) -> bool:
-        service, meta = self._services.get(key), endpoints.metadata
-        assert meta is not None
-        is_left_out = (meta.labels or {}).get(SKIP_MIRROR) == "true" or _LEADER in (meta.annotations or {})
-        has_selector = service is None or bool(service.spec and service.spec.selector)
-        return not (is_left_out or has_selector or meta.deletionTimestamp)
+
+async def _update_slice(slice_: EndpointSlice, document: Document, writes: Writes) -> None:
+    meta, labels, annotations = slice_.metadata, document["metadata"]["labels"], document["metadata"]["annotations"]
+    if _comparable_content(slice_) == canonical_json([document["endpoints"], labels, annotations]):
+        return
+    change = {
+        "uid": meta.uid,
+        "labels": dict.fromkeys(meta.labels or {}) | labels,
+        "annotations": dict.fromkeys(meta.annotations or {}) | annotations,
+    }
+    patch = {"metadata": change, "endpoints": document["endpoints"]}
+    await writes.patch(ENDPOINTSLICES, meta.name, patch, namespace=meta.namespace)
+
+
+def _is_mirrored(endpoints: Endpoints, service: Service | None) -> bool:
+    meta = endpoints.metadata
+    assert meta is not None
+    is_left_out = (meta.labels or {}).get(SKIP_MIRROR) == "true" or _LEADER in (meta.annotations or {})
+    has_selector = service is None or bool(service.spec and service.spec.selector)
+    return not (is_left_out or has_selector)
+
+
+def _slice_name(service: str, family: str, ports: list[Document]) -> str:
+    """Returns the beginning of the Service's name, and a hash of the family, the ports and the rest of that name."""
+    prefix, rest = service[:_PREFIX_CHARS_MAX], service[_PREFIX_CHARS_MAX:]
+    source = msgspec.json.encode([family, ports], order="sorted") + rest.encode()
+    return f"{prefix}-{hashlib.sha256(source).hexdigest()[:10]}"
 
 
 def _endpoint_document(address: Any, *, is_ready: bool) -> Document:
@@ -119,7 +145,7 @@ def _comparable_content(slice_: EndpointSlice) -> str:
     for endpoint in endpoints:
         endpoint["conditions"] = {"ready": endpoint["conditions"].get("ready")}
     assert slice_.metadata is not None
-    return canonical_json([endpoints, slice_.metadata.labels])
+    return canonical_json([endpoints, slice_.metadata.labels, slice_.metadata.annotations or {}])
 
 
 def _mirrored_service_keys(slice_: EndpointSlice) -> list[str]:

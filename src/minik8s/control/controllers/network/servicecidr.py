@@ -10,8 +10,10 @@ from datetime import datetime
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 from typing import Any
 
+from minik8s.api.meta_v1 import key_of
 from minik8s.api.networking_v1 import IPADDRESSES, SERVICECIDRS, IPAddress, ServiceCIDR
 from minik8s.client.controller import Writes
+from minik8s.client.victims import Victim
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.kit.time.clock import timestamp
 
@@ -61,6 +63,7 @@ class ServiceCidrController:
     name = "servicecidr"
 
     def __init__(self, context: Context) -> None:
+        self._client = context.client
         self._clock = context.clock
         self._cidrs = context.informer(SERVICECIDRS)
         self._addresses = context.informer(IPADDRESSES)
@@ -83,21 +86,28 @@ class ServiceCidrController:
         deleted_at = _deleted_at(cidr)
         if deleted_at is None:
             if FINALIZER not in finalizers:
-                await writes.patch(SERVICECIDRS, key, {"metadata": {"finalizers": [*finalizers, FINALIZER]}})
+                # The patch replaces the whole list, so it must fail if the object has changed since it was read.
+                meta = {"resourceVersion": cidr.metadata.resourceVersion, "finalizers": [*finalizers, FINALIZER]}
+                await writes.patch(SERVICECIDRS, key, {"metadata": meta})
             await self._write_condition(cidr, _READY, writes)
         elif FINALIZER in finalizers:
-            other_cidrs = [other for name, other in self._cidrs.items.items() if name != key]
-            if is_cidr_needed(cidr, other_cidrs, self._service_addresses()):
+            if _is_in_use(cidr, self._cidrs.items.values(), self._addresses.items.values()):
                 await self._write_condition(cidr, _HELD, writes)
                 return None
             if (wait_s := deleted_at.timestamp() + _GRACE_S - self._clock.now_s()) > 0:
                 return wait_s
-            rest = [name for name in finalizers if name != FINALIZER]
-            await writes.patch(SERVICECIDRS, key, {"metadata": {"finalizers": rest or None}})
+            await self._release(cidr, writes)
+            return _GRACE_S
         return None
 
-    def _service_addresses(self) -> list[str]:
-        return [name for name, address in self._addresses.items.items() if _is_service_ip_address(address)]
+    async def _release(self, cidr: ServiceCIDR, writes: Writes) -> None:
+        async def is_unused() -> bool:
+            cidrs = await self._client.list(SERVICECIDRS)
+            addresses = await self._client.list(IPADDRESSES)
+            return not _is_in_use(cidr, cidrs.items, addresses.items)
+
+        for victim in await Victim.confirmed(SERVICECIDRS, [cidr], is_unused):
+            await victim.remove_finalizer(writes, FINALIZER)
 
     async def _write_condition(self, cidr: ServiceCIDR, condition: dict[str, str], writes: Writes) -> None:
         conditions = (cidr.status.conditions if cidr.status else None) or []
@@ -105,9 +115,13 @@ class ServiceCidrController:
             return
         assert cidr.metadata is not None and cidr.metadata.name
         new_condition = condition | {"lastTransitionTime": timestamp(self._clock)}
-        await writes.patch(
-            SERVICECIDRS, cidr.metadata.name, {"status": {"conditions": [new_condition]}}, subresource="status"
-        )
+        patch = {"metadata": {"uid": cidr.metadata.uid}, "status": {"conditions": [new_condition]}}
+        await writes.patch(SERVICECIDRS, cidr.metadata.name, patch, subresource="status")
+
+
+def _is_in_use(cidr: ServiceCIDR, cidrs: Iterable[ServiceCIDR], addresses: Iterable[IPAddress]) -> bool:
+    other_cidrs = [other for other in cidrs if key_of(other) != key_of(cidr)]
+    return is_cidr_needed(cidr, other_cidrs, map(key_of, filter(_is_service_ip_address, addresses)))
 
 
 def _deleted_at(cidr: ServiceCIDR) -> datetime | None:

@@ -89,21 +89,27 @@ def desired_taints(node: Node, *, evict: bool, now_s: float) -> list[dict[str, A
     return [msgspec.to_builtins(taint) for taint in kept] + added
 
 
-def seconds_until_eviction(pod: Pod, taints: Iterable[Taint], now_s: float) -> float | None:
-    """Returns the seconds until a pod is evicted from a node with these taints; 0: now; None: never."""
+def no_execute_taints(node: Node) -> list[Taint]:
+    """Returns the taints of a node that evict pods."""
+    return [taint for taint in (node.spec.taints if node.spec else None) or () if taint.effect == "NoExecute"]
+
+
+def seconds_until_eviction(pod: Pod, taints: Iterable[Taint]) -> float | None:
+    """Returns for how long a pod tolerates these taints; 0: not at all; None: for ever.
+
+    As upstream, only the first toleration that matches a taint counts.
+    """
     tolerations = (pod.spec.tolerations if pod.spec else None) or ()
-    waits = []
+    limits = []
     for taint in taints:
         if taint.effect != "NoExecute":
             continue
-        matching = [toleration for toleration in tolerations if tolerates(toleration, taint)]
-        if not matching:
+        toleration = next((toleration for toleration in tolerations if tolerates(toleration, taint)), None)
+        if toleration is None:
             return 0.0
-        limits = [toleration.tolerationSeconds for toleration in matching if toleration.tolerationSeconds is not None]
-        if limits:
-            since_s = taint.timeAdded.timestamp() if taint.timeAdded else now_s
-            waits.append(max(0.0, since_s + max(0, min(limits)) - now_s))
-    return min(waits, default=None)
+        if toleration.tolerationSeconds is not None:
+            limits.append(max(0, toleration.tolerationSeconds))
+    return min(limits, default=None)
 
 
 def is_full_disruption(nodes: Sequence[Node]) -> bool:

@@ -43,6 +43,11 @@ def _pod_cidrs(node: Node) -> list[str]:
     return [cidr for cidr in node.spec.podCIDRs or [node.spec.podCIDR] if cidr] if node.spec else []
 
 
+def _keys_if_waiting(node: Node) -> tuple[str, ...]:
+    """Returns the controller's key if the node needs a podCIDR. As upstream, one that is being deleted gets none."""
+    return () if (node.spec and node.spec.podCIDR) or node.metadata.deletionTimestamp else (_ALL_NODES,)
+
+
 def _free_subnets(cluster_cidr: str, mask_size: int, used: Iterable[str]) -> Iterator[str]:
     """Yields the subnets of the cluster's range that overlap with none of the `used` ones, in their order."""
     cluster = ipaddress.ip_network(cluster_cidr)
@@ -112,13 +117,13 @@ class NodeIpamController:
         self._nodes = context.informer(COMPACT_NODES)
         self._holders: dict[str, dict[str, Node]] = {}  # podCIDR → its nodes
         self._nodes.add_index("podCIDR", _pod_cidrs, buckets=self._holders)
-        self._nodes.add_index("without podCIDR", lambda node: () if node.spec and node.spec.podCIDR else (_ALL_NODES,))
+        self._nodes.add_index("without podCIDR", _keys_if_waiting)
         self._pacing = ReconcilePacing(context.clock, pause_per_object_s=20e-6)
 
     def watches(self) -> Iterable[Watch]:
         if not self._cluster_cidr:
             return ()
-        return (Watch(COMPACT_NODES, lambda node: () if node.spec and node.spec.podCIDR else (_ALL_NODES,)),)
+        return (Watch(COMPACT_NODES, _keys_if_waiting),)
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         if left_s := self._pacing.pause_left_s(key):

@@ -1,15 +1,16 @@
 """The node lifecycle controller: marks silent nodes as Unknown, taints unhealthy nodes, and evicts their pods.
 
-`node_health` and `eviction_rates` have the rules. The controller times heartbeats by its own clock, from the moment it
-started to watch. After a restart or a change of leader, every node therefore gets a full grace period.
+`node_health` and `eviction_rates` have the rules, and `no_execute_eviction` deletes the pods. The controller times
+heartbeats by its own clock, from the moment it started to watch. After a restart or a change of leader, every node
+therefore gets a full grace period.
 """
 
 import math
 from collections import defaultdict
-from collections.abc import Awaitable, Iterable
+from collections.abc import Iterable
 
 from minik8s.api.coordination_v1 import LEASES, Lease
-from minik8s.api.core_v1 import NODES, PODS, Node, Pod, Taint
+from minik8s.api.core_v1 import NODES, PODS, Node, Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.nodes import simulation
@@ -19,14 +20,16 @@ from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
 from minik8s.client.independent_writes import defer_write_errors
+from minik8s.client.victims import read_live
 from minik8s.control.controllers.nodes.eviction_rates import ZoneEvictionQueue, counts_for_zone, eviction_rate, zone_of
+from minik8s.control.controllers.nodes.no_execute_eviction import NoExecuteEviction
 from minik8s.control.controllers.nodes.node_health import (
     NodeHeartbeat,
     desired_taints,
     has_eviction_taint,
     is_unready,
+    no_execute_taints,
     ready_status,
-    seconds_until_eviction,
     unknown_conditions,
 )
 from minik8s.control.controllers.shared import pod_states as pod_rules
@@ -38,13 +41,6 @@ from minik8s.kit.time.cluster_timers import RoutineDelay
 log = get_logger(__name__)
 
 LEASE_NAMESPACE = "kube-node-lease"
-_TAINT_MANAGER, _EVICTION = "taint-eviction-controller", "TaintManagerEviction"
-_DISRUPTED = {
-    "type": "DisruptionTarget",
-    "status": "True",
-    "reason": "DeletionByTaintManager",
-    "message": "Taint manager: deleting due to NoExecute taint",
-}
 
 
 class NodeLifecycleController:
@@ -66,7 +62,7 @@ class NodeLifecycleController:
         self._leases.add_handler(self._on_lease_changed)
         self._pulses: dict[str, NodeHeartbeat] = {}
         self._seen: dict[str, Node] = {}
-        self._condemned: dict[str, set[str]] = {}  # node → UIDs of pods that will be evicted
+        self._evictions = NoExecuteEviction(context)
 
     def watches(self) -> Iterable[Watch]:
         # A renewed Lease needs no reconcile: `_on_lease_changed` only notes its time.
@@ -75,12 +71,13 @@ class NodeLifecycleController:
     def on_elected(self) -> None:
         """Gives every node a full grace period: what has ended the last term may have stopped the heartbeats, too."""
         self._pulses.clear()
+        self._evictions.forget_all()
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         node = self._nodes.get(key)
         if node is None:
             self._pulses.pop(key, None)
-            self._condemned.pop(key, None)
+            self._evictions.forget_node(key)
             if last := self._seen.pop(key, None):
                 self._queues[zone_of(last)].remove(key)
                 self._emit_event(last, "RemovingNode", f"Node {key} event: Removing Node {key} from Controller")
@@ -94,7 +91,8 @@ class NodeLifecycleController:
         left_s = self._grace_left_s(node, self._leases.get(f"{LEASE_NAMESPACE}/{key}"))
         patches = unknown_conditions(node, clock.now_s()) if left_s <= 0 else []
         if patches:  # The cache may be stale, and this condition leads to evictions.
-            left_s = self._grace_left_s(node, await self._newest_lease(key))
+            lease = await read_live(self._context.client, LEASES, key, namespace=LEASE_NAMESPACE)
+            left_s = self._grace_left_s(node, lease)
         if left_s <= 0 and patches:
             log.warning("node stopped reporting its status", node=key, grace_s=self._grace_s)
             status = {"status": {"conditions": patches}}
@@ -109,21 +107,17 @@ class NodeLifecycleController:
             meta = {"resourceVersion": node.metadata.resourceVersion}
             await writes.patch(NODES, key, {"metadata": meta, "spec": {"taints": taints or None}})
             return 0.0
-        pods = self._pods.by_index("node", key) if _is_unhealthy(node) or self._condemned.get(key) else []
-        waits: list[float | None] = []
+        pods = self._pods.by_index("node", key) if _is_unhealthy(node) or self._evictions.has_countdowns(key) else []
+        evict_in_s = None
         with defer_write_errors() as attempt:
-            for pod in pods:
-                wait: float | None = 0.0
+            for place, pod in enumerate(pods if ready_status(node) == "Unknown" else ()):
                 with attempt():
-                    if ready_status(node) == "Unknown":
-                        await self._mark_not_ready(pod, writes)
-                    wait = await self._evict_pod_if_due(node, pod, writes)
-                waits.append(wait)
-            self._report_cancelled_evictions(key, [pod for pod, wait in zip(pods, waits, strict=True) if wait is None])
-            self._condemned[key] = {pod.metadata.uid for pod, wait in zip(pods, waits, strict=True) if wait is not None}
+                    pods[place] = await self._mark_not_ready(pod, writes)
+            with attempt():
+                evict_in_s = await self._evictions.evict_due_pods(node, pods, writes)
         # Check again when the grace period ends. The return of a silent node is a change of the Node.
         check_s = max(left_s, 0.05) if left_s > 0 else self._grace_s
-        due = [wait for wait in waits if wait is not None] + ([taint_in_s] if 0 < taint_in_s < math.inf else [])
+        due = [wait_s for wait_s in (evict_in_s, taint_in_s) if wait_s and wait_s < math.inf]
         if due:
             return min(check_s, *due)
         return None if self._is_trusted(node) else RoutineDelay(check_s)
@@ -185,14 +179,6 @@ class NodeLifecycleController:
         if is_heartbeat and (node := self._nodes.get(name)):
             self._grace_left_s(node, new)
 
-    async def _newest_lease(self, node: str) -> Lease | None:
-        try:
-            return await self._context.client.get(LEASES, node, namespace=LEASE_NAMESPACE)
-        except StatusError as error:
-            if error.reason != "NotFound":
-                raise
-            return None
-
     def _keys_of_pod(self, pod: Pod) -> Iterable[str]:
         """Returns the pod's node if it is unhealthy. Pods on healthy nodes are never evicted."""
         name = pod.spec.nodeName if pod.spec else None
@@ -200,57 +186,25 @@ class NodeLifecycleController:
         if name and node is not None and _is_unhealthy(node):
             yield name
 
-    async def _mark_not_ready(self, pod: Pod, writes: Writes) -> None:
-        """Marks a pod of a lost node as not ready, so that Services skip it. Its kubelet cannot do so."""
+    async def _mark_not_ready(self, pod: Pod, writes: Writes) -> Pod:
+        """Marks a pod of a lost node as not ready, so that Services skip it. Returns the pod as it is afterwards."""
         if not pod_rules.is_ready(pod):
-            return
+            return pod
         assert pod.metadata is not None
         condition = {"type": "Ready", "status": "False", "lastTransitionTime": timestamp(self._context.clock)}
         patch = {"metadata": {"uid": pod.metadata.uid}, "status": {"conditions": [condition]}}
         where = {"namespace": pod.metadata.namespace, "patch_type": STRATEGIC_MERGE_PATCH, "subresource": "status"}
-        await self._ignore_gone_or_conflict(writes.patch(PODS, pod.metadata.name, patch, **where))
-        self._emit_event(pod, "NodeNotReady", "Node is not ready", type_=WARNING)
-
-    def _report_cancelled_evictions(self, key: str, pods: Iterable[Pod]) -> None:
-        """Emits an event for each pod whose pending eviction is cancelled."""
-        before = self._condemned.get(key, ())
-        for pod in pods:
-            assert pod.metadata is not None
-            if pod.metadata.uid in before and not pod_rules.is_terminating(pod):
-                self._emit_event(pod, _EVICTION, f"Cancelling deletion of Pod {key_of(pod)}", component=_TAINT_MANAGER)
-
-    async def _evict_pod_if_due(self, node: Node, pod: Pod, writes: Writes) -> float | None:
-        """Deletes the pod if its toleration has expired; otherwise returns the seconds until then."""
-        if pod_rules.is_terminating(pod):
-            return None
-        left_s = seconds_until_eviction(pod, _no_execute_taints(node), self._context.clock.now_s())
-        if left_s is None or left_s > 0:
-            return left_s
-        meta = pod.metadata
-        self._emit_event(pod, _EVICTION, f"Marking for deletion Pod {key_of(pod)}", component=_TAINT_MANAGER)
-        # The podFailurePolicy of a Job can ignore failures with this condition.
-        since = {"observedGeneration": meta.generation or 0, "lastTransitionTime": timestamp(self._context.clock)}
-        condition = _DISRUPTED | since
-        patch = {"metadata": {"uid": meta.uid}, "status": {"conditions": [condition]}}
-        where = {"namespace": meta.namespace, "patch_type": STRATEGIC_MERGE_PATCH, "subresource": "status"}
-        await self._ignore_gone_or_conflict(writes.patch(PODS, meta.name, patch, **where))
-        await self._ignore_gone_or_conflict(writes.delete(PODS, meta.name, namespace=meta.namespace, uid=meta.uid))
-        # The pod is being deleted: emit no event that its eviction is cancelled.
-        self._condemned.get(key_of(node), set()).discard(meta.uid)
-        return None
-
-    def _emit_event(
-        self, obj: Node | Pod, reason: str, message: str, *, type_: str = NORMAL, component: str = "node-controller"
-    ) -> None:
-        self._context.events.event(obj, type_, reason, message, component=component)
-
-    @staticmethod
-    async def _ignore_gone_or_conflict(call: Awaitable[object]) -> None:
         try:
-            await call
+            marked = await writes.patch(PODS, pod.metadata.name, patch, **where)
         except StatusError as error:
             if error.reason not in ("NotFound", "Conflict"):
                 raise
+            return pod
+        self._emit_event(pod, "NodeNotReady", "Node is not ready", type_=WARNING)
+        return marked
+
+    def _emit_event(self, obj: Node | Pod, reason: str, message: str, *, type_: str = NORMAL) -> None:
+        self._context.events.event(obj, type_, reason, message, component="node-controller")
 
 
 def _heartbeat_fingerprint(node: Node, lease: Lease | None) -> tuple[object, ...]:
@@ -266,8 +220,4 @@ def _health_index_values(node: Node) -> list[str]:
 
 
 def _is_unhealthy(node: Node) -> bool:
-    return ready_status(node) != "True" or bool(_no_execute_taints(node))
-
-
-def _no_execute_taints(node: Node) -> list[Taint]:
-    return [taint for taint in (node.spec.taints if node.spec else None) or () if taint.effect == "NoExecute"]
+    return ready_status(node) != "True" or bool(no_execute_taints(node))

@@ -9,12 +9,12 @@ scheduled and are kept by a finalizer are marked as failed, too.
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from minik8s.api.core_v1 import NODES, PODS, Node, Pod
-from minik8s.api.errors import StatusError
+from minik8s.api.core_v1 import PODS, Node, Pod
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
+from minik8s.client.victims import Victim, read_again, read_live
 from minik8s.control.controllers.nodes.node_health import ready_status
 from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.concurrent_writes import write_concurrently
@@ -57,8 +57,9 @@ class PodGarbageCollector:
 
     name = "podgc"
 
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, *, ended_max: int = ENDED_MAX) -> None:
         self._context = context
+        self._ended_max = ended_max
         self._nodes = context.informer(COMPACT_NODES)
         self._pods = context.informer(COMPACT_PODS)
         self._pods.add_index("node", lambda pod: [pod.spec.nodeName] if pod.spec and pod.spec.nodeName else [])
@@ -70,65 +71,78 @@ class PodGarbageCollector:
     def watches(self) -> Iterable[Watch]:
         return (Watch(COMPACT_NODES, lambda node: [node.metadata.name]), Watch(COMPACT_PODS, self._keys_of_pod))
 
+    def on_elected(self) -> None:
+        """Starts each quarantine again: a Node may have come and gone while another process was the leader."""
+        self._missing.clear()
+
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         if key == _ENDED:
-            if left_s := self._pacing.pause_left_s(key):
-                return left_s
-            ended = self._pods.by_index("ended", _ENDED)
-            await self._force_delete_pods(finished_pods_to_delete(ended), writes)
-            self._pacing.start_pause(key, len(ended))
-            return None
+            return await self._collect_finished_pods(writes)
         if key == _UNPLACED:
-            await self._force_delete_pods(self._pods.by_index("unplaced", _UNPLACED), writes)
+            pods = self._pods.by_index("unplaced", _UNPLACED)
+            await self._force_delete_pods([Victim.irrevocable(PODS, pod) for pod in pods], writes)
             return None
         pods, node = self._pods.by_index("node", key), self._nodes.get(key)
-        if not pods or node is not None:
-            self._missing.pop(key, None)
-            if node is not None and is_out_of_service(node):
-                await self._force_delete_pods(filter(pod_rules.is_terminating, pods), writes)
-            return None
-        now_s = self._context.clock.monotonic_s()
-        left_s = self._missing.setdefault(key, now_s) + QUARANTINE_S - now_s
-        if left_s > 0:
-            return left_s
-        if await self._node_exists(key):
-            return QUARANTINE_S
-        log.warning("deleting pods of a node that no longer exists", node=key, pods=len(pods))
-        await self._force_delete_pods(pods, writes, message="PodGC: node no longer exists")
+        if pods and node is None:
+            return await self._collect_pods_of_missing_node(key, pods, writes)
+        self._missing.pop(key, None)
+        if node is not None and is_out_of_service(node):
+            await self._collect_pods_out_of_service(node, pods, writes)
         return None
 
-    async def _node_exists(self, node: str) -> bool:
-        try:
-            await self._context.client.get(NODES, node)
-        except StatusError as error:
-            if error.reason != "NotFound":
-                raise
-            return False
-        return True
+    async def _collect_finished_pods(self, writes: Writes) -> float | None:
+        if left_s := self._pacing.pause_left_s(_ENDED):
+            return left_s
+        ended = self._pods.by_index("ended", _ENDED)
+        oldest = finished_pods_to_delete(ended, limit=self._ended_max)
 
-    async def _force_delete_pods(self, pods: Iterable[Pod], writes: Writes, *, message: str = "") -> None:
-        await write_concurrently(pods, lambda pod: self._force_delete_pod(pod, writes, message=message))
+        async def are_still_too_many() -> bool:
+            await self._pods.reach(await self._context.client.current_revision(PODS), expects_event=False)
+            return len(self._pods.store.indexed("ended", _ENDED)) >= len(ended)
 
-    async def _force_delete_pod(self, pod: Pod, writes: Writes, *, message: str = "") -> None:
+        await self._force_delete_pods(await Victim.confirmed(PODS, oldest, are_still_too_many, may_change=True), writes)
+        self._pacing.start_pause(_ENDED, len(ended))
+        return None
+
+    async def _collect_pods_of_missing_node(self, name: str, pods: Sequence[Pod], writes: Writes) -> float | None:
+        now_s = self._context.clock.monotonic_s()
+        left_s = self._missing.setdefault(name, now_s) + QUARANTINE_S - now_s
+        if left_s > 0:
+            return left_s
+
+        async def is_node_absent() -> bool:
+            return await read_live(self._context.client, COMPACT_NODES, name) is None
+
+        victims = await Victim.confirmed(PODS, pods, is_node_absent, may_change=True)
+        if not victims:
+            return QUARANTINE_S
+        log.warning("deleting pods of a node that no longer exists", node=name, pods=len(pods))
+        await self._force_delete_pods(victims, writes, message="PodGC: node no longer exists")
+        return None
+
+    async def _collect_pods_out_of_service(self, node: Node, pods: Sequence[Pod], writes: Writes) -> None:
+        async def is_still_off() -> bool:
+            live = await read_again(self._context.client, COMPACT_NODES, node)
+            return live is not None and is_out_of_service(live)
+
+        terminating = filter(pod_rules.is_terminating, pods)
+        await self._force_delete_pods(await Victim.confirmed(PODS, terminating, is_still_off, may_change=True), writes)
+
+    async def _force_delete_pods(self, victims: Iterable[Victim[Pod]], writes: Writes, *, message: str = "") -> None:
+        await write_concurrently(victims, lambda victim: self._force_delete_pod(victim, writes, message=message))
+
+    async def _force_delete_pod(self, victim: Victim[Pod], writes: Writes, *, message: str = "") -> None:
         """Marks the pod as Failed, because no kubelet will, and deletes it without a grace period."""
-        assert pod.metadata is not None
-        name, namespace, uid = pod.metadata.name or "", pod.metadata.namespace or "", pod.metadata.uid or ""
-        if not _has_ended(pod):
-            observed = {"observedGeneration": pod.metadata.generation or 0}
+        if not _has_ended(victim.obj):
+            observed = {"observedGeneration": victim.obj.metadata.generation or 0}
             status: dict[str, Any] = {"phase": "Failed"} | observed
             if message:
                 why = {"type": "DisruptionTarget", "status": "True", "reason": "DeletionByPodGC", "message": message}
                 status["conditions"] = [why | observed | {"lastTransitionTime": timestamp(self._context.clock)}]
-            patch = {"metadata": {"uid": uid}, "status": status}
-            try:
-                await writes.patch(
-                    PODS, name, patch, namespace=namespace, patch_type=STRATEGIC_MERGE_PATCH, subresource="status"
-                )
-            except StatusError as error:
-                if error.reason != "NotFound":
-                    raise
+            patch = {"status": status}
+            if not await victim.patch(writes, patch, patch_type=STRATEGIC_MERGE_PATCH, subresource="status"):
                 return
-        await writes.delete(PODS, name, namespace=namespace, uid=uid, grace_period_s=0)
+        await victim.delete(writes, grace_period_s=0)
 
     def _keys_of_pod(self, pod: Pod) -> Iterable[str]:
         name = pod.spec.nodeName if pod.spec else None
@@ -137,7 +151,7 @@ class PodGarbageCollector:
             yield name
         if _is_unscheduled_terminating(pod):
             yield _UNPLACED
-        if _has_ended(pod) and len(self._pods.store.indexed("ended", _ENDED)) > ENDED_MAX:
+        if _has_ended(pod) and len(self._pods.store.indexed("ended", _ENDED)) > self._ended_max:
             yield _ENDED
 
 

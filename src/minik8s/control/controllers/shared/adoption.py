@@ -3,11 +3,14 @@
 from collections.abc import Iterable, Sequence
 from typing import Any
 
+from minik8s.api.core_v1 import REPLICATIONCONTROLLERS
 from minik8s.api.kind import Kind
 from minik8s.client.client import Client
 from minik8s.client.controller import Writes
 from minik8s.client.independent_writes import defer_write_errors
+from minik8s.client.victims import Victim
 from minik8s.control.controllers.shared.controller_refs import adoption_patch, release_patch
+from minik8s.control.controllers.shared.live_checks import has_same_spec
 
 
 async def adopt_and_release(
@@ -31,12 +34,26 @@ async def adopt_and_release(
         live = await client.get(kind, name, namespace=namespace)
         if live.metadata.uid != owner.metadata.uid or live.metadata.deletionTimestamp is not None:
             adopt = ()
-    changes = [(child, dict(adoption_patch(owner, kind, child)), [finalizer]) for child in adopt]
-    changes += [(child, dict(release_patch(owner, child)), []) for child in let_go]
+
+    async def has_same_selector() -> bool:
+        # Only the selector of a ReplicationController can change.
+        return kind is not REPLICATIONCONTROLLERS or await has_same_spec(client, kind, owner)
+
+    released = await Victim.confirmed(children, let_go, has_same_selector)
     with defer_write_errors() as attempt:
-        for child, patch, added in changes:
+        for orphan in adopt:
+            patch = dict(adoption_patch(owner, kind, orphan))
             if finalizer:
-                finalizers = [name for name in child.metadata.finalizers or () if name != finalizer]
-                patch["metadata"] |= {"finalizers": [*finalizers, *added] or None}
+                patch["metadata"] |= {"finalizers": [*_other_finalizers(orphan, finalizer), finalizer]}
             with attempt():
-                await writes.patch(children, child.metadata.name, patch, namespace=namespace)
+                await writes.patch(children, orphan.metadata.name, patch, namespace=namespace)
+        for victim in released:
+            patch = dict(release_patch(owner, victim.obj))
+            if finalizer:
+                patch["metadata"] |= {"finalizers": _other_finalizers(victim.obj, finalizer) or None}
+            with attempt():
+                await victim.patch(writes, patch)
+
+
+def _other_finalizers(obj: Any, finalizer: str) -> list[str]:
+    return [name for name in obj.metadata.finalizers or () if name != finalizer]

@@ -67,17 +67,16 @@ def owner_reference(owner: Any, kind: Kind[Any]) -> dict[str, Any]:
 
 
 def adoption_patch(owner: Any, kind: Kind[Any], orphan: Any) -> Mapping[str, Any]:
-    """Returns the merge patch with which `owner` adopts an orphan. It fails if the orphan has changed."""
-    references = [msgspec.to_builtins(reference) for reference in orphan.metadata.ownerReferences or ()]
-    return _owner_references_patch(orphan, [*references, owner_reference(owner, kind)])
+    """Returns the merge patch with which `owner` adopts an orphan. It fails if the orphan has changed.
+
+    A reference to `owner` that the orphan already has is replaced.
+    """
+    return _owner_references_patch(orphan, [*_references_to_others(owner, orphan), owner_reference(owner, kind)])
 
 
 def release_patch(owner: Any, child: Any) -> Mapping[str, Any]:
     """Returns the merge patch that removes the reference to `owner`. It fails if the object has changed."""
-    references = child.metadata.ownerReferences or ()
-    return _owner_references_patch(
-        child, [msgspec.to_builtins(reference) for reference in references if reference.uid != owner.metadata.uid]
-    )
+    return _owner_references_patch(child, _references_to_others(owner, child))
 
 
 def controller_key(obj: Any, kind: Kind[Any]) -> str | None:
@@ -97,6 +96,11 @@ def matching_owner_keys(obj: Any, owners: Iterable[Any]) -> Iterable[str]:
             selector = selector_of(owner)
             if selector is not None and selector.matches(labels):
                 yield key_of(owner)
+
+
+def _references_to_others(owner: Any, obj: Any) -> list[dict[str, Any]]:
+    references = obj.metadata.ownerReferences or ()
+    return [msgspec.to_builtins(reference) for reference in references if reference.uid != owner.metadata.uid]
 
 
 def _owner_references_patch(obj: Any, references: list[Any]) -> Mapping[str, Any]:

@@ -1,7 +1,4 @@
-"""The kinds of CustomResourceDefinitions, for controllers that work on objects of every kind. Pure.
-
-Kinds of extension API servers (APIService) are left out: their objects may not behave like those of Kubernetes.
-"""
+"""The kinds of CustomResourceDefinitions, for controllers that work on objects of every kind. Pure."""
 
 from typing import Any
 

@@ -9,6 +9,7 @@ and for the same place, a delete of the same pod. Whichever request takes effect
 
 import asyncio
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -17,14 +18,15 @@ from minik8s.api.core_v1 import PODS, Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import key_of
-from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
+from minik8s.client.victims import Victim
 from minik8s.control.controllers.shared.adoption import adopt_and_release
 from minik8s.control.controllers.shared.concurrent_writes import write_concurrently
 from minik8s.control.controllers.shared.context import Context
 from minik8s.control.controllers.shared.controller_refs import owner_reference
+from minik8s.control.controllers.shared.live_checks import has_same_spec
 from minik8s.control.controllers.shared.pod_states import is_terminating
 from minik8s.kit.data.ids import random_name_suffix
 
@@ -105,16 +107,21 @@ class PodControl:
         return None
 
     async def delete_pods(
-        self, owner: Any, victims: Iterable[Pod], writes: Writes, *, finalizer: str = ""
+        self, owner: Any, pods: Iterable[Pod], writes: Writes, *, finalizer: str = ""
     ) -> Failure | None:
-        """Deletes pods, and removes `finalizer` from them if given. Continues after an error, and returns the first."""
+        """Deletes pods, unless the owner's spec has changed at the server. Removes `finalizer` from them if given.
 
-        async def delete_one(pod: Pod) -> None:
-            meta = pod.metadata
+        Continues after an error, and returns the first.
+        """
+        is_still_wanted = partial(has_same_spec, self._context.client, self._kind, owner)
+        victims = await Victim.confirmed(PODS, pods, is_still_wanted, may_change=True)
+
+        async def delete_one(victim: Victim[Pod]) -> None:
+            meta = victim.obj.metadata
             try:
                 if finalizer:
-                    await self.drop_finalizer(pod, finalizer, writes)
-                await writes.delete(PODS, meta.name, namespace=meta.namespace, uid=meta.uid)
+                    await victim.remove_finalizer(writes, finalizer)
+                await victim.delete(writes)
             except StatusError as error:
                 self.emit_event(
                     owner, WARNING, "FailedDelete", self._wording("delete", owner, meta.name, error.message)
@@ -142,20 +149,6 @@ class PodControl:
         if failure:
             raise failure[1]
         return bool(pending_deletions)
-
-    async def drop_finalizer(self, pod: Pod, finalizer: str, writes: Writes) -> None:
-        """Removes a finalizer from a pod. Does nothing if the pod is gone or has been replaced."""
-        if finalizer not in (pod.metadata.finalizers or ()):
-            return
-        patch = {"metadata": {"uid": pod.metadata.uid, "$deleteFromPrimitiveList/finalizers": [finalizer]}}
-        try:
-            await writes.patch(
-                PODS, pod.metadata.name, patch, namespace=pod.metadata.namespace, patch_type=STRATEGIC_MERGE_PATCH
-            )
-        except StatusError as error:
-            # After a conflict, the pod's change triggers another reconcile.
-            if error.reason not in ("NotFound", "Conflict"):
-                raise
 
     def emit_event(self, owner: Any, type_: str, reason: str, message: str) -> None:
         """Emits an event for the owner."""
@@ -200,7 +193,7 @@ def pod_document(owner: Any, kind: Kind[Any], name: str, *, template: Any = None
             "namespace": owner.metadata.namespace,
             "labels": dict(meta.get("labels") or {}),
             "annotations": dict(meta.get("annotations") or {}),
-            "finalizers": list(meta.get("finalizers") or ()),
+            "finalizers": [*(meta.get("finalizers") or ())],
             "ownerReferences": [owner_reference(owner, kind)],
         },
         "spec": document.get("spec") or {},

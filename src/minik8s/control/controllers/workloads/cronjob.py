@@ -9,19 +9,22 @@ finds the existing one. Of several missed times, only the last gets a Job, as up
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from typing import Any
 
 import msgspec
 
 from minik8s.api.batch_v1 import CRONJOBS, JOBS, CronJob, Job
 from minik8s.api.errors import StatusError
-from minik8s.api.meta_v1 import ObjectMeta, controller_of, key_of
+from minik8s.api.meta_v1 import controller_of, key_of
 from minik8s.api.syntax.cron_schedule import CronSchedule, parse_schedule, parse_time_zone
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
 from minik8s.client.independent_writes import defer_write_errors
+from minik8s.client.victims import Victim
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.controller_refs import controller_key, owner_reference
+from minik8s.control.controllers.shared.live_checks import has_same_spec
 from minik8s.control.controllers.workloads.job_completion import find_true_condition, is_finished
 
 SCHEDULED = "batch.kubernetes.io/cronjob-scheduled-timestamp"
@@ -89,7 +92,7 @@ class CronJobController:
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         cronjob = self._cronjobs.get(key)
-        if cronjob is None or cronjob.metadata.deletionTimestamp is not None:
+        if cronjob is None:
             self._schedules.pop(key, None)
             return None
         candidates = ((job, controller_of(job)) for job in self._jobs.by_index("cronjob", key))
@@ -98,7 +101,8 @@ class CronJobController:
         decided = plan_cronjob(cronjob, jobs, now_s=now_s, changed_s=self._schedule_changed_s(key, cronjob, now_s))
         for type_, reason, message in decided.events:
             self._emit_event(cronjob, type_, reason, message)
-        await self._delete_jobs(cronjob, decided.replace, writes)
+        if not await self._delete_jobs(cronjob, decided.replace, writes):
+            return None
         if decided.create is not None:
             created = await self._create_job(cronjob, decided.create, writes)
             if (owner := controller_of(created)) and owner.uid == cronjob.metadata.uid:
@@ -128,20 +132,23 @@ class CronJobController:
         self._emit_event(cronjob, NORMAL, "SuccessfulCreate", f"Created job {name}")
         return created
 
-    async def _delete_jobs(self, cronjob: CronJob, jobs: Iterable[Job], writes: Writes) -> None:
+    async def _delete_jobs(self, cronjob: CronJob, jobs: Sequence[Job], writes: Writes) -> bool:
+        """Deletes Jobs. Returns False if they stay because the CronJob has changed at the server."""
+        victims = await Victim.confirmed(JOBS, jobs, partial(has_same_spec, self._context.client, CRONJOBS, cronjob))
         with defer_write_errors() as attempt:
-            for job in jobs:
-                assert job.metadata is not None
+            for victim in victims:
                 with attempt():
-                    await self._delete_job(cronjob, job.metadata, writes)
+                    await self._delete_job(cronjob, victim, writes)
+        return len(victims) == len(jobs)
 
-    async def _delete_job(self, cronjob: CronJob, meta: ObjectMeta, writes: Writes) -> None:
+    async def _delete_job(self, cronjob: CronJob, victim: Victim[Job], writes: Writes) -> None:
         try:
-            await writes.delete(JOBS, meta.name or "", namespace=meta.namespace or "", uid=meta.uid or "")
+            await victim.delete(writes)
         except StatusError as error:
-            self._emit_event(cronjob, WARNING, "FailedDelete", f"Deleted job: {error.message}")
+            if error.reason != "Conflict":
+                self._emit_event(cronjob, WARNING, "FailedDelete", f"Deleted job: {error.message}")
             raise
-        self._emit_event(cronjob, NORMAL, "SuccessfulDelete", f"Deleted job {meta.name}")
+        self._emit_event(cronjob, NORMAL, "SuccessfulDelete", f"Deleted job {victim.obj.metadata.name}")
 
     async def _write_status(self, cronjob: CronJob, status: dict[str, Any], writes: Writes) -> None:
         assert cronjob.metadata is not None
@@ -165,7 +172,7 @@ def _latest_missed_time(
     """Returns the latest scheduled time whose Job is missing, and sets when the next one is due."""
     assert cronjob.spec is not None and cronjob.metadata is not None
     schedule = _parse_schedule(actions, cronjob)
-    if schedule is None or cronjob.spec.suspend:
+    if schedule is None or cronjob.spec.suspend or cronjob.metadata.deletionTimestamp is not None:
         return None
     following = schedule.after(now)
     if following is None:

@@ -19,6 +19,7 @@ from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
+from minik8s.client.victims import read_live
 from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.controller_refs import claim_objects
@@ -42,6 +43,7 @@ class DaemonSetPlan:
     release: Sequence[Pod] = ()
     create: list[str] = field(default_factory=list)  # the nodes on which to create a pod
     delete: list[Pod] = field(default_factory=list)
+    displaced: list[Pod] = field(default_factory=list)  # those of `delete` whose node is gone or does not fit
     ended: list[Pod] = field(default_factory=list)  # finished pods, which have to be replaced
     status: dict[str, int] = field(default_factory=dict)
     again_s: float | None = None
@@ -68,7 +70,9 @@ def plan_daemonset(
     actions = DaemonSetPlan(release=claimed.release)
     by_node: dict[str, list[Pod]] = {}
     for pod in sorted(claimed.owned, key=_pod_sort_key):
-        by_node.setdefault(daemon_pods.target_node_name(pod), []).append(pod)
+        # As upstream, a pod that only a finalizer keeps does not occupy its node.
+        if pod_rules.is_terminating_unfinished(pod) or not pod_rules.is_terminating(pod):
+            by_node.setdefault(daemon_pods.target_node_name(pod), []).append(pod)
     places, misplaced = [], 0
     for node in sorted(nodes, key=lambda node: node.metadata.name):
         here = by_node.pop(node.metadata.name, [])
@@ -84,13 +88,14 @@ def plan_daemonset(
                 actions, [pod for pod in here if not pod_rules.is_terminating(pod)], resting or {}, now_s
             )
         else:
-            actions.delete += [pod for pod in here if not pod_rules.is_terminating(pod)]
+            actions.displaced += [pod for pod in here if not pod_rules.is_terminating(pod)]
     # Delete unscheduled pods of deleted nodes: they can never run. Scheduled ones are garbage-collected.
-    actions.delete += [pod for here in by_node.values() for pod in here if not (pod.spec and pod.spec.nodeName)]
+    actions.displaced += [pod for here in by_node.values() for pod in here if not (pod.spec and pod.spec.nodeName)]
+    del actions.displaced[BURST:]
     create, delete = plan_rolling_update(daemonset, places)
     actions.create = create[:BURST]
     ended = {pod.metadata.uid for pod in actions.ended}
-    actions.delete = [*actions.delete, *(pod for pod in delete if pod.metadata.uid not in ended)][:BURST]
+    actions.delete = [*actions.displaced, *(pod for pod in delete if pod.metadata.uid not in ended)][:BURST]
     actions.status = _daemonset_status(daemonset, places, misplaced)
     waits = [place.available_in_s for place in places if place.available_in_s]
     actions.again_s = min([*waits, *([actions.again_s] if actions.again_s else [])], default=None)
@@ -155,8 +160,10 @@ class DaemonSetController:
         self._record_finished_pods(key, daemonset, decided.ended, now_s)
         # Creation stops at the first error. The order is random, so that one failing node does not block the others.
         places = self._context.rng.sample(decided.create, len(decided.create))
+        spared = {pod.metadata.uid for pod in decided.displaced if await self._may_stay_after_all(daemonset, pod)}
+        delete = [pod for pod in decided.delete if pod.metadata.uid not in spared]
         failures = (
-            await self._control.delete_pods(daemonset, [*decided.ended, *decided.delete], writes),
+            await self._control.delete_pods(daemonset, [*decided.ended, *delete], writes),
             await self._control.create_pods(daemonset, places, make, writes),
         )
         await self._write_status(daemonset, decided.status, writes)
@@ -166,6 +173,15 @@ class DaemonSetController:
         await self._history.truncate_history(daemonset, history, live, writes)
         self._pacing.start_pause(key, max(len(candidates), len(self._nodes.items)))
         return decided.again_s
+
+    async def _may_stay_after_all(self, daemonset: DaemonSet, pod: Pod) -> bool:
+        """Whether the pod's node, as the server has it, may run the pod."""
+        name = daemon_pods.target_node_name(pod)
+        node = await read_live(self._context.client, COMPACT_NODES, name) if name else None
+        if node is None:
+            return False
+        _, may_stay = daemon_pods.node_eligibility(daemonset, node)
+        return may_stay
 
     def _record_finished_pods(self, key: str, daemonset: DaemonSet, ended: Iterable[Pod], now_s: float) -> None:
         for pod in ended:

@@ -10,6 +10,7 @@ ReplicaSet is then found again.
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -21,10 +22,12 @@ from minik8s.api.meta_v1 import controller_of, key_of
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
+from minik8s.client.victims import Victim
 from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.adoption import adopt_and_release
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.controller_refs import claim_objects, controller_key, owner_reference
+from minik8s.control.controllers.shared.live_checks import has_same_spec
 from minik8s.control.controllers.shared.selector_indexes import OwnerIndex
 from minik8s.control.controllers.workloads import deployment_revisions, rollout
 from minik8s.control.controllers.workloads.deployment_status import (
@@ -32,6 +35,8 @@ from minik8s.control.controllers.workloads.deployment_status import (
     calculate_status,
     creation_failure_status,
 )
+
+_NAME_CHARS_MAX = 253
 
 
 @dataclass(slots=True)
@@ -91,7 +96,8 @@ def plan_deployment(
     actions.status = calculate_status(
         deployment, bounds, new, old, collisions=collisions, created=created, rollout_to=rollout_to, now_s=now_s
     )
-    if deployment.spec.paused or _is_rollout_complete(bounds, actions.status.status):
+    is_at_rest = deployment.spec.paused or _is_rollout_complete(bounds, actions.status.status)
+    if is_at_rest and deployment.metadata.deletionTimestamp is None:
         actions.delete = _replicasets_to_clean_up(deployment, old)
     return actions
 
@@ -178,8 +184,9 @@ class DeploymentController:
                 namespace=namespace,
                 subresource="status",  # A write of the main resource would increase the generation.
             )
-        for replicaset in actions.delete:
-            await writes.delete(REPLICASETS, replicaset.metadata.name, namespace=namespace, uid=replicaset.metadata.uid)
+        is_still_wanted = partial(has_same_spec, self._context.client, DEPLOYMENTS, deployment)
+        for victim in await Victim.confirmed(REPLICASETS, actions.delete, is_still_wanted):
+            await victim.delete(writes)
         if actions.status is not None:
             await self._write_status(deployment, actions.status.status, writes)
 
@@ -242,8 +249,9 @@ def _new_replicaset_document(
 ) -> dict[str, Any]:
     """Returns the ReplicaSet for the current template, as large as the rollout allows."""
     assert deployment.spec is not None and deployment.metadata is not None
-    name = f"{deployment.metadata.name}-{deployment_revisions.template_hash(deployment, collisions)}"
-    letters = name.rpartition("-")[2]
+    letters = deployment_revisions.template_hash(deployment, collisions)
+    prefix = (deployment.metadata.name or "")[: _NAME_CHARS_MAX - len(letters) - 1]
+    name = f"{prefix.rstrip('.')}-{letters}"
     template = msgspec.to_builtins(deployment.spec.template)
     meta = template.setdefault("metadata", {})
     meta["labels"] = {**(meta.get("labels") or {}), deployment_revisions.TEMPLATE_HASH: letters}

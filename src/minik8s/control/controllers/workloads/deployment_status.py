@@ -120,6 +120,8 @@ def _set_progressing_condition(
             conditions, "Progressing", "True", "NewReplicaSetCreated", f'Created new replica set "{created}"', now_s
         )
         return float(deadline_s)
+    elif rollout_to and current is not None:
+        _report_progress(conditions, f'ReplicaSet "{rollout_to}"', now_s)
     elif rollout_to:
         _set_condition(
             conditions, "Progressing", "True", "FoundNewReplicaSet", f'Found new replica set "{rollout_to}"', now_s
@@ -138,9 +140,7 @@ def _set_progressing_condition(
     if rollout_to:
         return float(deadline_s)
     if current is None or _has_progressed(deployment.status or DeploymentStatus(), counts):
-        # Any progress restarts the deadline.
-        conditions.setdefault("Progressing", {})["lastUpdateTime"] = ""
-        _set_condition(conditions, "Progressing", "True", "ReplicaSetUpdated", f"{subject} is progressing.", now_s)
+        _report_progress(conditions, subject, now_s)
         return float(deadline_s)
     if current["reason"] in (NEW_AVAILABLE, DEADLINE_EXCEEDED):
         return None
@@ -151,6 +151,12 @@ def _set_progressing_condition(
         conditions, "Progressing", "False", DEADLINE_EXCEEDED, f"{subject} has timed out progressing.", now_s
     )
     return None
+
+
+def _report_progress(conditions: dict[str, Condition], subject: str, now_s: float) -> None:
+    """Sets the condition Progressing, and restarts the deadline."""
+    conditions.setdefault("Progressing", {})["lastUpdateTime"] = ""
+    _set_condition(conditions, "Progressing", "True", "ReplicaSetUpdated", f"{subject} is progressing.", now_s)
 
 
 def _set_failure_condition(

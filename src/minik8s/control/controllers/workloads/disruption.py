@@ -66,13 +66,12 @@ def compute_budget_counts(
 ) -> DisruptionBudgetCounts:
     """Computes the counts of a budget. `pods` are the pods it selects. Raises WorkloadScaleUnknown."""
     spec, status = budget.spec, budget.status
-    expected, desired = len(pods), 0
+    expected = desired = 0  # As upstream, a budget without any limit allows no disruption.
     if spec and spec.maxUnavailable is not None:
         expected = _expected_pod_count(pods, scale)
         desired = max(expected - _resolve_int_or_percent(spec.maxUnavailable, expected), 0)
     elif spec and spec.minAvailable is not None:
-        if isinstance(spec.minAvailable, str):
-            expected = _expected_pod_count(pods, scale)
+        expected = _expected_pod_count(pods, scale) if isinstance(spec.minAvailable, str) else len(pods)
         desired = _resolve_int_or_percent(spec.minAvailable, expected)
     there = {pod.metadata.name: pod for pod in pods if not pod_rules.is_terminating(pod)}
     disrupted_pods = (status.disruptedPods if status else None) or {}

@@ -13,10 +13,12 @@ from itertools import islice
 from typing import Any
 
 from minik8s.api.batch_v1 import JOBS, Job
-from minik8s.api.core_v1 import Pod
-from minik8s.api.meta_v1 import controller_of, key_of
+from minik8s.api.core_v1 import PODS, Pod
+from minik8s.api.errors import StatusError
+from minik8s.api.meta_v1 import controller_of, key_of, split_key
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
+from minik8s.client.victims import Victim, read_live
 from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.concurrent_writes import write_concurrently
 from minik8s.control.controllers.shared.context import Context, Watch
@@ -33,6 +35,7 @@ from minik8s.control.controllers.workloads.job_status import Event, calculate_st
 _RETRY_FIRST_S = 10
 _RETRY_MAX_S = 600
 _OURS = "kubernetes.io/job-controller"
+_ORPHAN = "orphan "  # the prefix of keys that are pods
 
 
 @dataclass(slots=True)
@@ -66,7 +69,7 @@ def plan_job(job: Job, pods: Iterable[Pod], *, pending_deletions: Collection[str
     decided = JobPlan(release=claimed.release, counted=counts.counted)
     if end is not None:
         decided.stop = counts.active
-    else:
+    elif job.metadata.deletionTimestamp is None:
         _plan_pod_changes(decided, job, claimed.owned, counts, pending_deletions=pending_deletions, now_s=now_s)
         waits = [decided.again_s, job_completion.deadline_in_s(job, now_s)]
         decided.again_s = min((wait for wait in waits if wait is not None), default=None)
@@ -75,7 +78,10 @@ def plan_job(job: Job, pods: Iterable[Pod], *, pending_deletions: Collection[str
 
 
 class JobController:
-    """Creates and deletes the pods of Jobs, and counts their results. Keys are Jobs."""
+    """Creates and deletes the pods of Jobs, and counts their results.
+
+    Keys are Jobs, and pods that have the finalizer but no controller.
+    """
 
     name = "job"
 
@@ -92,13 +98,17 @@ class JobController:
         return (Watch(JOBS, lambda job: [key_of(job)]), Watch(COMPACT_PODS, self._keys_of_pod))
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
+        if key.startswith(_ORPHAN):
+            await self._release_orphan(key.removeprefix(_ORPHAN), writes)
+            return None
         job = self._jobs.get(key)
         if job is not None and job.spec is not None and job.spec.managedBy not in (None, _OURS):
             return None
         if left_s := self._pacing.pause_left_s(key):
             return left_s
-        await self._clean_up_orphaned_pods(key, job, writes)
-        if job is None or _is_finished_or_deleted(job):
+        await self._release_pods_of_gone_jobs(key, job, writes)
+        has_released = job is not None and await self._release_pods_of_ended_job(job, writes)
+        if job is None or has_released or job_completion.is_finished(job):
             self._control.forget_owner(key)
             self._pacing.start_pause(key, len(self._pods.store.indexed("job", key)))
             return None
@@ -118,9 +128,7 @@ class JobController:
         failure = await self._control.delete_pods(job, decided.delete, writes, finalizer=job_pods.FINALIZER) or failure
         failure = await self._control.delete_pods(job, decided.stop, writes) or failure
         await self._write_status(job, decided, writes)
-        await write_concurrently(
-            decided.counted, lambda pod: self._control.drop_finalizer(pod, job_pods.FINALIZER, writes)
-        )
+        await _remove_finalizers([Victim.irrevocable(PODS, pod) for pod in decided.counted], writes)
         if failure:
             raise failure[1]
         self._pacing.start_pause(key, len(candidates))
@@ -135,31 +143,60 @@ class JobController:
         for type_, reason, message in decided.events:
             self._control.emit_event(job, type_, reason, message)
 
-    async def _clean_up_orphaned_pods(self, key: str, job: Job | None, writes: Writes) -> None:
-        """Removes the finalizer from pods whose Job is gone or has finished, and deletes pods created too late."""
-        is_running = job is not None and not _is_finished_or_deleted(job)
+    async def _release_orphan(self, key: str, writes: Writes) -> None:
+        """Removes the finalizer from a pod without a controller. A Job that adopts the pod adds it again."""
+        pod = self._pods.get(key)
+        if pod is not None and controller_of(pod) is None:
+            await _remove_finalizers([Victim.unchanged(PODS, pod)], writes)
 
-        def is_ours(pod: Pod) -> bool:
-            owner = controller_of(pod)
-            return job is not None and owner is not None and owner.uid == job.metadata.uid
+    async def _release_pods_of_gone_jobs(self, key: str, job: Job | None, writes: Writes) -> None:
+        """Removes the finalizer from the pods of earlier Jobs of this name."""
+        tracked = filter(job_pods.has_tracking_finalizer, self._pods.by_index("job", key))
+        pods = [pod for pod in tracked if not _is_pod_of(pod, job)]
 
-        async def drop_finalizer(pod: Pod) -> None:
-            await self._control.drop_finalizer(pod, job_pods.FINALIZER, writes)
-            if is_ours(pod) and job_completion.is_finished(job) and pod_rules.is_active(pod):
-                await self._control.delete_pods(job, [pod], writes)
+        async def are_jobs_gone() -> bool:
+            namespace, name = split_key(key)
+            live = await read_live(self._context.client, JOBS, name, namespace=namespace)
+            return not any(_is_pod_of(pod, live) for pod in pods)
 
-        pods = self._pods.by_index("job", key)
-        await write_concurrently(
-            [pod for pod in pods if not is_running or (controller_of(pod) and not is_ours(pod))], drop_finalizer
-        )
+        await _remove_finalizers(await Victim.confirmed(PODS, pods, are_jobs_gone, may_change=True), writes)
+
+    async def _release_pods_of_ended_job(self, job: Job, writes: Writes) -> bool:
+        """Removes the finalizer from the pods of a Job that has finished or is being deleted.
+
+        Returns whether any had it. Pods that were created too late for a finished Job are deleted.
+        """
+        is_finished = job_completion.is_finished(job)
+        if not is_finished and job.metadata.deletionTimestamp is None:
+            return False
+        pods = list(self._owners.controlled_by(job).values())
+        tracked = [Victim.irrevocable(PODS, pod) for pod in pods if job_pods.has_tracking_finalizer(pod)]
+        await _remove_finalizers(tracked, writes)
+        if is_finished and (failure := await self._control.delete_pods(job, filter(pod_rules.is_active, pods), writes)):
+            raise failure[1]
+        return bool(tracked)
 
     def _keys_of_pod(self, pod: Pod) -> Iterable[str]:
-        return _job_keys(pod) if controller_of(pod) else [*_job_keys(pod), *self._owners.owner_keys(pod)]
+        keys = self._owners.owner_keys(pod)
+        if job_pods.has_tracking_finalizer(pod) and controller_of(pod) is None:
+            keys.append(_ORPHAN + key_of(pod))
+        return keys
 
 
-def _is_finished_or_deleted(job: Job) -> bool:
-    assert job.metadata is not None
-    return job.metadata.deletionTimestamp is not None or job_completion.is_finished(job)
+async def _remove_finalizers(victims: Iterable[Victim[Pod]], writes: Writes) -> None:
+    async def remove(victim: Victim[Pod]) -> None:
+        try:
+            await victim.remove_finalizer(writes, job_pods.FINALIZER)
+        except StatusError as error:
+            if error.reason != "Conflict":  # The change of the pod starts another reconcile.
+                raise
+
+    await write_concurrently(victims, remove)
+
+
+def _is_pod_of(pod: Pod, job: Job | None) -> bool:
+    controller = controller_of(pod)
+    return job is not None and controller is not None and controller.uid == job.metadata.uid
 
 
 def _plan_pod_changes(
@@ -254,9 +291,5 @@ def _backoff_s(failures: int, last_s: float, now_s: float) -> float:
 
 
 def _job_keys(pod: Pod) -> list[str]:
-    """Returns the Job that owns a pod, or that owned it and has left its finalizer."""
     key = controller_key(pod, JOBS)
-    name = (pod.metadata.labels or {}).get(job_pods.JOB_NAME)
-    if key is None and name and controller_of(pod) is None and job_pods.has_tracking_finalizer(pod):
-        key = f"{pod.metadata.namespace}/{name}"
     return [key] if key else []

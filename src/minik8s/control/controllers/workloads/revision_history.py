@@ -5,6 +5,7 @@ newest revision. The name is derived from the template, so a repeated create fin
 """
 
 from collections.abc import Collection, Iterable
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -14,9 +15,11 @@ from minik8s.api.errors import StatusError
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import controller_of, document_of
 from minik8s.client.controller import Writes
+from minik8s.client.victims import Victim
 from minik8s.control.controllers.shared.adoption import adopt_and_release
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.controller_refs import claim_objects, controller_key, owner_reference
+from minik8s.control.controllers.shared.live_checks import has_same_spec
 from minik8s.control.controllers.shared.selector_indexes import OwnerIndex
 from minik8s.control.controllers.shared.template_equality import find_equivalent_template, template_of
 from minik8s.control.controllers.workloads.deployment_revisions import template_hash
@@ -127,9 +130,10 @@ class RevisionHistory:
 
         `live` has the names of revisions that pods use; `keeps_live` is explained in `revisions_beyond_limit`.
         """
-        for revision in revisions_beyond_limit(owner, history, live, keeps_live=keeps_live):
-            meta = revision.metadata
-            await writes.delete(CONTROLLERREVISIONS, meta.name, namespace=meta.namespace, uid=meta.uid)
+        surplus = revisions_beyond_limit(owner, history, live, keeps_live=keeps_live)
+        is_still_wanted = partial(has_same_spec, self._client, self._kind, owner)
+        for victim in await Victim.confirmed(CONTROLLERREVISIONS, surplus, is_still_wanted):
+            await victim.delete(writes)
 
     async def _create_revision(self, owner: Any, number: int, writes: Writes) -> ControllerRevision:
         collisions = (owner.status and owner.status.collisionCount) or 0

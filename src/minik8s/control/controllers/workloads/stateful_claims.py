@@ -1,16 +1,18 @@
 """Creates the PersistentVolumeClaims of a StatefulSet's pods, and applies its persistentVolumeClaimRetentionPolicy."""
 
 from collections.abc import Iterable
+from functools import partial
 from typing import Any
 
-from minik8s.api.apps_v1 import StatefulSet
+from minik8s.api.apps_v1 import STATEFULSETS, StatefulSet
 from minik8s.api.core_v1 import PERSISTENTVOLUMECLAIMS, PersistentVolumeClaim, Pod
 from minik8s.api.errors import StatusError
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
+from minik8s.client.victims import Victim
 from minik8s.control.controllers.shared.context import Context
+from minik8s.control.controllers.shared.live_checks import has_same_spec
 from minik8s.control.controllers.shared.pod_control import PodControl
-from minik8s.control.controllers.shared.pod_states import is_terminating
 from minik8s.control.controllers.workloads import stateful_pods
 
 
@@ -21,6 +23,7 @@ class StatefulSetClaimControl:
     """
 
     def __init__(self, context: Context, control: PodControl) -> None:
+        self._client = context.client
         self._claims = context.informer(PERSISTENTVOLUMECLAIMS)
         self._control = control
 
@@ -37,7 +40,7 @@ class StatefulSetClaimControl:
                 return False  # being deleted with its former pod; its deletion triggers another reconcile
             else:
                 self._warn_of_conflicting_controller(statefulset, name, claim)
-                await _set_claim_owners(statefulset, name, None, claim, owners, writes)
+                await self._set_claim_owners(statefulset, name, None, claim, owners, writes)
         return True
 
     async def update_owners(
@@ -45,14 +48,12 @@ class StatefulSetClaimControl:
     ) -> dict[str, StatusError]:
         """Updates the ownerReferences of the pods' claims to the retention policy. Returns errors by pod name.
 
-        Claims of pods that are being deleted stay unchanged.
+        That includes pods that are being deleted: a user may still save their claims by another policy.
         """
         assert statefulset.spec is not None
         refusals: dict[str, StatusError] = {}
         for pod in pods if statefulset.spec.volumeClaimTemplates else ():
             assert pod.metadata is not None and pod.metadata.name is not None
-            if is_terminating(pod):
-                continue
             try:
                 await self._update_pod_claim_owners(statefulset, pod.metadata.name, pod, writes, surplus=surplus)
             except StatusError as error:
@@ -69,7 +70,24 @@ class StatefulSetClaimControl:
             if claim := self._find_claim(document):
                 if surplus:
                     self._warn_of_conflicting_controller(statefulset, name, claim)
-                await _set_claim_owners(statefulset, name, pod, claim, owners, writes)
+                await self._set_claim_owners(statefulset, name, pod, claim, owners, writes)
+
+    async def _set_claim_owners(
+        self,
+        statefulset: StatefulSet,
+        name: str,
+        pod: Pod | None,
+        claim: PersistentVolumeClaim,
+        owners: list[dict[str, Any]],
+        writes: Writes,
+    ) -> None:
+        """Makes `owners` the only owners of a claim among the set and the pod of this name. It is deleted with them."""
+        references = stateful_pods.updated_claim_references(statefulset, name, pod, claim, owners)
+        if references is None:
+            return
+        has_same_policy = partial(has_same_spec, self._client, STATEFULSETS, statefulset)
+        for victim in await Victim.confirmed(PERSISTENTVOLUMECLAIMS, [claim], has_same_policy):
+            await victim.patch(writes, {"metadata": {"ownerReferences": references or None}})
 
     def _warn_of_conflicting_controller(
         self, statefulset: StatefulSet, name: str, claim: PersistentVolumeClaim
@@ -101,7 +119,7 @@ class StatefulSetClaimControl:
         assert statefulset.metadata is not None
         name = statefulset.metadata.name
         what, where = f"Create Claim {claim['metadata']['name']}", f"Pod {name}-{ordinal} in StatefulSet {name}"
-        document = claim | {"metadata": claim["metadata"] | {"ownerReferences": owners}}
+        document = claim | {"metadata": claim["metadata"] | {"ownerReferences": [*owners]}}
         try:
             await writes.create(PERSISTENTVOLUMECLAIMS, document)
         except StatusError as error:
@@ -120,21 +138,3 @@ def _is_claim_owned_by_stale_pod(statefulset: StatefulSet, name: str, claim: Per
     if not policy or policy.whenScaled != "Delete":
         return False
     return any((reference.kind, reference.name) == ("Pod", name) for reference in claim.metadata.ownerReferences or ())
-
-
-async def _set_claim_owners(
-    statefulset: StatefulSet,
-    name: str,
-    pod: Pod | None,
-    claim: PersistentVolumeClaim,
-    owners: list[dict[str, Any]],
-    writes: Writes,
-) -> None:
-    """Makes `owners` the only owners of a claim among the set and the pod of this name."""
-    assert claim.metadata is not None
-    meta = claim.metadata
-    references = stateful_pods.updated_claim_references(statefulset, name, pod, claim, owners)
-    if references is None:
-        return
-    change = {"uid": meta.uid, "resourceVersion": meta.resourceVersion, "ownerReferences": references or None}
-    await writes.patch(PERSISTENTVOLUMECLAIMS, meta.name or "", {"metadata": change}, namespace=meta.namespace or "")

@@ -15,12 +15,13 @@ from typing import Any
 import msgspec
 
 from minik8s.api.apps_v1 import STATEFULSETS, StatefulSet
-from minik8s.api.core_v1 import PERSISTENTVOLUMECLAIMS, PersistentVolumeClaim, Pod
+from minik8s.api.core_v1 import PERSISTENTVOLUMECLAIMS, PODS, PersistentVolumeClaim, Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import key_of
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.control.controllers.shared import pod_states as pod_rules
+from minik8s.control.controllers.shared.concurrent_writes import write_concurrently
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.controller_refs import claim_objects
 from minik8s.control.controllers.shared.pod_control import BURST, PodControl
@@ -41,6 +42,7 @@ class StatefulSetPlan:
     create: dict[int, str] = field(default_factory=dict)  # ordinal → name of its revision
     delete: list[Pod] = field(default_factory=list)
     kept: list[Pod] = field(default_factory=list)  # pods within spec.replicas that stay
+    mislabeled: list[Pod] = field(default_factory=list)  # those of them that lack the label with their name
     surplus: list[Pod] = field(default_factory=list)  # pods beyond spec.replicas, the highest first
     status: dict[str, Any] = field(default_factory=dict)
     again_s: float | None = None
@@ -69,9 +71,11 @@ def plan_statefulset(
         release=claimed.release, again_s=min((wait for wait in waits.values() if wait), default=None)
     )
     actions.kept = [pod for number, pod in owned.items() if number in ordinals]
+    actions.mislabeled = [pod for pod in actions.kept if pod_rules.is_active(pod) and not _has_identity(pod)]
     actions.surplus = [owned[number] for number in sorted(owned, reverse=True) if number not in ordinals]
-    ready = {number for number, wait in waits.items() if wait == 0}
-    actions.status = _statefulset_status(statefulset, owned, ready, len(ordinals), current=current, update=update)
+    available = {number for number, wait in waits.items() if wait == 0}
+    ready = {number for number in available if not pod_rules.is_terminating(owned[number])}
+    actions.status = _statefulset_status(statefulset, owned, available, len(ordinals), current=current, update=update)
     is_ordered = statefulset.spec.podManagementPolicy != "Parallel"
     is_complete = _plan_scale_up(actions, ordinals, owned, ready, is_ordered=is_ordered)
     _choose_revisions(actions, statefulset, start, current=current, update=update)
@@ -117,11 +121,12 @@ class StatefulSetController:
             self._pacing.forget(key)
             return None
         assert statefulset.metadata is not None
-        if statefulset.metadata.deletionTimestamp is not None:
-            return None
         if left_s := self._pacing.pause_left_s(key):
             return left_s
         candidates = self._owners.controlled_or_adoptable(statefulset)
+        if statefulset.metadata.deletionTimestamp is not None:
+            self._pacing.start_pause(key, len(candidates))
+            return await self._report_during_deletion(statefulset, candidates, writes)
         if await self._control.retry_unconfirmed_deletions(statefulset, candidates, writes):
             return None  # the changed pods trigger another reconcile
         history = await self._history.sync_revisions(statefulset, writes)
@@ -140,6 +145,14 @@ class StatefulSetController:
         live = {revision_of(pod) for pod in candidates} | {current, update}
         await self._history.truncate_history(statefulset, history, live, writes, keeps_live=True)
         self._pacing.start_pause(key, len(candidates))
+        return decided.again_s
+
+    async def _report_during_deletion(self, statefulset: StatefulSet, pods: list[Pod], writes: Writes) -> float | None:
+        """Writes only the status, as upstream."""
+        status = statefulset.status
+        current, update = (status and status.currentRevision) or "", (status and status.updateRevision) or ""
+        decided = plan_statefulset(statefulset, pods, current=current, update=update, now_s=self._context.clock.now_s())
+        await self._write_status(statefulset, decided.status, writes)
         return decided.again_s
 
     async def _apply_plan(
@@ -167,6 +180,7 @@ class StatefulSetController:
         await self._write_status(statefulset, decided.status, writes)
         if failure:
             raise failure[1]
+        await write_concurrently(decided.mislabeled, lambda pod: _restore_identity(statefulset, pod, writes))
         for refusal in refusals.values():
             raise refusal
 
@@ -270,20 +284,20 @@ def _update_partition(statefulset: StatefulSet) -> int:
 
 
 def _statefulset_status(
-    statefulset: StatefulSet, owned: Mapping[int, Pod], ready: set[int], desired: int, *, current: str, update: str
+    statefulset: StatefulSet, owned: Mapping[int, Pod], available: set[int], desired: int, *, current: str, update: str
 ) -> dict[str, Any]:
     assert statefulset.metadata is not None and statefulset.spec is not None
     revisions = [revision_of(pod) for pod in owned.values() if not pod_rules.is_terminating(pod)]
     updated = revisions.count(update)
     strategy = statefulset.spec.updateStrategy
-    if updated == len(owned) == len(ready) == desired and not (strategy and strategy.type == "OnDelete"):
+    if updated == len(owned) == len(available) == desired and not (strategy and strategy.type == "OnDelete"):
         current = update  # the rollout is complete
     # None removes a field that upstream omits.
     return {
         "observedGeneration": statefulset.metadata.generation or 0,
         "replicas": len(owned),
-        "readyReplicas": sum(map(pod_rules.is_ready, owned.values())) or None,
-        "availableReplicas": len(ready),
+        "readyReplicas": sum(map(_is_running_and_ready, owned.values())) or None,
+        "availableReplicas": len(available),
         "currentReplicas": revisions.count(current) or None,
         "updatedReplicas": updated or None,
         "currentRevision": current,
@@ -293,8 +307,24 @@ def _statefulset_status(
 
 
 def _available_in_s(pod: Pod, min_ready_s: int, now_s: float) -> float | None:
-    """Returns the seconds as `pod_states.available_in_s`; None for a pod that is being deleted."""
-    return None if not pod_rules.is_active(pod) else pod_rules.available_in_s(pod, min_ready_s, now_s)
+    """Returns the seconds as `pod_states.available_in_s`; None for a pod that does not run."""
+    return pod_rules.available_in_s(pod, min_ready_s, now_s) if _is_running_and_ready(pod) else None
+
+
+def _is_running_and_ready(pod: Pod) -> bool:
+    return pod_rules.phase(pod) == "Running" and pod_rules.is_ready(pod)
+
+
+def _has_identity(pod: Pod) -> bool:
+    return (pod.metadata.labels or {}).get(stateful_pods.POD_NAME) == pod.metadata.name
+
+
+async def _restore_identity(statefulset: StatefulSet, pod: Pod, writes: Writes) -> None:
+    """Gives a pod the labels with its name and ordinal, by which a Service can select this one pod."""
+    name = pod.metadata.name or ""
+    labels = {stateful_pods.POD_NAME: name, stateful_pods.POD_INDEX: str(stateful_pods.ordinal_of(statefulset, name))}
+    patch = {"metadata": {"uid": pod.metadata.uid, "labels": labels}}
+    await writes.patch(PODS, name, patch, namespace=pod.metadata.namespace or "")
 
 
 def _templates_by_revision(history: WorkloadRevisions) -> dict[str, Any]:

@@ -3,9 +3,9 @@
 from collections.abc import Iterable
 
 from minik8s.api.batch_v1 import JOBS, Job
-from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import key_of
 from minik8s.client.controller import Writes
+from minik8s.client.victims import Victim
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.workloads import job_completion
 
@@ -37,17 +37,5 @@ class TtlAfterFinishedController:
         left_s = expires_in_s(job, self._context.clock.now_s()) if job else None
         if job is None or left_s is None or left_s > 0:
             return left_s
-        assert job.metadata is not None
-        name, namespace = job.metadata.name or "", job.metadata.namespace or ""
-        # The cache may be stale, and a user may have increased the TTL: read the Job from the server.
-        try:
-            live = await self._context.client.get(JOBS, name, namespace=namespace)
-        except StatusError as error:
-            if error.reason == "NotFound":
-                return None
-            raise
-        left_s = expires_in_s(live, self._context.clock.now_s())
-        if left_s == 0 and live.metadata is not None:
-            await writes.delete(JOBS, name, namespace=namespace, uid=live.metadata.uid or "")
-            return None
-        return left_s
+        await Victim.unchanged(JOBS, job).delete(writes)
+        return None

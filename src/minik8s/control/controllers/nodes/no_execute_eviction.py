@@ -1,0 +1,114 @@
+"""Evicts the pods that do not tolerate the NoExecute taints of their node, as upstream's taint eviction controller.
+
+Called by `node_lifecycle`. A toleration begins when the controller first sees the pod and a taint together, whatever
+the taint's `timeAdded` says. That moment is kept only in memory, so a new leader grants the whole time again.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from minik8s.api.core_v1 import PODS, Node, Pod
+from minik8s.api.errors import StatusError
+from minik8s.api.meta_v1 import key_of
+from minik8s.api.request import STRATEGIC_MERGE_PATCH
+from minik8s.client.compact_nodes import COMPACT_NODES
+from minik8s.client.controller import Writes
+from minik8s.client.events import NORMAL
+from minik8s.client.victims import Victim, read_again
+from minik8s.control.controllers.nodes.node_health import no_execute_taints, ready_status, seconds_until_eviction
+from minik8s.control.controllers.shared import pod_states as pod_rules
+from minik8s.control.controllers.shared.concurrent_writes import write_concurrently
+from minik8s.control.controllers.shared.context import Context
+from minik8s.kit.time.clock import timestamp
+
+_DISRUPTED = {
+    "type": "DisruptionTarget",
+    "status": "True",
+    "reason": "DeletionByTaintManager",
+    "message": "Taint manager: deleting due to NoExecute taint",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class _Countdown:
+    """When the toleration of a pod began, and when it ends, by the monotonic clock."""
+
+    began_s: float
+    ends_s: float
+
+    def updated(self, tolerated_s: float) -> "_Countdown":
+        """As upstream, another taint neither restarts nor shortens it, unless the pod does not tolerate that at all."""
+        ends_s = max(self.ends_s, self.began_s + tolerated_s) if tolerated_s else self.began_s
+        return _Countdown(self.began_s, ends_s)
+
+
+class NoExecuteEviction:
+    """Counts down the tolerations of the pods on tainted nodes, and deletes each pod when its time is over."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._countdowns: dict[str, dict[str | None, _Countdown]] = {}  # by the name of the node and the pod's UID
+
+    def has_countdowns(self, node: str) -> bool:
+        """Whether an eviction from the node is scheduled."""
+        return node in self._countdowns
+
+    def forget_node(self, node: str) -> None:
+        """Drops the countdowns of a node that is gone."""
+        self._countdowns.pop(node, None)
+
+    def forget_all(self) -> None:
+        """Drops all countdowns, as taints may have come and gone while another process was the leader."""
+        self._countdowns.clear()
+
+    async def evict_due_pods(self, node: Node, pods: Sequence[Pod], writes: Writes) -> float | None:
+        """Deletes those of a node's pods whose time is over. Returns the seconds until the next one's is."""
+        now_s = self._context.clock.monotonic_s()
+        scheduled = self._schedule_evictions(node, pods, now_s)
+
+        async def is_node_as_cached() -> bool:
+            # A node that is ready again still has its taint until this controller has seen that.
+            live = await read_again(self._context.client, COMPACT_NODES, node)
+            if live is None:
+                return False
+            return no_execute_taints(live) == no_execute_taints(node) and ready_status(live) == ready_status(node)
+
+        due = [pod for pod, ends_s in scheduled if ends_s <= now_s]
+        victims = await Victim.confirmed(PODS, due, is_node_as_cached)
+        await write_concurrently(victims, lambda victim: self._evict(victim, writes))
+        return min((ends_s - now_s for _, ends_s in scheduled if ends_s > now_s), default=None)
+
+    def _schedule_evictions(self, node: Node, pods: Sequence[Pod], now_s: float) -> list[tuple[Pod, float]]:
+        """Starts, updates and cancels the countdowns of a node. Returns the pods that have one, each with its end."""
+        taints, before = no_execute_taints(node), self._countdowns.pop(key_of(node), {})
+        scheduled = []
+        for pod in pods:
+            if pod_rules.is_terminating(pod):
+                continue
+            uid, tolerated_s = pod.metadata.uid, seconds_until_eviction(pod, taints)
+            if tolerated_s is not None:
+                countdown = before.get(uid, _Countdown(now_s, now_s)).updated(tolerated_s)
+                self._countdowns.setdefault(key_of(node), {})[uid] = countdown
+                scheduled.append((pod, countdown.ends_s))
+            elif uid in before:
+                self._emit_event(pod, f"Cancelling deletion of Pod {key_of(pod)}")
+        return scheduled
+
+    async def _evict(self, victim: Victim[Pod], writes: Writes) -> None:
+        pod = victim.obj
+        since = {
+            "observedGeneration": pod.metadata.generation or 0,
+            "lastTransitionTime": timestamp(self._context.clock),
+        }
+        # The podFailurePolicy of a Job can ignore failures with this condition.
+        patch = {"status": {"conditions": [_DISRUPTED | since]}}
+        try:
+            if marked := await victim.patch(writes, patch, patch_type=STRATEGIC_MERGE_PATCH, subresource="status"):
+                self._emit_event(pod, f"Marking for deletion Pod {key_of(pod)}")
+                await marked.delete(writes)
+        except StatusError as error:
+            if error.reason != "Conflict":  # The change of the pod starts another reconcile.
+                raise
+
+    def _emit_event(self, pod: Pod, message: str) -> None:
+        self._context.events.event(pod, NORMAL, "TaintManagerEviction", message, component="taint-eviction-controller")

@@ -1,0 +1,97 @@
+"""The garbage collector knows every kind, and a kind that cannot be listed holds up no deletion."""
+
+from functools import partial
+
+import pytest
+
+from minik8s.api import errors
+from minik8s.api.apiextensions_v1 import CUSTOMRESOURCEDEFINITIONS
+from minik8s.api.core_v1 import CONFIGMAPS, SECRETS
+from minik8s.api.rbac_v1 import CLUSTERROLES
+from minik8s.client.client import Client
+from minik8s.control.apiserver.bodies import background_processing
+from minik8s.control.controllers.garbage_collection.garbage_collector import GarbageCollector
+from minik8s.control.controllers.shared.controller_refs import owner_reference
+from minik8s.kit.time.clock import LoopClock
+from tests.control.apiserver.extensions.samples import define, definition
+from tests.control.apiserver.harness import ADMIN, local_api, running
+from tests.control.controllers.garbage_collection.test_lagging_caches import (
+    HERE,
+    collecting,
+    create_dependent,
+    create_owner,
+    left,
+)
+from tests.control.controllers.running import manager_of
+from tests.factories import in_process_cluster, scenario
+from tests.sim.control.steered import SteeredTransport, in_virtual_time, settle
+from tests.waiting import until
+
+
+def failing_lists(resource, error):
+    async def fail(request):
+        if (request.verb, request.resource) == ("list", resource):
+            raise error
+
+    return fail
+
+
+@pytest.mark.parametrize("propagation", ["Foreground", "Orphan"])
+@in_virtual_time
+async def test_a_custom_kind_that_cannot_be_listed_holds_up_no_deletion(propagation, monkeypatch):
+    # Virtual time does not wait for the thread in which the API server would work on the definition.
+    monkeypatch.setattr(background_processing, "_SMALL_BYTES_OF_EXPRESSIONS", 1 << 20)
+    async with collecting() as (client, transport):
+        transport.before = failing_lists("gadgets", errors.internal("the conversion webhook is down"))
+        await define(client.transport)
+        await create_dependent(client, "child", await create_owner(client))
+        await settle()
+        await client.delete(CONFIGMAPS, "owner", propagation=propagation, **HERE)
+        await settle(25)
+        assert await left(client, CONFIGMAPS) == {}
+        assert await left(client) == ({"child": []} if propagation == "Orphan" else {})
+
+
+@in_virtual_time
+async def test_the_collector_starts_although_a_builtin_kind_cannot_be_listed():
+    async with local_api(clock=LoopClock()) as api:
+        client, transport = Client(api.as_user(ADMIN), field_manager="test"), SteeredTransport(api.as_user(ADMIN))
+        transport.before = failing_lists("secrets", errors.internal("a Secret cannot be decrypted"))
+        collector = partial(GarbageCollector, kinds=[CONFIGMAPS, SECRETS])
+        async with running(manager_of(Client(transport, field_manager="gc"), collector, clock=LoopClock()).run()):
+            await create_owner(client, "child", ownerReferences=[await create_owner(client)])
+            await client.delete(CONFIGMAPS, "owner", propagation="Foreground", **HERE)
+            await settle(40)
+            assert await left(client, CONFIGMAPS) == {}
+
+
+@in_virtual_time
+async def test_a_busy_server_does_not_make_the_collector_overlook_a_dependent():
+    async with collecting() as (client, transport):
+        owner = await create_owner(client)
+        with transport.lagging("secrets"):
+            transport.before = failing_lists("secrets", errors.timeout("busy"))
+            await create_dependent(client, "child", owner)
+            await client.delete(CONFIGMAPS, "owner", propagation="Orphan", **HERE)
+            await settle(60)
+        await settle(60)
+        assert await left(client) == {"child": []}
+
+
+@scenario
+async def test_a_definition_is_a_dependent_and_an_owner():
+    async with in_process_cluster(controllers=[GarbageCollector]) as client:
+
+        async def are_all_gone():
+            roles = {role.metadata.name for role in (await client.list(CLUSTERROLES)).items}
+            return not (roles & {"owner", "dependent"} or (await client.list(CUSTOMRESOURCEDEFINITIONS)).items)
+
+        async def create_role(name, *owners):
+            return await client.create(CLUSTERROLES, {"metadata": {"name": name, "ownerReferences": owners}})
+
+        document = definition()
+        document["metadata"]["ownerReferences"] = [owner_reference(await create_role("owner"), CLUSTERROLES)]
+        stored = await client.create(CUSTOMRESOURCEDEFINITIONS, document)
+        await create_role("dependent", owner_reference(stored, CUSTOMRESOURCEDEFINITIONS))
+        await client.delete(CLUSTERROLES, "owner", propagation="Foreground")
+        await until(are_all_gone)
