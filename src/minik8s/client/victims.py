@@ -26,7 +26,7 @@ from minik8s.client.client import Client
 from minik8s.client.controller import Writes
 
 
-class StoredObject(Protocol):
+class ObjectWithMetadata(Protocol):
     """An object of any kind that was read from the API server."""
 
     @property
@@ -34,7 +34,7 @@ class StoredObject(Protocol):
         """The object's metadata, with its uid and resourceVersion."""
 
 
-Chosen = TypeVar("Chosen", bound=StoredObject)
+Chosen = TypeVar("Chosen", bound=ObjectWithMetadata)
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,14 +139,14 @@ async def read_live(client: Client, kind: Kind[T], name: str, *, namespace: str 
         return None
 
 
-async def read_again(client: Client, kind: Kind[T], cached: StoredObject) -> T | None:
+async def read_again(client: Client, kind: Kind[T], cached: ObjectWithMetadata) -> T | None:
     """Read a cached object from the server; None if it is gone, or if a successor has its name."""
     meta = _stored_metadata(cached)
     live: Any = await read_live(client, kind, meta.name or "", namespace=meta.namespace or "")
     return live if live is not None and _stored_metadata(live).uid == meta.uid else None
 
 
-def _stored_metadata(obj: StoredObject) -> ObjectMeta:
+def _stored_metadata(obj: ObjectWithMetadata) -> ObjectMeta:
     meta = obj.metadata
     assert meta is not None, "the object was not read from the API server"
     return meta

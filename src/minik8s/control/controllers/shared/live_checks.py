@@ -9,10 +9,10 @@ from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import split_key
 from minik8s.client.client import Client
 from minik8s.client.unstructured import metadata_kind
-from minik8s.client.victims import StoredObject, read_again, read_live
+from minik8s.client.victims import ObjectWithMetadata, read_again, read_live
 
 
-async def has_same_spec(client: Client, kind: Kind[Any], workload: StoredObject) -> bool:
+async def has_same_spec(client: Client, kind: Kind[Any], workload: ObjectWithMetadata) -> bool:
     """Whether a workload still exists with its cached spec, and no deletion has begun since. Its status may differ."""
     cached, live = workload.metadata, await read_again(client, metadata_kind(kind), workload)
     if cached is None or live is None:
@@ -20,7 +20,7 @@ async def has_same_spec(client: Client, kind: Kind[Any], workload: StoredObject)
     return live.metadata.generation == cached.generation and live.metadata.deletionTimestamp == cached.deletionTimestamp
 
 
-async def is_cache_current(client: Client, kind: Kind[Any], key: str, cached: StoredObject | None) -> bool:
+async def is_cache_current(client: Client, kind: Kind[Any], key: str, cached: ObjectWithMetadata | None) -> bool:
     """Whether the server has exactly the cached version of an object, or lacks it as the cache does."""
     namespace, name = split_key(key)
     live = await read_live(client, metadata_kind(kind), name, namespace=namespace)
