@@ -14,6 +14,7 @@ from minik8s.client.informer import Informer
 from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.workloads import daemon_pods
 from tests.sim.control.faulty import CALM, Faults
+from tests.sim.control.steered import settle
 from tests.sim.control.world import world
 from tests.sim.store.virtual_loop import run
 from tests.thorough import seeds
@@ -92,6 +93,7 @@ def test_deleted_job_deletes_or_orphans_its_pods(propagation):
                 return
             free = lambda pod: not pod.metadata.finalizers and not pod.metadata.ownerReferences  # noqa: E731
             await made.until(lambda: len(made.active("work")) == 3 and all(map(free, made.active("work"))))
+            await settle()  # The Job goes after its pods are free.
             assert not (await made.client.list(JOBS)).items
 
     run(main())
