@@ -80,7 +80,7 @@ def taint(key=UNREACHABLE, effect="NoExecute", added_s=-100.0):
 def test_pods_are_evicted_when_their_toleration_expires(tolerations, taints, expected):
     one = pod()
     one.spec.tolerations = [msgspec.convert(each, Toleration) for each in tolerations]
-    assert node_health.seconds_until_eviction(one, taints) == expected
+    assert node_health.seconds_until_eviction(one, taints, NOW_S) == expected
 
 
 def test_nothing_is_evicted_when_no_node_is_ready():

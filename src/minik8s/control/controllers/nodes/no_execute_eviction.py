@@ -5,7 +5,6 @@ the taint's `timeAdded` says. That moment is kept only in memory, so a new leade
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 
 from minik8s.api.core_v1 import PODS, Node, Pod
 from minik8s.api.errors import StatusError
@@ -15,7 +14,12 @@ from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL
 from minik8s.client.victims import Victim, read_again
-from minik8s.control.controllers.nodes.node_health import no_execute_taints, ready_status, seconds_until_eviction
+from minik8s.control.controllers.nodes.node_health import (
+    TolerationCountdown,
+    no_execute_taints,
+    ready_status,
+    seconds_until_eviction,
+)
 from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.concurrent_writes import write_concurrently
 from minik8s.control.controllers.shared.context import Context
@@ -29,25 +33,12 @@ _DISRUPTED = {
 }
 
 
-@dataclass(frozen=True, slots=True)
-class _Countdown:
-    """When the toleration of a pod began, and when it ends, by the monotonic clock."""
-
-    began_s: float
-    ends_s: float
-
-    def updated(self, tolerated_s: float) -> "_Countdown":
-        """As upstream, another taint neither restarts nor shortens it, unless the pod does not tolerate that at all."""
-        ends_s = max(self.ends_s, self.began_s + tolerated_s) if tolerated_s else self.began_s
-        return _Countdown(self.began_s, ends_s)
-
-
 class NoExecuteEviction:
     """Counts down the tolerations of the pods on tainted nodes, and deletes each pod when its time is over."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._countdowns: dict[str, dict[str | None, _Countdown]] = {}  # by the name of the node and the pod's UID
+        self._countdowns: dict[str, dict[str | None, TolerationCountdown]] = {}  # by node, and by the UID of the pod
 
     def has_countdowns(self, node: str) -> bool:
         """Whether an eviction from the node is scheduled."""
@@ -63,8 +54,7 @@ class NoExecuteEviction:
 
     async def evict_due_pods(self, node: Node, pods: Sequence[Pod], writes: Writes) -> float | None:
         """Deletes those of a node's pods whose time is over. Returns the seconds until the next one's is."""
-        now_s = self._context.clock.monotonic_s()
-        scheduled = self._schedule_evictions(node, pods, now_s)
+        scheduled = self._schedule_evictions(node, pods, self._context.clock.monotonic_s())
 
         async def is_node_as_cached() -> bool:
             # A node that is ready again still has its taint until this controller has seen that.
@@ -73,24 +63,25 @@ class NoExecuteEviction:
                 return False
             return no_execute_taints(live) == no_execute_taints(node) and ready_status(live) == ready_status(node)
 
-        due = [pod for pod, ends_s in scheduled if ends_s <= now_s]
+        due = [pod for pod, left_s in scheduled if not left_s]
         victims = await Victim.confirmed(PODS, due, is_node_as_cached)
         await write_concurrently(victims, lambda victim: self._evict(victim, writes))
-        return min((ends_s - now_s for _, ends_s in scheduled if ends_s > now_s), default=None)
+        return min((left_s for _, left_s in scheduled if left_s), default=None)
 
     def _schedule_evictions(self, node: Node, pods: Sequence[Pod], now_s: float) -> list[tuple[Pod, float]]:
-        """Starts, updates and cancels the countdowns of a node. Returns the pods that have one, each with its end."""
+        """Starts, updates and cancels the countdowns of a node. Returns each pod that has one, and the seconds left."""
         taints, before = no_execute_taints(node), self._countdowns.pop(key_of(node), {})
         scheduled = []
         for pod in pods:
             if pod_rules.is_terminating(pod):
                 continue
-            uid, tolerated_s = pod.metadata.uid, seconds_until_eviction(pod, taints)
-            if tolerated_s is not None:
-                countdown = before.get(uid, _Countdown(now_s, now_s)).updated(tolerated_s)
-                self._countdowns.setdefault(key_of(node), {})[uid] = countdown
-                scheduled.append((pod, countdown.ends_s))
-            elif uid in before:
+            running = before.get(pod.metadata.uid)
+            left_s = seconds_until_eviction(pod, taints, now_s, running)
+            if left_s is not None:
+                countdown = TolerationCountdown(running.began_s if running else now_s, now_s + left_s)
+                self._countdowns.setdefault(key_of(node), {})[pod.metadata.uid] = countdown
+                scheduled.append((pod, left_s))
+            elif running:
                 self._emit_event(pod, f"Cancelling deletion of Pod {key_of(pod)}")
         return scheduled
 

@@ -44,6 +44,14 @@ class NodeHeartbeat:
             self.sign, self.seen_s = sign, now_s
 
 
+@dataclass(frozen=True, slots=True)
+class TolerationCountdown:
+    """When the controller first saw a pod together with a NoExecute taint, and when it plans to evict the pod."""
+
+    began_s: float
+    ends_s: float
+
+
 def ready_status(node: Node) -> str:
     """Returns the status of the condition Ready; Unknown if the node has never reported one."""
     return _condition_status(node, "Ready") or "Unknown"
@@ -94,11 +102,22 @@ def no_execute_taints(node: Node) -> list[Taint]:
     return [taint for taint in (node.spec.taints if node.spec else None) or () if taint.effect == "NoExecute"]
 
 
-def seconds_until_eviction(pod: Pod, taints: Iterable[Taint]) -> float | None:
-    """Returns for how long a pod tolerates these taints; 0: not at all; None: for ever.
+def seconds_until_eviction(
+    pod: Pod, taints: Iterable[Taint], now_s: float, countdown: TolerationCountdown | None = None
+) -> float | None:
+    """Returns the seconds until a pod is evicted from a node with these taints; 0: now; None: never.
 
-    As upstream, only the first toleration that matches a taint counts.
+    Without a `countdown`, the toleration begins now. As upstream, another taint neither restarts nor shortens a
+    countdown, unless the pod does not tolerate that taint at all.
     """
+    tolerated_s = _tolerated_seconds(pod, taints)
+    if not tolerated_s or countdown is None:
+        return tolerated_s
+    return max(countdown.ends_s, countdown.began_s + tolerated_s, now_s) - now_s
+
+
+def _tolerated_seconds(pod: Pod, taints: Iterable[Taint]) -> float | None:
+    """As upstream, only the first toleration that matches a taint counts."""
     tolerations = (pod.spec.tolerations if pod.spec else None) or ()
     limits = []
     for taint in taints:
