@@ -53,3 +53,8 @@ def test_run_as_user_overrides_the_image_user():
     assert requested_user(context(run_as_username="x", run_as_group=number), "app") == "x:5"
     with pytest.raises(CriCallError, match="user group 5 is specified without user"):
         requested_user(context(run_as_group=number), "app")
+
+
+@pytest.mark.parametrize("passwd", ["1000:x:0:0::/:/bin/sh\n", "app:x:1000:none\n"])
+def test_image_cannot_give_a_numeric_user_another_uid_or_its_groups(passwd):
+    assert resolve_user("1000:7", passwd, "disk:x:6:1000\n") == ProcessUser(1000, 7, [7])

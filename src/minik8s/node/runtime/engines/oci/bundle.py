@@ -149,7 +149,7 @@ def read_image_file(layers: tuple[Path, ...], name: str) -> str:
     for layer in reversed(layers):
         path = layer / name
         if os.path.lexists(path):
-            inside = path.resolve().is_relative_to(layer.resolve()) and path.is_file()
+            inside = Path(os.path.realpath(path)).is_relative_to(layer.resolve()) and path.is_file()
             if not inside:
                 return ""
             with path.open("rb") as file:

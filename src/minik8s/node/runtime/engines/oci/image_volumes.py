@@ -3,6 +3,7 @@
 They are mounted from the creation of the container to its end, so that errors are reported at its creation.
 """
 
+import os
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
@@ -48,7 +49,7 @@ def unmount(home: Path) -> None:
 
 def _resolve_image_sub_path(root: Path, image_mount: Mount) -> Path:
     """Returns the requested subdirectory of an image. Links cannot lead out of the image."""
-    path = (root / image_mount.image_sub_path.lstrip("/")).resolve()
+    path = Path(os.path.realpath(root / image_mount.image_sub_path.lstrip("/")))
     if path.exists() and path.is_relative_to(root.resolve()):
         return path
     raise operation_failed(

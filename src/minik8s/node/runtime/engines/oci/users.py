@@ -39,15 +39,18 @@ def resolve_user(
     in the image are ignored.
     """
     name, _, wanted_group = user.partition(":")
-    entry = next((fields for fields in _parse_passwd_or_group(passwd, 4) if name in (fields[0], fields[2])), None)
+    # A number is never a name: otherwise an image could turn runAsUser into root, with a user that is called 1000.
+    column = 2 if name.isdecimal() else 0
+    entries = [fields for fields in _parse_passwd_or_group(passwd, 4) if fields[3].isdecimal()]
+    entry = next((fields for fields in entries if fields[column] == name), None)
     if entry is None and not name.isdecimal():
         raise invalid_argument(f"unable to find user {name}: no matching entries in passwd file")
     uid = int(entry[2]) if entry else int(name)
     gid = int(entry[3]) if entry else 0
     if wanted_group:
         gid = _resolve_group(wanted_group, group)
-    login = entry[0] if entry else name
-    memberships = [int(fields[2]) for fields in _parse_passwd_or_group(group, 4) if login in fields[3].split(",")]
+    groups = _parse_passwd_or_group(group, 4)
+    memberships = [int(fields[2]) for fields in groups if entry and entry[0] in fields[3].split(",")]
     return ProcessUser(uid, gid, list(dict.fromkeys([gid, *([] if is_strict else memberships), *supplemental])))
 
 
@@ -64,5 +67,5 @@ def _parse_passwd_or_group(text: str, count: int) -> Iterator[list[str]]:
     """Yields the fields of valid lines with at least `count` fields."""
     for line in text.splitlines():
         fields = line.strip().split(":")
-        if len(fields) >= count and fields[2].isdecimal() and (count != 4 or len(fields) == 4 or fields[3].isdecimal()):
+        if len(fields) >= count and fields[2].isdecimal():
             yield fields
