@@ -1,11 +1,13 @@
 """`kubectl cp`: where the files of a container's archive go."""
 
 import io
+import subprocess
 import tarfile
 from pathlib import Path
 
 import pytest
 
+from minik8s.kubectl.commands import cp
 from minik8s.kubectl.commands.cp import extract_archive
 
 
@@ -65,3 +67,34 @@ def test_private_file_modes_and_modes_of_existing_files_are_kept(tmp_path: Path)
 def test_special_files_do_not_prevent_copying_the_rest(tmp_path: Path):
     extract_archive(archive(data="", data__a="|", data__b="x"), "data", tmp_path / "in")
     assert [(tmp_path / "in" / name).read_text() for name in "ab"] == ["", "x"]
+
+
+@pytest.mark.parametrize("kind", [tarfile.SYMTYPE, tarfile.LNKTYPE])
+def test_links_of_a_container_are_not_created(tmp_path: Path, kind: bytes):
+    (tmp_path / "own").write_text("mine")
+    link, file = tarfile.TarInfo("data/a"), tarfile.TarInfo("data/a")
+    link.type, link.linkname = kind, str(tmp_path / "own")
+    made = io.BytesIO(link.tobuf() + file.tobuf() + bytes(1024))
+    with tarfile.open(fileobj=made, mode="r|") as tar:
+        extract_archive(tar, "data", tmp_path / "in")
+    assert [(tmp_path / name).read_text() for name in ("own", "in/a")] == ["mine", ""]
+
+
+def test_loop_of_links_in_the_target_is_an_error_of_the_file_system(tmp_path: Path):
+    (tmp_path / "a").symlink_to("a")
+    with pytest.raises(OSError, match="Too many levels"):
+        extract_archive(archive(data="", data__a="x"), "data", tmp_path)
+
+
+@pytest.mark.parametrize(("preserves", "options"), [(True, ()), (False, ("--no-same-permissions", "--no-same-owner"))])
+def test_link_is_uploaded_under_its_own_name(tmp_path: Path, preserves: bool, options: tuple[str, ...]):
+    class Container:
+        def run(self, *command: str, stdin: int | None = None) -> int:
+            assert command[0] == "test" or command[1:-4] == options
+            return subprocess.run(command, stdin=stdin, check=False).returncode
+
+    (tmp_path / "there").mkdir()
+    (tmp_path / "file").touch()
+    (tmp_path / "link").symlink_to("file")
+    assert cp._upload(Container(), str(tmp_path / "link"), str(tmp_path / "there"), preserves=preserves) == 0
+    assert (tmp_path / "there/link").readlink() == Path("file")

@@ -31,7 +31,10 @@ def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) 
     if not source.path or not target.path:
         raise CommandError("filepath can not be empty")
     remote = _RemoteContainer(kubectl, source.pod or target.pod, flags)
-    code = _upload(remote, source.path, target.path) if target.pod else _download(remote, source.path, target.path)
+    if target.pod:
+        code = _upload(remote, source.path, target.path, preserves=not flags.no_preserve)
+    else:
+        code = _download(remote, source.path, target.path)
     if code:
         print(f"command terminated with exit code {code}", file=sys.stderr)
     return code
@@ -65,13 +68,14 @@ class _RemoteContainer:
         return remote_command.exit_code(status)
 
 
-def _upload(remote: _RemoteContainer, source: str, target: str) -> int:
+def _upload(remote: _RemoteContainer, source: str, target: str, *, preserves: bool) -> int:
     path = Path(source)
     if not path.exists():
         raise CommandError(f"{source} doesn't exist in local filesystem")
     place = PurePosixPath(target)
     if remote.run("test", "-d", target) == 0:
-        place /= path.resolve().name
+        place /= path.name if path.is_symlink() else path.resolve().name
+    options = () if preserves else ("--no-same-permissions", "--no-same-owner")
     reading, writing = os.pipe()
     errors: list[str] = []
 
@@ -87,7 +91,7 @@ def _upload(remote: _RemoteContainer, source: str, target: str) -> int:
     packing = threading.Thread(target=pack, daemon=True)
     packing.start()
     try:
-        code = remote.run("tar", "-xmf", "-", "-C", str(place.parent), stdin=reading)
+        code = remote.run("tar", *options, "-xmf", "-", "-C", str(place.parent), stdin=reading)
     finally:
         os.close(reading)
         packing.join()
@@ -128,7 +132,7 @@ def extract_archive(archive: tarfile.TarFile, name: str, place: Path) -> None:
 
     As upstream, the content of a directory is added to an existing directory.
     """
-    place = place.resolve()
+    place = Path(os.path.realpath(place))
     place.parent.mkdir(parents=True, exist_ok=True)
     for member in archive:
         below = PurePosixPath(member.name)
@@ -154,7 +158,7 @@ def _write_archive_member(archive: tarfile.TarFile, member: tarfile.TarInfo, pla
     The filters of tarfile are not used, because Debian 12 has a Python without them (they came with 3.11.4).
     """
     path = place / name
-    if not path.resolve().is_relative_to(place):
+    if "\0" in name or not Path(os.path.realpath(path)).is_relative_to(place):
         raise tarfile.ExtractError(f"{go_quote(name)} would be written outside of {place}")
     if member.isdir():
         path.mkdir(parents=True, exist_ok=True)
@@ -174,7 +178,7 @@ COMMAND = CommandSpec(
         FlagDefinition(
             "container", "c", help="Container name.  [default: the pod's default container, or the first one]"
         ),
-        FlagDefinition("no-preserve", kind="bool", help="Accepted for compatibility. Owners are never preserved."),
+        FlagDefinition("no-preserve", kind="bool", help="Do not preserve owners and permissions in the container."),
         FlagDefinition("retries", kind="int", help="Accepted for compatibility. An interrupted copy is an error."),
     ),
     examples="kubectl cp ./site web-0:/var/www\nkubectl cp namespace/web-0:/tmp/log ./log",
