@@ -110,3 +110,37 @@ def test_config_set_parses_boolean_fields_and_rejects_invalid_values(tmp_path: P
 def test_only_the_first_document_of_a_kubeconfig_counts(tmp_path: Path, rest: str) -> None:
     (tmp_path / "config").write_text(f"{ONE}---\n{rest}")
     assert clientconfig.read_kubeconfig(tmp_path / "config")["current-context"] == "a"
+
+
+def test_current_context_that_is_gone_is_reported(files: Path) -> None:
+    (files / "one").write_text(ONE.replace("current-context: a", "current-context: deleted"))
+    with pytest.raises(CommandError, match="context was not found for specified context: deleted"):
+        access()
+
+
+@pytest.mark.parametrize(
+    ("settings", "flag", "expected"),
+    [
+        ("insecure-skip-tls-verify: true", "--certificate-authority=own", {"certificate-authority": "own"}),
+        ("certificate-authority-data: eA==", "--insecure-skip-tls-verify", {"insecure-skip-tls-verify": True}),
+        ("tls-server-name: one", "--server=https://x", {}),
+        ("tls-server-name: one", "--namespace=x", {"tls-server-name": "one"}),
+    ],
+)
+def test_flag_replaces_how_the_server_is_verified(
+    files: Path, settings: str, flag: str, expected: dict[str, object]
+) -> None:
+    (files / "one").write_text(ONE.replace("certificate-authority: ca.crt", settings))
+    assert access(flag).cluster == {"server": "https://one:1"} | expected
+
+
+@pytest.mark.parametrize(
+    ("flag", "message"),
+    [
+        ("--client-certificate=c", "client-key must be specified for u"),
+        ("--username=a", "more than one authentication"),
+    ],
+)
+def test_incomplete_or_competing_credentials_are_rejected(files: Path, flag: str, message: str) -> None:
+    with pytest.raises(CommandError, match=message):
+        access(flag)

@@ -13,6 +13,16 @@ from minik8s.kubectl.connection.clientconfig import ApiServerAccess, load_merged
 from minik8s.kubectl.connection.credentials import auth_headers, resolve_user
 from minik8s.kubectl.connection.errors import CommandError
 
+PLUGIN = {"apiVersion": "client.authentication.k8s.io/v1", "interactiveMode": "Never"}
+
+
+def credential(status: dict[str, str] | None) -> str:
+    return json.dumps({"apiVersion": PLUGIN["apiVersion"], "kind": "ExecCredential", "status": status})
+
+
+def plugin_user(output: str) -> dict[str, Any]:
+    return {"exec": PLUGIN | {"command": "echo", "args": [output]}}
+
 
 def headers_of(user: dict[str, Any]) -> dict[str, str]:
     return auth_headers(resolve_user(ApiServerAccess("https://127.0.0.1", {}, user, "default", True)))
@@ -41,6 +51,12 @@ def test_token_file_prevails_if_it_can_be_read(tmp_path: Path) -> None:
     assert headers_of(user) == {"Authorization": "Bearer new"}
 
 
+def test_plugin_may_print_yaml() -> None:
+    status = "status:\n  token: t\n  expirationTimestamp: 2999-01-01T00:00:00Z"
+    output = f"apiVersion: {PLUGIN['apiVersion']}\nkind: ExecCredential\n{status}"
+    assert headers_of(plugin_user(output)) == {"Authorization": "Bearer t"}
+
+
 def test_current_id_token_is_sent() -> None:
     user = oidc_user(2**33)
     assert headers_of(user) == {"Authorization": f"Bearer {user['auth-provider']['config']['id-token']}"}
@@ -57,7 +73,14 @@ def test_extra_fields_are_impersonated() -> None:
         ({"auth-provider": {"name": "oidc"}}, "no current id-token"),
         ({"auth-provider": {"name": "gcp"}}, 'name "gcp"'),
         ({"token": "a\nb"}, "control character"),
-        ({"exec": {"command": "false", "interactiveMode": "Always"}}, "not a terminal"),
+        ({"exec": PLUGIN | {"command": "false", "interactiveMode": "Always"}}, "not a terminal"),
+        ({"exec": {"command": "false"}}, 'invalid apiVersion ""'),
+        ({"exec": {"command": "false", "apiVersion": PLUGIN["apiVersion"]}}, "interactiveMode must be specified"),
+        (plugin_user("{"), "no ExecCredential"),
+        (plugin_user(credential(None)), "didn't return a status field"),
+        (plugin_user(credential({"token": ""})), "didn't return a token or cert/key pair"),
+        (plugin_user(credential({"token": "t", "clientKeyData": "k"})), "only certificate or key"),
+        (plugin_user(credential({"token": "t"}).replace("/v1", "/v1beta1")), "plugin returned version"),
     ],
 )
 def test_unusable_credentials_are_refused_by_name(user: dict[str, Any], message: str) -> None:
@@ -67,9 +90,14 @@ def test_unusable_credentials_are_refused_by_name(user: dict[str, Any], message:
 
 @pytest.mark.parametrize("mode", ["Never", "IfAvailable"])
 def test_plugin_on_a_terminal_obeys_its_mode(mode: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    arguments = ["-c", 'echo "$KUBERNETES_EXEC_INFO" | tee "$0"', str(tmp_path / "info")]
+    arguments = [
+        "-c",
+        'echo "$KUBERNETES_EXEC_INFO" >"$0"; echo "$1"',
+        str(tmp_path / "info"),
+        credential({"token": "t"}),
+    ]
     keyboard, terminal = map(os.fdopen, os.openpty())
     with keyboard, terminal:
         monkeypatch.setattr(sys, "stdin", terminal)
-        headers_of({"exec": {"command": "sh", "args": arguments, "interactiveMode": mode}})
+        headers_of({"exec": PLUGIN | {"command": "sh", "args": arguments, "interactiveMode": mode}})
     assert json.loads((tmp_path / "info").read_text())["spec"] == {"interactive": mode != "Never"}

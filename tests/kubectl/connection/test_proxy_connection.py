@@ -6,6 +6,7 @@ import socket
 import threading
 from collections.abc import Iterator
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import pytest
 import yaml
@@ -13,6 +14,7 @@ import yaml
 from minik8s.kubectl.connection import proxy_connection
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.root import main
+from tests.kubectl.connection.test_credentials import PLUGIN
 from tests.kubectl.server import Server, serving
 
 HOST = "kube.example"
@@ -28,7 +30,7 @@ def server() -> Iterator[Server]:
 
 @contextlib.contextmanager
 def proxy(server: Server, asked: list[str], refusal: str = "") -> Iterator[int]:
-    """Takes CONNECT and SOCKS5 for any name, and leads to `server`; its port."""
+    """Takes requests, CONNECT and SOCKS5 for any name, and leads to `server`; its port."""
 
     def greet(client: socket.socket) -> bool:
         if client.recv(1, socket.MSG_PEEK) == b"\5":
@@ -37,6 +39,9 @@ def proxy(server: Server, asked: list[str], refusal: str = "") -> Iterator[int]:
             request = client.recv(256)
             asked.append(request[5:-2].decode())
             client.sendall(b"\5\0\0\1" + bytes(6))
+            return True
+        if client.recv(7, socket.MSG_PEEK) != b"CONNECT":  # A request with a whole URL, which is passed on as it is.
+            asked.append(urlsplit(client.recv(4096, socket.MSG_PEEK).split()[1].decode()).hostname or "")
             return True
         head = client.recv(4096).decode()
         asked.append(head.split()[1].partition(":")[0])
@@ -101,7 +106,8 @@ def test_error_includes_the_reason_of_a_proxy_that_refuses_the_connection(
     server: Server, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with proxy(server, [], "403 Not here") as port:
-        assert main([kubeconfig(tmp_path, **{"proxy-url": f"http://127.0.0.1:{port}"}), "get", "pods"]) == 1
+        cluster = {"server": f"https://{HOST}", "proxy-url": f"http://127.0.0.1:{port}"}
+        assert main([kubeconfig(tmp_path, **cluster), "get", "pods"]) == 1
     assert "proxy: Not here" in capsys.readouterr().err
 
 
@@ -114,8 +120,8 @@ def test_invalid_proxy_url_is_rejected(url: str) -> None:
 def test_exec_credential_plugin_gets_cluster_info_with_provide_cluster_info(
     tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
-    script = 'echo "$KUBERNETES_EXEC_INFO" >&2; echo "{\\"status\\": {\\"token\\": \\"t\\"}}"'
-    plugin = {"command": "sh", "args": ["-c", script], "provideClusterInfo": True}
+    script = 'echo "$KUBERNETES_EXEC_INFO" >&2'
+    plugin = PLUGIN | {"command": "sh", "args": ["-c", script], "provideClusterInfo": True}
     with socket.socket() as silent:
         silent.bind(("127.0.0.1", 0))  # Nobody else gets the port, and nobody listens there.
         cluster = {"server": f"https://127.0.0.1:{silent.getsockname()[1]}", "tls-server-name": "kube"}

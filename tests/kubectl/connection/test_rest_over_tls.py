@@ -21,6 +21,7 @@ from minik8s.kubectl.connection.clientconfig import ApiServerAccess
 from minik8s.kubectl.connection.errors import CommandError, ServerStatusError
 from minik8s.kubectl.connection.rest import RestClient
 from tests.factories import scenario
+from tests.kubectl.connection.test_credentials import PLUGIN, credential
 
 
 @pytest.fixture
@@ -47,13 +48,13 @@ async def respond(request: web.BaseRequest) -> web.StreamResponse:
 
 
 @asynccontextmanager
-async def serving(identity: Identity) -> AsyncIterator[ApiServerAccess]:
+async def serving(identity: Identity | None) -> AsyncIterator[ApiServerAccess]:
     runner = web.ServerRunner(web.Server(respond))
     await runner.setup()
     try:
-        await web.TCPSite(runner, "127.0.0.1", 0, ssl_context=server_context(identity)).start()
-        cluster = {"certificate-authority": str(identity.ca_file)}
-        yield ApiServerAccess(f"https://127.0.0.1:{runner.addresses[0][1]}", cluster, {}, "default", True)
+        await web.TCPSite(runner, "127.0.0.1", 0, ssl_context=identity and server_context(identity)).start()
+        scheme, cluster = ("https", {"certificate-authority": str(identity.ca_file)}) if identity else ("http", {})
+        yield ApiServerAccess(f"{scheme}://127.0.0.1:{runner.addresses[0][1]}", cluster, {}, "default", True)
     finally:
         await runner.cleanup()
 
@@ -91,10 +92,10 @@ async def test_bundle_of_authorities_may_have_any_comment(identity: Identity) ->
 @pytest.mark.parametrize(("year", "runs"), [(2000, 2), (2999, 1)])
 @scenario
 async def test_plugin_is_run_again_after_expiry(identity: Identity, tmp_path: Path, year: int, runs: int) -> None:
-    output = json.dumps({"status": {"token": "%s", "expirationTimestamp": f"{year}-01-01T00:00:00Z"}})
+    output = credential({"token": "%s", "expirationTimestamp": f"{year}-01-01T00:00:00Z"})
     arguments = ["-c", 'echo >>"$0"; printf "$1" $(wc -l <"$0")', str(tmp_path / "runs"), output]
     async with serving(identity) as access:
-        echo = await post(replace(access, user={"exec": {"command": "sh", "args": arguments}}), "/")
+        echo = await post(replace(access, user={"exec": PLUGIN | {"command": "sh", "args": arguments}}), "/")
     assert echo["Authorization"] == f"Bearer {runs}"
 
 
@@ -139,3 +140,35 @@ def test_advice_for_a_stopped_cluster_has_its_name(cluster: str, advice: str) ->
         access = ApiServerAccess(f"http://127.0.0.1:{closed.getsockname()[1]}", {}, {}, "", bool(cluster), cluster)
         with pytest.raises(CommandError, match=advice):
             RestClient(access).get("/")
+
+
+@scenario
+async def test_server_without_tls_gets_the_impersonation_but_no_token() -> None:
+    async with serving(None) as access:
+        echo = await post(replace(access, user={"token": "t", "as": "alice", "as-groups": ["a"]}), "/")
+    assert (echo["Impersonate-User"], echo["Impersonate-Group"], echo.get("Authorization")) == ("alice", "a", None)
+
+
+@scenario
+async def test_password_in_the_url_is_sent_but_not_shown(identity: Identity) -> None:
+    async with serving(identity) as access:
+        access = replace(access, server=access.server.replace("//", "//ann:s3cret@"))
+        assert (await post(access, "/"))["Authorization"] == "Basic YW5uOnMzY3JldA=="
+    with pytest.raises(CommandError, match=r"the server 127\.0\.0\.1:\d+ was refused"):
+        await post(access, "/")
+
+
+@scenario
+async def test_authority_beside_the_insecure_setting_is_refused(identity: Identity) -> None:
+    async with serving(identity) as access:
+        with pytest.raises(CommandError, match="root certificates file with the insecure flag"):
+            await post(replace(access, cluster=access.cluster | {"insecure-skip-tls-verify": True}), "/")
+
+
+@scenario
+async def test_http_proxy_gets_the_request_itself_for_a_server_without_tls() -> None:
+    async with serving(None) as proxy:
+        cluster = {"proxy-url": proxy.server.replace("//", "//ann:s3cret@")}
+        echo = await post(ApiServerAccess("http://kube.example:8080", cluster, {}, "default", True), "/")
+    assert (echo["method"], echo["Host"]) == ("POST", "kube.example:8080")
+    assert echo["Proxy-Authorization"] == "Basic YW5uOnMzY3JldA=="

@@ -101,7 +101,7 @@ def resolve_server_access(flags: FlagValues, account: Path = ACCOUNT) -> ApiServ
     document = load_merged_config(flags.kubeconfig)
     name = flags.context or document["current-context"]
     context = find_entry(document, "contexts", name)
-    if context is None and flags.context:
+    if context is None and name:
         raise ErrorWithoutPrefix(f"Error in configuration: context was not found for specified context: {name}")
     context = context or {}
     cluster_name = flags.cluster or context.get("cluster") or ""
@@ -111,35 +111,69 @@ def resolve_server_access(flags: FlagValues, account: Path = ACCOUNT) -> ApiServ
     if is_in_pod and not (cluster.get("server") or flags.server):
         cluster, user, context = _in_cluster_config(account)
     is_configured = bool(cluster.get("server") or flags.server)
-    for key, value in (
-        ("certificate-authority", flags.certificate_authority),
-        ("insecure-skip-tls-verify", flags.insecure_skip_tls_verify),
-        ("tls-server-name", flags.tls_server_name),
-    ):
-        if value:
-            cluster = {field: kept for field, kept in cluster.items() if field != f"{key}-data"} | {key: value}
-    if flags.token or flags.username:
-        user = {key: value for key, value in user.items() if key not in ("exec", "tokenFile", "auth-provider")}
-    for key, value in (
-        ("client-certificate", flags.client_certificate),
-        ("client-key", flags.client_key),
-        ("token", flags.token),
-        ("username", flags.username),
-        ("password", flags.password),
-        ("as", flags.as_),
-        ("as-groups", flags.as_group),
-        ("as-uid", flags.as_uid),
-    ):
-        if value:
-            user = {field: kept for field, kept in user.items() if field != f"{key}-data"} | {key: value}
-    if not user.get("as") and any(user.get(key) for key in ("as-groups", "as-uid", "as-user-extra")):
-        who = flags.user or context.get("user") or ""
-        raise CommandError(f"requesting uid, groups or user-extra for {who} without impersonating a user")
+    cluster, user = _cluster_with_flags(cluster, flags), _user_with_flags(user, flags)
+    if error := _user_error(user, flags.user or context.get("user") or ""):
+        raise CommandError(error)
     server = str(flags.server or cluster.get("server") or "http://localhost:8080")
     if "://" not in server:
         server = f"http://{server}"
     namespace = flags.namespace or context.get("namespace") or "default"
     return ApiServerAccess(server, cluster, user, namespace, is_configured, "" if flags.server else str(cluster_name))
+
+
+def _cluster_with_flags(cluster: Document, flags: FlagValues) -> Document:
+    """Returns the cluster as the flags change it. A flag on how to verify the server replaces all settings for that."""
+    if flags.certificate_authority or flags.insecure_skip_tls_verify:
+        cluster = _without(cluster, "certificate-authority", "certificate-authority-data", "insecure-skip-tls-verify")
+    if flags.server:  # The name belongs to the kubeconfig's server.
+        cluster = _without(cluster, "tls-server-name")
+    given = {
+        "certificate-authority": flags.certificate_authority,
+        "insecure-skip-tls-verify": flags.insecure_skip_tls_verify,
+        "tls-server-name": flags.tls_server_name,
+    }
+    return cluster | {key: value for key, value in given.items() if value}
+
+
+def _user_with_flags(user: Document, flags: FlagValues) -> Document:
+    """Returns the user as the flags change it."""
+    if flags.token or flags.username:
+        user = _without(user, "exec", "tokenFile", "auth-provider")
+    given = {
+        "client-certificate": flags.client_certificate,
+        "client-key": flags.client_key,
+        "token": flags.token,
+        "username": flags.username,
+        "password": flags.password,
+        "as": flags.as_,
+        "as-groups": flags.as_group,
+        "as-uid": flags.as_uid,
+    }
+    given = {key: value for key, value in given.items() if value}
+    return _without(user, *(f"{key}-data" for key in given)) | given
+
+
+def _without(entry: Document, *keys: str) -> Document:
+    return {key: value for key, value in entry.items() if key not in keys}
+
+
+def _user_error(user: Document, name: str) -> str:
+    """Returns why it is unclear who the user is, in the words of client-go; "" if it is clear."""
+
+    def has(*keys: str) -> bool:
+        return any(map(user.get, keys))
+
+    if has("client-certificate", "client-certificate-data") and not has("client-key", "client-key-data"):
+        return (
+            f"client-key-data or client-key must be specified for {name} to use the clientCert authentication method."
+        )
+    if has("token", "tokenFile") and has("username", "password"):
+        return f"more than one authentication method found for {name}; found [token basicAuth], only one is allowed"
+    if has("exec") and has("auth-provider"):
+        return f"authProvider cannot be provided in combination with an exec plugin for {name}"
+    if has("as-groups", "as-uid", "as-user-extra") and not has("as"):
+        return f"requesting uid, groups or user-extra for {name} without impersonating a user"
+    return ""
 
 
 def _entry_or_empty(document: Document, section: str, name: str, is_asked: bool) -> Document:

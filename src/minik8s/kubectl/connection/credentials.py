@@ -14,10 +14,12 @@ from minik8s.kit.crypto.pem import use_in_memory_certificate
 from minik8s.kit.time.clock import MachineClock
 from minik8s.kubectl.connection.clientconfig import ApiServerAccess
 from minik8s.kubectl.connection.errors import CommandError, go_quote
+from minik8s.kubectl.connection.yaml_text import load_yaml
 
 Document = dict[str, Any]
 _EXEC_TIMEOUT_S = 120.0  # long enough for a user to log in
 _EXPIRY = "expires-at-s"  # a key that `resolve_user` adds
+_V1, _V1BETA1 = "client.authentication.k8s.io/v1", "client.authentication.k8s.io/v1beta1"
 
 
 def resolve_user(access: ApiServerAccess) -> Document:
@@ -56,6 +58,12 @@ def auth_headers(user: Document) -> dict[str, str]:
     elif user.get("username"):
         pair = f"{user['username']}:{user.get('password', '')}".encode()
         headers["Authorization"] = f"Basic {base64.b64encode(pair).decode()}"
+    return headers | impersonation_headers(user)
+
+
+def impersonation_headers(user: Document) -> dict[str, str]:
+    """Returns the HTTP headers with which the user acts as another one."""
+    headers: dict[str, str] = {}
     if user.get("as"):
         headers["Impersonate-User"] = user["as"]
     if user.get("as-uid"):
@@ -73,6 +81,8 @@ def build_tls_context(cluster: Document, user: Document) -> ssl.SSLContext:
     # As in Go, an intermediate CA certificate is accepted as trust anchor.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     authority = _read_pem(cluster, "certificate-authority")
+    if authority and cluster.get("insecure-skip-tls-verify"):
+        raise CommandError("specifying a root certificates file with the insecure flag is not allowed")
     try:
         if cluster.get("insecure-skip-tls-verify"):
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
@@ -154,7 +164,11 @@ def _exec_cluster_info(access: ApiServerAccess) -> Document:
 
 def _run_credential_plugin(plugin: Document, access: ApiServerAccess) -> Document:
     """Runs a client-go credential plugin, and returns its credentials. Raises CommandError."""
-    version = plugin.get("apiVersion", "client.authentication.k8s.io/v1")
+    version = plugin.get("apiVersion") if isinstance(plugin, dict) else None
+    if version not in (_V1, _V1BETA1):
+        raise CommandError(f"exec plugin: invalid apiVersion {go_quote(str(version or ''))}: use {_V1}")
+    if version == _V1 and not plugin.get("interactiveMode"):
+        raise CommandError("interactiveMode must be specified to use exec authentication plugin")
     spec: Document = {"interactive": _is_interactive(plugin)}
     if plugin.get("provideClusterInfo"):
         spec["cluster"] = _exec_cluster_info(access)
@@ -169,7 +183,7 @@ def _run_credential_plugin(plugin: Document, access: ApiServerAccess) -> Documen
             raise CommandError(
                 f"getting credentials: exec: executable {line[0]} failed with exit code {done.returncode}"
             )
-        status = json.loads(done.stdout).get("status") or {}
+        status = _credential_status(done.stdout, version)
         expiry = status.get("expirationTimestamp")
         credentials = {"token": status.get("token"), _EXPIRY: expiry and datetime.fromisoformat(expiry).timestamp()}
     except FileNotFoundError as error:
@@ -181,3 +195,26 @@ def _run_credential_plugin(plugin: Document, access: ApiServerAccess) -> Documen
         if status.get(name):
             credentials[f"{key}-data"] = base64.b64encode(status[name].encode()).decode()
     return {key: value for key, value in credentials.items() if value}
+
+
+def _credential_status(output: bytes, version: str) -> Document:
+    """Returns the status in the output of a plugin. Raises CommandError unless it has credentials."""
+    try:
+        credential = json.loads(output) if output.lstrip().startswith(b"{") else load_yaml(output)
+    except ValueError:  # Its message could quote the token.
+        credential = None
+    if not isinstance(credential, dict) or credential.get("kind") != "ExecCredential":
+        raise CommandError("getting credentials: decoding stdout: it is no ExecCredential in JSON or YAML")
+    status: Document = credential.get("status") or {}
+    has_certificate, has_key = bool(status.get("clientCertificateData")), bool(status.get("clientKeyData"))
+    if (returned := credential.get("apiVersion")) != version:
+        why = f"is configured to use API version {version}, plugin returned version {returned}"
+    elif credential.get("status") is None:
+        why = "didn't return a status field"
+    elif has_certificate != has_key:
+        why = "returned only certificate or key, not both"
+    elif not (status.get("token") or has_certificate):
+        why = "didn't return a token or cert/key pair"
+    else:
+        return status
+    raise CommandError(f"getting credentials: exec plugin {why}")

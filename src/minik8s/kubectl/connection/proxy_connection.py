@@ -32,10 +32,13 @@ class ServerRoute:
     port: int
     proxy: SplitResult | None = None
 
-    def connect(self, timeout_s: float, proxy_tls: ssl.SSLContext | None = None) -> socket.socket:
+    def connect(
+        self, timeout_s: float, proxy_tls: ssl.SSLContext | None = None, *, is_tunnel: bool = True
+    ) -> socket.socket:
         """Opens a connection to the server, through the proxy if there is one. Raises Unreachable and OSError.
 
-        `proxy_tls` is for a proxy with the scheme https. By default, the machine's authorities are trusted.
+        `proxy_tls` is for a proxy with the scheme https. By default, the machine's authorities are trusted. Without
+        `is_tunnel`, the connection ends at an HTTP proxy, which forwards requests that have a whole URL.
         """
         if self.proxy is None:
             return _open_tcp_connection((self.host, self.port), timeout_s)
@@ -50,17 +53,21 @@ class ServerRoute:
 
                 context = proxy_tls or _system_trust_context()
                 connection = as_plain_socket(context.wrap_socket(connection, server_hostname=at[0]))
-            self._open_http_tunnel(connection)
+            if is_tunnel:
+                self._open_http_tunnel(connection)
         except BaseException:
             connection.close()
             raise
         return connection
 
+    def proxy_headers(self) -> dict[str, str]:
+        """Returns the headers that authenticate a request to an HTTP proxy."""
+        return {"Proxy-Authorization": basic_auth_header(self.proxy)} if self.proxy and self.proxy.username else {}
+
     def _open_http_tunnel(self, connection: socket.socket) -> None:
         target = f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
         lines = [f"CONNECT {target} HTTP/1.1", f"Host: {target}"]
-        if self.proxy and self.proxy.username:
-            lines.append(f"Proxy-Authorization: {_basic_auth_header(self.proxy)}")
+        lines += [f"{name}: {value}" for name, value in self.proxy_headers().items()]
         connection.sendall("\r\n".join([*lines, "", ""]).encode())
         answer = http.client.HTTPResponse(connection, method="CONNECT")
         try:
@@ -106,8 +113,9 @@ def _open_tcp_connection(address: tuple[str, int], timeout_s: float) -> socket.s
     return connection
 
 
-def _basic_auth_header(proxy: SplitResult) -> str:
-    pair = f"{unquote(proxy.username or '')}:{unquote(proxy.password or '')}"
+def basic_auth_header(url: SplitResult) -> str:
+    """Returns the user and the password in a URL as the value of a header."""
+    pair = f"{unquote(url.username or '')}:{unquote(url.password or '')}"
     return f"Basic {base64.b64encode(pair.encode()).decode()}"
 
 
@@ -142,7 +150,7 @@ def url_opener() -> "OpenerDirector":
             if proxy.scheme != "http":
                 raise ValueError(f"proxies of the scheme {proxy.scheme} are not supported here")
             if proxy.username:
-                request.add_unredirected_header("Proxy-Authorization", _basic_auth_header(proxy))
+                request.add_unredirected_header("Proxy-Authorization", basic_auth_header(proxy))
             request.set_proxy(proxy.netloc.rpartition("@")[2], proxy.scheme)
 
         https_open = http_open

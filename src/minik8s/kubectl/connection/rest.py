@@ -45,6 +45,7 @@ class RestClient:
         except ValueError as error:
             raise CommandError(f"parse {go_quote(access.server)}: {error}") from error
         self.host = self.url.hostname or "localhost"
+        self._place = self.url.netloc.rpartition("@")[2]  # without a password
         self.server_name: str = access.cluster.get("tls-server-name") or ""
         self._access, self._timeout_s = access, timeout_s
         proxy_url = access.cluster.get("proxy-url") or ""
@@ -54,14 +55,14 @@ class RestClient:
         self._client = BlockingClient(self._open_http_connection, keep_alive=True)
         # Each warning is a header, and an object can have hundreds of unknown fields. Python's limit is 100 headers.
         http.client._MAXHEADERS = _HEADERS_MAX  # type: ignore[attr-defined]
-        # As in client-go, credentials are never sent without TLS.
         self.is_secure = self.url.scheme == "https"
+        # Proxies often allow CONNECT only for TLS, so they get the requests for a server without it.
+        self._is_forwarded = not self.is_secure and bool(self._way.proxy and self._way.proxy.scheme.startswith("http"))
         self.tls: ssl.SSLContext | None = None
         self.headers: dict[str, Any] = {"User-Agent": "minik8s-kubectl"}
         self._user: Document = {}
         self._renewal = threading.Lock()  # The threads of `kubectl proxy` share a client.
-        if self.is_secure:
-            self._load_credentials()
+        self._load_credentials()
 
     def get(self, path: str, *, accept: str = JSON, **query: Any) -> Document:
         """Sends a GET request, and returns the document."""
@@ -200,6 +201,8 @@ class RestClient:
             if credentials.have_expired(self._user):
                 self._load_credentials()
                 self._client.close()  # The kept connections have the old certificate.
+        if self._is_forwarded:
+            target, headers = f"http://{self._place}{target}", headers | self._way.proxy_headers()
         with contextlib.ExitStack() as stack:
             with self._translate_errors():  # Errors of the caller's block are not translated.
                 request = self._client.request(method, target, body, self.headers | headers, self._timeout_s)
@@ -207,9 +210,15 @@ class RestClient:
             yield response
 
     def _load_credentials(self) -> None:
-        self._user = credentials.resolve_user(self._access)
-        self.tls = credentials.build_tls_context(self._access.cluster, self._user)
-        self.headers |= credentials.auth_headers(self._user)
+        """As in client-go, the credentials of the user need TLS. Impersonation and a password in the URL do not."""
+        if self.is_secure:
+            self._user = credentials.resolve_user(self._access)
+            self.tls = credentials.build_tls_context(self._access.cluster, self._user)
+            self.headers |= credentials.auth_headers(self._user)
+        else:
+            self.headers |= credentials.impersonation_headers(self._access.user)
+        if self.url.username is not None:
+            self.headers["Authorization"] = proxy_connection.basic_auth_header(self.url)
 
     def _read_error(self, response: http.client.HTTPResponse) -> bytes:
         """Returns the start of an error's body, which can be endless."""
@@ -222,18 +231,19 @@ class RestClient:
             response.close()  # Marks it as read, so that its connection is kept.
         return bytes(body)
 
-    def connect(self) -> socket.socket:
+    def connect(self, *, is_tunnel: bool = True) -> socket.socket:
         """Opens a TCP connection to the server, without TLS. Raises Unreachable and OSError."""
         proxy_tls = None
         if self._way.proxy and self._way.proxy.scheme == "https":
             # As in client-go, the kubeconfig's certificates also apply to the proxy.
             proxy_tls = credentials.build_tls_context(self._access.cluster, self._user)
             proxy_tls.load_default_certs()
-        return self._way.connect(self._timeout_s or _CONNECT_TIMEOUT_S, proxy_tls)
+        return self._way.connect(self._timeout_s or _CONNECT_TIMEOUT_S, proxy_tls, is_tunnel=is_tunnel)
 
     def _open_http_connection(self, timeout_s: float | None) -> http.client.HTTPConnection:
-        raw = self.connect()
+        raw = self.connect(is_tunnel=not self._is_forwarded)
         connection = http.client.HTTPConnection(self.host, self.port)
+        connection.default_port = 443 if self.is_secure else 80  # The header Host leaves it out.
         connection.sock = self.tls.wrap_socket(raw, server_hostname=self.server_name or self.host) if self.tls else raw
         connection.sock.settimeout(timeout_s)
         return connection
@@ -241,7 +251,6 @@ class RestClient:
     @contextlib.contextmanager
     def _translate_errors(self) -> Iterator[None]:
         """Converts connection errors to kubectl's messages, with a hint for the user."""
-        place = self.url.netloc
         try:
             yield
         except ConnectionRefusedError as error:
@@ -251,7 +260,9 @@ class RestClient:
                 else "No kubeconfig with a cluster was found. To create a cluster and a kubeconfig, run: minik8s up\n"
                 "To start a stopped one, find its name with `minik8s clusters`, and run: minik8s up --name NAME"
             )
-            message = f"The connection to the server {place} was refused - did you specify the right host or port?"
+            message = (
+                f"The connection to the server {self._place} was refused - did you specify the right host or port?"
+            )
             raise ServerUnreachable(f"{message}\n{hint}") from error
         except ssl.SSLCertVerificationError as error:
             why = f"tls: failed to verify certificate: x509: {error.verify_message}"
