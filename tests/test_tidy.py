@@ -100,7 +100,7 @@ ORDER = {
         webhooks authn authz
         admission writes extensions handler
         fairness audit request_lifecycle streams faults
-        virtual_resources aggregation rest grpc
+        virtual_resources aggregation rest grpc_health grpc
         builtin_objects core server in_process
     """,
     "control/apiserver/admission": "* dynamic enabled_plugins chain_builder",

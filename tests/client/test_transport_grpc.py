@@ -257,7 +257,7 @@ def test_unresponsive_server_fails_its_watches_and_reads_use_another_server(tmp_
     asyncio.run(main())
 
 
-def test_server_that_keeps_a_request_waiting_gets_no_new_ones_and_is_pinged_at_once(tmp_path):
+def test_server_that_keeps_a_request_waiting_gets_no_new_ones_and_is_left(tmp_path):
     async def main():
         async with faces(tmp_path) as (_, servers, _, admin):
             wires = [Wire(int(server.rpartition(":")[2])) for server in servers]
@@ -278,7 +278,7 @@ def test_server_that_keeps_a_request_waiting_gets_no_new_ones_and_is_pinged_at_o
             await until(lambda: transport._servers[transport._channels[0]].is_stalled)
             for _ in range(4):
                 await create()
-            with pytest.raises(StatusError, match="does not respond to pings"):
+            with pytest.raises(StatusError, match="the connection was closed"):
                 await waiting
             assert len((await client.list(CONFIGMAPS, namespace="default")).items) == 5
             await transport.close()

@@ -1,7 +1,7 @@
 """Notices an API server that keeps a client's requests waiting, long before their timeout does. For `transport_grpc`.
 
 A server that is frozen, cut off from the store or overloaded resets no connection. So a server counts as stalled when
-it has had requests for a while, and has responded to none. That fails no request: it only steers new ones elsewhere.
+it has had requests for a while, and has responded to none. That steers new ones elsewhere, and raises a doubt.
 """
 
 import asyncio
@@ -11,12 +11,11 @@ _STALLED_AFTER_S = 0.25
 
 
 class ServerResponsiveness:
-    """Whether one API server responds to a client's requests. Calls `on_stall` once until its next response."""
+    """Whether one API server responds to a client's requests. Calls `on_stall` whenever it becomes stalled."""
 
     def __init__(self, on_stall: Callable[[], None]) -> None:
         self.is_stalled = False
         self._on_stall = on_stall
-        self._has_reported = False
         self._requests = 0
         self._timer: asyncio.TimerHandle | None = None
 
@@ -27,9 +26,8 @@ class ServerResponsiveness:
             self._start_timer()
 
     def end_request(self, *, has_response: bool) -> None:
-        """Record the end of a request. When none waits any more, the server gets another chance."""
+        """Record the end of a request. When none waits any more, the server is not stalled."""
         self._requests -= 1
-        self._has_reported &= not has_response
         if self._timer and (has_response or not self._requests):
             self._timer.cancel()
             self.is_stalled = False
@@ -41,6 +39,4 @@ class ServerResponsiveness:
 
     def _mark_stalled(self) -> None:
         self.is_stalled = True
-        if not self._has_reported:
-            self._has_reported = True
-            self._on_stall()
+        self._on_stall()

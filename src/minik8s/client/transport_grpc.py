@@ -1,10 +1,10 @@
 """Connects clients to our API servers over gRPC (`minik8s.v1.Kubernetes`). All components of minik8s use it.
 
-There is one connection to each API server, used in turn. A server that keeps requests waiting gets no new ones, and is
-pinged at once (`stalled_servers`). A server has failed when its connection is reset or misses a ping. Reads are then
-repeated at other servers until their timeout. Writes are repeated only if certainly no server has processed them.
-Otherwise they fail with Timeout (unknown outcome), or with ServiceUnavailable if no server can be reached. A watch ends
-with one of these errors, and its reader opens another one from its last revision.
+There is one connection to each API server, used in turn. A server that keeps requests waiting gets no new ones
+(`stalled_servers`). A server has failed when its connection is reset or misses a ping, or when `server_failover` leaves
+it. Reads are then repeated at other servers until their timeout. Writes are repeated only if certainly no server has
+processed them. Otherwise they fail with Timeout (unknown outcome), or with ServiceUnavailable if no server can be
+reached. A watch ends with one of these errors, and its reader opens another one from its last revision.
 """
 
 import asyncio
@@ -14,13 +14,13 @@ from asyncio import sleep
 from collections import defaultdict
 from collections.abc import AsyncIterator, Sequence
 from copy import copy
-from functools import partial
 
 from msgspec.structs import replace
 
 from minik8s.api import errors
 from minik8s.api.request import Request, Response, WatchEvent
 from minik8s.client.in_flight import InFlightLimit
+from minik8s.client.server_failover import ServerFailover
 from minik8s.client.stalled_servers import ServerResponsiveness
 from minik8s.kit.crypto.tls import Identity
 from minik8s.kit.rpc.channel import Channel
@@ -72,13 +72,17 @@ class GrpcTransport:
         """Without an identity, the connection is plain text, for tests. `server_name` is the name that the servers'
         certificates must contain; by default the address. With `in_flight_max`, further requests with the same verb and
         resource wait for their turn, and their timeout begins then. A server that does not respond to a ping within
-        `keepalive_timeout_s` counts as failed.
+        `keepalive_timeout_s` counts as failed. One that is slower than another by a quarter of that time is left.
         """
         assert servers
         eager_keepalive_s = _EAGER_KEEPALIVE_S if len(servers) > 1 else 0.0
         limits = replace(_LIMITS, eager_keepalive_s=eager_keepalive_s, keepalive_timeout_s=keepalive_timeout_s)
         self._channels = [Channel(each, limits, identity=identity, server_name=server_name) for each in servers]
-        self._servers = {each: ServerResponsiveness(partial(self._ping_stalled, each)) for each in self._channels}
+        self._failover = ServerFailover(self._channels, patience_s=keepalive_timeout_s / 4)
+        self._servers: dict[Channel, ServerResponsiveness] = {}
+        for channel, standing in self._failover.standings.items():
+            channel.on_silence = standing.doubt.set
+            self._servers[channel] = ServerResponsiveness(standing.doubt.set)
         self._turn = 0
         self._timeout_s = timeout_s
         self._metadata: Sequence[tuple[str, str]] = ()
@@ -137,11 +141,6 @@ class GrpcTransport:
             server.end_request(has_response=has_response)
         return response
 
-    def _ping_stalled(self, channel: Channel) -> None:
-        """Check a stalled server at once, but only if leaving it would help."""
-        if any(each.is_ready and not server.is_stalled for each, server in self._servers.items()):
-            channel.ping()
-
     async def watch(self, request: Request) -> "GrpcWatch":
         """Open a watch. If the server rejects it, the error may only be raised by the first iteration."""
         try:
@@ -154,6 +153,7 @@ class GrpcTransport:
 
     async def close(self) -> None:
         """Close all connections. Requests and watches in progress are cancelled."""
+        await self._failover.close()
         for channel in self._channels:
             await channel.close()
 
@@ -173,21 +173,25 @@ class GrpcTransport:
     def _next_connected_channel(self) -> Channel | None:
         """Return the next connected server in turn, and start to connect to those that are skipped.
 
-        A stalled server is returned only if all connected ones are stalled.
+        A server in doubt is returned only if there is no better one, and one that was left only if there is no other.
         """
-        stalled = []
+        self._failover.start()
+        doubted, left = [], []
         for _ in self._channels:
             self._turn = (self._turn + 1) % len(self._channels)
             channel = self._channels[self._turn]
+            standing = self._failover.standings[channel]
             if not channel.is_ready:
                 channel.connect()
-            elif self._servers[channel].is_stalled:
-                stalled.append(self._turn)
+            elif standing.is_left:
+                left.append(self._turn)
+            elif standing.is_compared or self._servers[channel].is_stalled:
+                doubted.append(self._turn)
             else:
                 return channel
-        if not stalled:
+        if not doubted and not left:
             return None
-        self._turn = stalled[0]
+        self._turn = (doubted or left)[0]
         return self._channels[self._turn]
 
     def _can_retry_on_other_server(self, failure: RpcError) -> bool:

@@ -20,6 +20,7 @@ from minik8s.api.request import JSON, Request, Response
 from minik8s.control.apiserver.audit.event import RequestOrigin
 from minik8s.control.apiserver.authn.authenticator import Authenticator
 from minik8s.control.apiserver.authn.credentials import RequestCredentials
+from minik8s.control.apiserver.grpc_health import GrpcHealthService
 from minik8s.control.apiserver.handler import KubernetesApi
 from minik8s.control.apiserver.reads.watch_conversion import VersionConvertingWatcher
 from minik8s.control.apiserver.reads.watchers import Watcher
@@ -107,17 +108,20 @@ class GrpcServer:
         context: ssl.SSLContext,
         *,
         rng: random.Random,
+        health: GrpcHealthService | None = None,
     ) -> None:
         """`context` verifies the certificates of clients that have one."""
         self._api = api
         self._authenticator = authenticator
         self._calls = calls
         self._rng = rng
+        self._health = health
         self._methods: dict[str, Method] = {
             f"/{SERVICE}/{name}": self._make_unary_method(verb) for name, verb in _METHODS.items()
         }
         self._methods[f"/{SERVICE}/Watch"] = StreamingMethod(self._serve_watch)
         self._methods |= dict.fromkeys(REFLECTION_METHODS, StreamingMethod(_serve_reflection))
+        self._methods |= health.methods() if health else {}
         self._server = RpcServer(method_resolver(self._methods), _LIMITS, context=context)
 
     @contextlib.asynccontextmanager
@@ -126,10 +130,12 @@ class GrpcServer:
         try:
             yield await self._server.listen(host, port)
         finally:
-            await self._server.stop(_STOP_GRACE_S)
+            await self.drain(_STOP_GRACE_S)
 
     async def drain(self, grace_s: float) -> None:
         """Accepts no more calls, and waits for the calls in progress."""
+        if self._health:
+            self._health.end_watches()
         await self._server.stop(grace_s)
 
     def _make_unary_method(self, verb: str) -> UnaryMethod:

@@ -29,8 +29,10 @@ from minik8s.control.apiserver.fairness.flow_schema_controller import FlowSchema
 from minik8s.control.apiserver.fairness.metrics import FairnessMetrics
 from minik8s.control.apiserver.fairness.priority_and_fairness import FairQueueing
 from minik8s.control.apiserver.grpc import GrpcServer
+from minik8s.control.apiserver.grpc_health import GrpcHealthService
 from minik8s.control.apiserver.handler import KubernetesApi
 from minik8s.control.apiserver.metrics import CallbackGauge, Metrics
+from minik8s.control.apiserver.reads.store_lag import StoreLagMonitor
 from minik8s.control.apiserver.reads.store_probe import StoreProbe
 from minik8s.control.apiserver.request.users import SERVER
 from minik8s.control.apiserver.request_lifecycle import RequestLifecycle, RequestLimitsConfig
@@ -110,6 +112,7 @@ class ApiServer:
         self._config = config
         self._store = store
         self._store_probe = StoreProbe(self.core.registry.current_revision)
+        self._lag = StoreLagMonitor(self.core.registry.current_revision, self.core.cache, self.api.reader.may_watch)
         self._clock = clock
         self._rng = rng
         self._audit = AuditLog(config.audit, self.registry, clock=clock, rng=rng) if config.audit else None
@@ -145,13 +148,22 @@ class ApiServer:
     def checks(self) -> Mapping[str, health.Check]:
         """The checks of /readyz."""
         return {
-            "etcd": lambda: self.core.not_ready_reason() or self._store_probe.failure,
+            "etcd": lambda: self.core.not_ready_reason() or self._store_probe.failure or self._lag.stale_reason(),
             "shutdown": lambda: "process is shutting down" if self._is_stopping else None,
         }
 
     async def _probe_store(self) -> None:
         if not self.core.not_ready_reason() and not self._is_stopping:
             await self._store_probe.probe()
+
+    def _is_without_store(self) -> bool:
+        return self._etcd is not None and (self._etcd.is_unreachable or self._lag.stale_reason() is not None)
+
+    async def _run_core(self) -> None:
+        async with asyncio.TaskGroup() as tasks:
+            if self._etcd:  # A store in this process cannot be cut off.
+                tasks.create_task(self._lag.run())
+            await self.core.run()
 
     async def run(self) -> None:
         """Serves until cancelled, then shuts down gracefully. Raises StartError if it cannot listen."""
@@ -162,7 +174,14 @@ class ApiServer:
                 await stack.enter_async_context(self._audit.run_background_writer())
             self.secure_port = await stack.enter_async_context(self._serving_http())
             context = _make_tls_context(self._config, self._config.proxy_ca_file)
-            face = self.grpc = GrpcServer(self.api, self.core.authenticator, self._calls, context, rng=self._rng)
+            face = self.grpc = GrpcServer(
+                self.api,
+                self.core.authenticator,
+                self._calls,
+                context,
+                rng=self._rng,
+                health=GrpcHealthService(self._lag),
+            )
             serving = face.serving(self._config.bind_address, self._config.grpc_port)
             self.grpc_port = await stack.enter_async_context(serving)
             published = self.core.config
@@ -175,7 +194,7 @@ class ApiServer:
             self.listening.set()
             log.info("serving", address=self._config.bind_address, https=self.secure_port, grpc=self.grpc_port)
             # The core must keep running while open requests finish.
-            core = asyncio.ensure_future(self.core.run())
+            core = asyncio.ensure_future(self._run_core())
             try:
                 await asyncio.shield(core)
             except asyncio.CancelledError:
@@ -265,7 +284,7 @@ class ApiServer:
             metrics=self._metrics,
             checks=self.checks(),
             probes={"etcd": self._probe_store},
-            is_store_unreachable=lambda: self._etcd is not None and self._etcd.is_unreachable,
+            is_store_unreachable=self._is_without_store,
             registry=self.registry,
             facts=self._process_info_for_zpages(),
             faults=ActiveFaultsDirectory(self._config.faults_dir) if self._config.faults_dir else None,

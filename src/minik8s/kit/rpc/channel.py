@@ -12,7 +12,7 @@ import contextlib
 import functools
 import os
 import ssl
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from weakref import WeakKeyDictionary
 
@@ -69,6 +69,8 @@ class Channel:
         self._attempt: asyncio.Task[None] | None = None
         self.failure = ""
         """The reason why the last connection attempt failed."""
+        self.on_silence: Callable[[], None] = lambda: None
+        """Called when the server is late with its response to a ping. Set it before the first call."""
         self._rests_until_s = 0.0
         self._connect_timeout_s = self._limits.preface_timeout_s
         self._blocks: BoundedCache[tuple[str, tuple[tuple[str, str], ...]], bytes] = BoundedCache(_BLOCKS_MAX)
@@ -112,11 +114,6 @@ class Channel:
         if self._attempt is None and asyncio.get_running_loop().time() >= self._rests_until_s:
             self._attempt = asyncio.create_task(self._connect())
         return self._attempt
-
-    def ping(self) -> None:
-        """Checks now whether a connected server still responds. If it does not, its calls fail."""
-        if self.is_ready:
-            self._connections[-1].ping()
 
     async def close(self) -> None:
         """Closes all connections; running calls fail. A later call connects again."""
@@ -172,7 +169,7 @@ class Channel:
         limits = replace(self._limits, preface_timeout_s=self._connect_timeout_s)
 
         def make() -> ClientConnection:
-            return ClientConnection(self.address, limits)
+            return ClientConnection(self.address, limits, self.on_silence)
 
         if self._path is not None:
             is_long = len(os.fsencode(self._path)) > PATH_BYTES_MAX

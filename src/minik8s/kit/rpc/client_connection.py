@@ -7,6 +7,7 @@ server can have processed it.
 
 import asyncio
 from collections import deque
+from collections.abc import Callable
 from typing import cast
 
 from minik8s.kit.process.log import get_logger
@@ -35,8 +36,9 @@ _CODES = {
 class ClientConnection(BufferedConnection):
     """An HTTP/2 connection of a gRPC client to one server. `name` is the server's name in error messages."""
 
-    def __init__(self, name: str, limits: RpcLimits) -> None:
+    def __init__(self, name: str, limits: RpcLimits, on_silence: Callable[[], None] = lambda: None) -> None:
         self.limits = limits
+        self._on_silence = on_silence
         self.is_open = False
         """Whether it accepts new calls."""
         self.ready: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -65,7 +67,11 @@ class ClientConnection(BufferedConnection):
         self._transport = cast(asyncio.Transport, transport)  # uvloop's transports only have the methods, not the type
         self.write_buffer = WriteBuffer(self._transport, self.limits.unsent_bytes_max)
         self._keepalive = KeepAlive(
-            self.limits, self.write_buffer, self._abort_unresponsive, matters=lambda: bool(self._calls)
+            self.limits,
+            self.write_buffer,
+            self._abort_unresponsive,
+            matters=lambda: bool(self._calls),
+            on_silence=self._on_silence,
         )
         settings = {frames.ENABLE_PUSH: 0, frames.INITIAL_WINDOW_SIZE: self.limits.window_bytes}
         everything = frames.encode_window_update(0, frames.WINDOW_MAX - frames.WINDOW_DEFAULT)
@@ -186,10 +192,6 @@ class ClientConnection(BufferedConnection):
             self.is_open = False  # All stream IDs are used; the next call needs a new connection.
         call = self._calls[stream_id] = ClientCall(self, stream_id, block)
         return call
-
-    def ping(self) -> None:
-        """Sends a keepalive ping now. The connection is closed if the server does not respond in time."""
-        self._keepalive.ping_now()
 
     async def abort(self) -> None:
         """Closes the connection at once; running calls fail."""

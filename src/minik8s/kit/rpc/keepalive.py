@@ -10,7 +10,6 @@ from minik8s.kit.rpc.write_buffer import WriteBuffer
 from minik8s.kit.time.aligned_ticks import seconds_until_next_tick
 
 _STRIKES_MAX = 2
-_JUST_HEARD_S = 0.01
 _TOGETHER_MAX = 64  # More pings at the same moment would delay other work, as those of a thousand simulated nodes.
 _LOOKS = 4
 """The timeout of a ping is counted in this many steps, so that a pause of our own event loop counts as only one."""
@@ -18,6 +17,8 @@ _LOOKS = 4
 
 class KeepAlive:
     """The keepalive timer of one gRPC connection, which detects silent peers. `abort` closes the connection.
+
+    `on_silence` is an early warning: it is called when a quarter of the timeout has passed without a response.
 
     It sends pings only while `matters` is true, and omits one if data was received in the last half of the interval. In
     a process with few connections, pings are sent at times that all processes of the machine share.
@@ -31,17 +32,18 @@ class KeepAlive:
         write_buffer: WriteBuffer,
         abort: Callable[[], None],
         matters: Callable[[], bool] = lambda: True,
+        on_silence: Callable[[], None] = lambda: None,
     ) -> None:
         self._limits = limits
         self._write_buffer = write_buffer
         self._abort = abort
         self._matters = matters
+        self._on_silence = on_silence
         self._loop = asyncio.get_running_loop()
         self.heard_s = self._loop.time()
         """When data was last received."""
         self._asked_s = 0.0
         self._looks = 0
-        self._is_asking = False
         self._has_begun = False
         self._pinged_s = float("-inf")
         self._timer = self._loop.call_later(limits.preface_timeout_s, abort)
@@ -59,13 +61,6 @@ class KeepAlive:
         KeepAlive._running -= self._has_begun
         self._has_begun = False
 
-    def ping_now(self) -> None:
-        """Sends a ping without waiting for the interval, unless the peer was just heard, or owes a response."""
-        is_unanswered = self._is_asking and self.heard_s == self._asked_s
-        if self._has_begun and not is_unanswered and self._loop.time() - self.heard_s > _JUST_HEARD_S:
-            self._timer.cancel()
-            self._send_ping()
-
     def on_ping(self) -> None:
         """Handles a client's ping. Raises Http2ConnectionError if the client sends too many pings without calls."""
         now_s = self._loop.time()
@@ -80,7 +75,6 @@ class KeepAlive:
         return self._limits.eager_keepalive_s if is_eager else self._limits.keepalive_s
 
     def _schedule_idle_check(self) -> None:
-        self._is_asking = False
         wait_s = self._interval_s()
         if KeepAlive._running <= _TOGETHER_MAX:
             wait_s = seconds_until_next_tick(self._loop.time(), wait_s)
@@ -95,7 +89,7 @@ class KeepAlive:
 
     def _send_ping(self) -> None:
         self._write_buffer.send(frames.encode_frame(frames.PING, 0, 0, b"minik8s!"))
-        self._asked_s, self._looks, self._is_asking = self.heard_s, 0, True
+        self._asked_s, self._looks = self.heard_s, 0
         self._schedule_reply_check()
 
     def _schedule_reply_check(self) -> None:
@@ -106,6 +100,8 @@ class KeepAlive:
         if self.heard_s > self._asked_s:
             self._schedule_idle_check()
         elif self._looks < _LOOKS:
+            if self._looks == 1:
+                self._on_silence()
             self._schedule_reply_check()
         else:
             self._abort()

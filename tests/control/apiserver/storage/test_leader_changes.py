@@ -39,8 +39,31 @@ class MemberChannel:
             return rpc.TxnResponse(header={"raft_term": member.term}).SerializeToString()
         return rpc.RangeResponse(header={"raft_term": member.term}).SerializeToString()
 
+    async def stream(self, path, *, metadata):
+        return SilentCall()
+
     async def close(self):
         self.closed.set()
+
+
+class SilentCall:
+    """A streaming call that gets no message until it is cancelled."""
+
+    def __init__(self):
+        self._cancelled = asyncio.Event()
+
+    async def write(self, message):
+        pass
+
+    def cancel(self, *reason):
+        self._cancelled.set()
+
+    def __aiter__(self):
+        return self
+
+    async def __anext__(self):
+        await self._cancelled.wait()
+        raise StopAsyncIteration
 
 
 def store_of(members):
@@ -114,6 +137,23 @@ def test_store_is_unreachable_only_while_no_member_responds_at_all(is_cut_off):
             member.is_frozen, member.has_leader = False, True
         await reading
         assert not store.is_unreachable
+        await store.close()
+
+    run(main())
+
+
+def test_watch_ends_when_requests_move_to_another_member():
+    members = {name: Member() for name in "ab"}
+
+    async def main():
+        store = store_of(members)
+        await store.range(rpc.RangeRequest())
+        watching = asyncio.ensure_future(anext(aiter(store.watch(rpc.WatchCreateRequest())), "ended"))
+        await store.range(rpc.RangeRequest())
+        assert not watching.done()
+        store._current = 1  # as on the return to the first endpoint, which closes no connection
+        await store.range(rpc.RangeRequest())
+        assert await asyncio.wait_for(watching, 1) == "ended"
         await store.close()
 
     run(main())

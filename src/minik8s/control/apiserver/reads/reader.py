@@ -69,6 +69,8 @@ class Reader:
     """Serves the get, list and watch requests of one API server."""
 
     def __init__(self, registry: Registry, cache: WatchCache, *, rng: random.Random) -> None:
+        self.may_watch = asyncio.Event()  # cleared by `store_lag` while a watch would get no events
+        self.may_watch.set()
         self._registry = registry
         self._cache = cache
         self._newest = CoalescedRead(registry.current_revision)
@@ -125,6 +127,8 @@ class Reader:
         """Opens a watch. Raises StatusError Expired if the history does not reach back to its revision."""
         selection = _parse_selection(resource, request)
         options = parse_watch_options(request.query)
+        if not self.may_watch.is_set():
+            await self._wait_until_watches_are_served()
         replays = options.initial_events if options.initial_events is not None else not options.revision
         if not await self._wait_for_revision(options.revision):
             raise errors.service_unavailable("the apiserver has not caught up with the store")
@@ -221,6 +225,14 @@ class Reader:
         """Returns how long to wait for the cache: briefly if the store could serve the request instead."""
         is_revision_known = revision is not None or self._cache.is_progress_sound
         return _TOO_LARGE_TIMEOUT_S if is_revision_known else _NO_PROGRESS_TIMEOUT_S
+
+    async def _wait_until_watches_are_served(self) -> None:
+        """Waits instead of refusing: a load balancer moves a client that waits, and an outage may end soon."""
+        try:
+            async with asyncio.timeout(_FILL_TIMEOUT_S):
+                await self.may_watch.wait()
+        except TimeoutError:
+            raise errors.service_unavailable("the apiserver has not caught up with the store") from None
 
     async def _wait_until_cache_filled(self) -> None:
         try:

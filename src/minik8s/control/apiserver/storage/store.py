@@ -7,7 +7,8 @@ EtcdStore sends requests to one endpoint until that fails, then to the next. A r
 retried at every endpoint until the request times out. A write is sent only once, because it may have happened;
 `fenced_writes` finds out. Only a write that certainly reached no member is sent to another endpoint. Calls that
 `leader_changes` gives up fail with Unavailable. With `follows_members`, the endpoints follow the member list of the
-store, and it returns to the first endpoint when that is healthy again.
+store, and it returns to the first endpoint when that is healthy again. Watches end when requests move to another
+endpoint, because only requests show whether a member works.
 """
 
 import asyncio
@@ -15,6 +16,7 @@ import contextlib
 from asyncio import sleep
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from typing import Any, Protocol
+from weakref import WeakSet
 
 import msgspec
 from google.protobuf.message import Message
@@ -43,6 +45,7 @@ _LIMITS = RpcLimits(
     keepalive_timeout_s=3.0,
 )
 _PAUSE_S = 0.05  # after a round of failures
+_PROMPT_S = 0.25  # A slower member would be left again at once (`leader_changes`).
 _FOLLOW_EVERY_S = 2.0  # `minik8s store member add` waits longer than this, so that old members can be removed next
 _ENDPOINT_FAILED = frozenset({StatusCode.UNAVAILABLE, StatusCode.DEADLINE_EXCEEDED, StatusCode.CANCELLED})
 _PROGRESS = rpc.WatchRequest(progress_request=rpc.WatchProgressRequest()).SerializeToString()
@@ -170,6 +173,7 @@ class EtcdStore:
         """The endpoint that responded last."""
         self._left: list[Channel] = []
         """Connections to removed members, which may still have running requests."""
+        self._watches: WeakSet[_EtcdWatch] = WeakSet()
         self._following: asyncio.Task[None] | None = None
         self._leader_changes = StalledCallDetector(lambda: self._channels, self._abandon_channel)
 
@@ -198,7 +202,9 @@ class EtcdStore:
 
     def watch(self, request: rpc.WatchCreateRequest) -> StoreWatch:
         channel = self._channels[self._current]
-        return _EtcdWatch(channel, request, on_failure=lambda: self._switch_endpoint(channel))
+        watch = _EtcdWatch(channel, request, on_failure=lambda: self._switch_endpoint(channel))
+        self._watches.add(watch)
+        return watch
 
     async def close(self) -> None:
         if self._following:
@@ -277,7 +283,7 @@ class EtcdStore:
                     raise _store_error(error) from error
             else:
                 if channel is not self._answering:
-                    self._log_endpoint_change(channel)
+                    self._settle_at_endpoint(channel)
                 return response
             failures += 1
             # No pause before the next endpoint, a short one after all have failed.
@@ -305,21 +311,23 @@ class EtcdStore:
         await stuck.close()
         await self._record_raft_term(term)
 
-    def _log_endpoint_change(self, channel: Channel) -> None:
-        """Logs a change of the endpoint, only after a response: failing endpoints change several times a second."""
+    def _settle_at_endpoint(self, channel: Channel) -> None:
+        """Completes a change of the endpoint, only after a response: failing ones change several times a second."""
         if channel is self._channels[self._current]:
             if self._answering and self._answering.address != channel.address:
                 log.info("store endpoint changed", left=self._answering.address, now=channel.address)
             self._answering = channel
+            for watch in list(self._watches):
+                watch.end_unless_at(channel)
 
 
 async def is_healthy(channel: Channel) -> bool:
-    """Whether a member serves linearizable reads.
+    """Whether a member serves linearizable reads promptly.
 
     A restarted member knows its leader, and reports it in its status, long before it has applied its log.
     """
     try:
-        await channel.call("/etcdserverpb.KV/Range", HEALTH_READ, timeout_s=1.0)
+        await channel.call("/etcdserverpb.KV/Range", HEALTH_READ, timeout_s=_PROMPT_S)
     except RpcError:
         return False
     return True
@@ -333,6 +341,11 @@ class _EtcdWatch:
         self._on_failure = on_failure
         self._create = request
         self._call: ClientCall | None = None
+
+    def end_unless_at(self, channel: Channel) -> None:
+        """Ends the watch without an error if it uses another channel."""
+        if self._call and channel is not self._channel:
+            self._call.cancel("the endpoint has changed", StatusCode.OK)
 
     async def __aiter__(self) -> AsyncIterator[rpc.WatchResponse]:
         try:

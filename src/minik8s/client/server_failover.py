@@ -1,0 +1,189 @@
+"""Moves a client away from an API server that cannot serve, and back when it can. For `transport_grpc`.
+
+    in use ── a doubt ──▶ compared ── another server passes a check, and this one does not ──▶ left
+      ▲◀─────── it passes ───┘                                                                   │
+      └──────────────────────────── it passes several checks promptly ───────────────────────────┘
+
+A doubt is a request that waits, a ping without a response, or the server's own report that it is late. A server passes
+a check (grpc.health.v1) when it has read the store, and its cache has caught up. A client leaves a server by closing
+the connection, so that its watches and requests end, and continue at another one.
+
+No server is left for a slowness that all share, as on a busy machine or during an election in the store. A server that
+returns at once was only busy, so the client's patience with it doubles.
+"""
+
+import asyncio
+from asyncio import sleep
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from minik8s.kit.process.log import get_logger
+from minik8s.kit.rpc.channel import Channel
+from minik8s.kit.rpc.status import RpcError, StatusCode
+from minik8s.wire.grpc.health_pb2 import HealthCheckResponse
+
+log = get_logger(__name__)
+
+_CHECK, _WATCH = "/grpc.health.v1.Health/Check", "/grpc.health.v1.Health/Watch"
+_CHECK_TIMEOUT_S = 15.0
+_CHECK_EVERY_S = 0.25  # while a check is needed
+_REWATCH_S = 1.0
+_UPGRADE_S = 30.0  # until a server of an earlier release is asked for reports again
+_PROMPT_CHECKS = 4  # in a row, before a server is used again
+_LOOKS = 5  # The patience is counted in looks, so that a pause of our own event loop counts as only one.
+_FALSE_ALARM_S = 3.0  # A server that is back within this time should not have been left.
+_PATIENCE_FACTOR_MAX = 16.0
+_PATIENCE_HALF_LIFE_S = 60.0
+
+
+@dataclass(slots=True)
+class Patience:
+    """How much later than another server one may pass a check. False alarms raise it, and time lowers it. Pure."""
+
+    least_s: float
+    _factor: float = 1.0
+    _raised_s: float = 0.0
+
+    def seconds(self, now_s: float) -> float:
+        """Return the patience at a time."""
+        half_lives = max(0.0, now_s - self._raised_s) / _PATIENCE_HALF_LIFE_S
+        return self.least_s * max(1.0, self._factor * 0.5**half_lives)
+
+    def double(self, now_s: float) -> None:
+        """Record a false alarm."""
+        self._factor = min(2 * self.seconds(now_s) / self.least_s, _PATIENCE_FACTOR_MAX)
+        self._raised_s = now_s
+
+
+@dataclass(slots=True, eq=False)
+class ServerStanding:
+    """What a client thinks of one API server."""
+
+    channel: Channel
+    patience: Patience
+    is_compared: bool = False
+    is_left: bool = False
+    has_served: bool = False  # on this connection; a server that is still starting raises no false alarm
+    doubt: asyncio.Event = field(default_factory=asyncio.Event)
+
+
+class ServerFailover:
+    """Keeps the `standings` of the servers of one client up to date, from `start` until `close`."""
+
+    def __init__(self, channels: Sequence[Channel], *, patience_s: float) -> None:
+        self.standings = {channel: ServerStanding(channel, Patience(patience_s)) for channel in channels}
+        self._prompt_s = patience_s / 2
+        self._task: asyncio.Task[None] | None = None
+
+    def start(self) -> None:
+        """Begin to watch the servers, unless that has happened, or there is only one."""
+        if self._task is None and len(self.standings) > 1:
+            self._task = asyncio.create_task(self._run())
+
+    async def close(self) -> None:
+        """Stop to watch the servers."""
+        task, self._task = self._task, None
+        if task:
+            task.cancel()
+            await asyncio.wait([task])
+
+    async def _run(self) -> None:
+        async with asyncio.TaskGroup() as tasks:
+            for server in self.standings.values():
+                tasks.create_task(_follow_reports(server))
+                tasks.create_task(self._resolve_doubts(server))
+
+    async def _resolve_doubts(self, server: ServerStanding) -> None:
+        while await server.doubt.wait():
+            server.doubt.clear()
+            server.is_compared = True
+            try:
+                better = await self._find_better_server(server)
+            finally:
+                server.is_compared = False
+            if better is None:
+                server.is_left = False
+                await sleep(_CHECK_EVERY_S)
+            else:
+                better.is_left = False
+                await self._stay_away(server)
+
+    async def _find_better_server(self, server: ServerStanding) -> ServerStanding | None:
+        """Wait until any server passes a check. Returns that one, unless `server` passes in time, too."""
+        async with asyncio.TaskGroup() as tasks:
+            checks = {tasks.create_task(_check_until_passed(each.channel)): each for each in self.standings.values()}
+            own = next(check for check, checked in checks.items() if checked is server)
+            passed, _ = await asyncio.wait(checks, return_when=asyncio.FIRST_COMPLETED)
+            look_s = server.patience.seconds(asyncio.get_running_loop().time()) / _LOOKS
+            for _ in range(_LOOKS):
+                if not own.done():
+                    await asyncio.wait([own], timeout=look_s)
+            better = None if own.done() else checks[passed.pop()]
+            for check in checks:
+                check.cancel()
+        return better
+
+    async def _stay_away(self, server: ServerStanding) -> None:
+        """Leave a server. Returns when it may be used again."""
+        loop, channel = asyncio.get_running_loop(), server.channel
+        left_s, was_in_use = loop.time(), server.has_served and channel.is_ready
+        server.is_left = True
+        if was_in_use:
+            log.warning("leaving an API server that does not serve", server=channel.address)
+        if channel.is_ready:  # A server that shuts down accepts no calls, but completes those that it has.
+            await channel.close()
+        prompt_checks = 0
+        while server.is_left and prompt_checks < _PROMPT_CHECKS:
+            await sleep(_CHECK_EVERY_S)
+            asked_s = loop.time()
+            is_prompt = await _passes_check(channel) and loop.time() - asked_s < self._prompt_s
+            prompt_checks = prompt_checks + 1 if is_prompt else 0
+        server.is_left = False
+        if was_in_use:
+            log.info("using an API server again", server=channel.address)
+            if loop.time() - left_s < _FALSE_ALARM_S:
+                server.patience.double(loop.time())
+
+
+async def _follow_reports(server: ServerStanding) -> None:
+    """Raise a doubt whenever a server reports that it does not serve, or its reports end."""
+    while True:
+        try:
+            await _read_reports(server)
+        except RpcError as error:
+            if error.code is StatusCode.UNIMPLEMENTED:
+                await sleep(_UPGRADE_S)
+                continue
+        server.has_served = False
+        server.doubt.set()
+        await sleep(_REWATCH_S)
+
+
+async def _read_reports(server: ServerStanding) -> None:
+    call = await server.channel.stream(_WATCH)
+    try:
+        await call.write(b"")
+        call.half_close()
+        async for report in call:
+            if _is_serving(report):
+                server.has_served = True
+            else:
+                server.doubt.set()
+    finally:
+        call.cancel()
+
+
+async def _check_until_passed(channel: Channel) -> None:
+    while not await _passes_check(channel):  # noqa: ASYNC110 - each check is a request
+        await sleep(_CHECK_EVERY_S)
+
+
+async def _passes_check(channel: Channel) -> bool:
+    try:
+        return _is_serving(await channel.call(_CHECK, b"", timeout_s=_CHECK_TIMEOUT_S))
+    except RpcError as error:
+        return error.code is StatusCode.UNIMPLEMENTED  # A server of an earlier release can only show that it responds.
+
+
+def _is_serving(response: bytes) -> bool:
+    return HealthCheckResponse.FromString(response).status == HealthCheckResponse.SERVING

@@ -1,0 +1,147 @@
+"""When a client leaves an API server, and when it returns; in virtual time."""
+
+import asyncio
+import contextlib
+import math
+
+import pytest
+
+from minik8s.client.server_failover import Patience, ServerFailover
+from minik8s.kit.rpc.status import RpcError, StatusCode
+from minik8s.wire.grpc.health_pb2 import HealthCheckResponse
+from tests.sim.control.steered import in_virtual_time
+
+SERVING = HealthCheckResponse(status="SERVING").SerializeToString()
+NOT_SERVING = HealthCheckResponse(status="NOT_SERVING").SerializeToString()
+
+
+class Server:
+    """The channel to an API server, whose checks take `check_s`. It is also the call that carries its reports."""
+
+    def __init__(self, address: str) -> None:
+        self.address, self.is_ready, self.closes = address, True, 0
+        self.check_s = 0.01
+        self.refusal: StatusCode | None = None
+        self.reports: asyncio.Queue[bytes] = asyncio.Queue()
+        self.reports.put_nowait(SERVING)
+
+    async def call(self, path, message, *, timeout_s):
+        if self.refusal:
+            raise RpcError(self.refusal, "")
+        loop = asyncio.get_running_loop()
+        started_s = loop.time()
+        while loop.time() - started_s < self.check_s:
+            await asyncio.sleep(0.01)
+        return SERVING
+
+    async def stream(self, path):
+        return self
+
+    async def write(self, message):
+        pass
+
+    async def __aiter__(self):
+        while True:
+            yield await self.reports.get()
+
+    def half_close(self):
+        pass
+
+    def cancel(self):
+        pass
+
+    async def close(self):
+        self.closes += 1
+
+
+@contextlib.asynccontextmanager
+async def two_servers():
+    """Yields the servers a and b, and a function that returns the addresses of those that are left."""
+    a, b = Server("a"), Server("b")
+    failover = ServerFailover([a, b], patience_s=0.5)
+    failover.start()
+    await asyncio.sleep(1)
+    try:
+        yield a, b, lambda: [each.address for each in (a, b) if failover.standings[each].is_left]
+    finally:
+        await failover.close()
+
+
+@pytest.mark.parametrize("check_s", [math.inf, 2.0], ids=["cut off", "slow"])
+@in_virtual_time
+async def test_server_that_cannot_serve_is_left_once_and_used_again_when_it_can(check_s):
+    async with two_servers() as (a, _, left):
+        a.check_s = check_s
+        a.reports.put_nowait(NOT_SERVING)
+        await asyncio.sleep(0.6)
+        for _ in range(60):
+            assert (left(), a.closes) == (["a"], 1)
+            await asyncio.sleep(1)
+        a.check_s = 0.01
+        await asyncio.sleep(2)
+        assert (left(), a.closes) == ([], 1)
+
+
+@pytest.mark.parametrize(
+    ("a_s", "b_s"), [(3.3, 3.0), (math.inf, math.inf)], ids=["busy machine", "store without a majority"]
+)
+@in_virtual_time
+async def test_no_server_is_left_for_a_slowness_that_all_share(a_s, b_s):
+    async with two_servers() as (a, b, left):
+        a.check_s, b.check_s = a_s, b_s
+        for _ in range(30):
+            a.reports.put_nowait(NOT_SERVING)
+            b.reports.put_nowait(NOT_SERVING)
+            await asyncio.sleep(1)
+        a.check_s = b.check_s = 0.01
+        await asyncio.sleep(5)
+        assert (left(), a.closes, b.closes) == ([], 0, 0)
+
+
+@in_virtual_time
+async def test_server_that_is_often_busy_for_a_moment_is_rarely_left():
+    async with two_servers() as (a, _, _):
+        for _ in range(20):
+            a.check_s = math.inf
+            a.reports.put_nowait(NOT_SERVING)
+            await asyncio.sleep(1.2)
+            a.check_s = 0.01
+            await asyncio.sleep(1.8)
+        assert 1 <= a.closes <= 3
+
+
+@in_virtual_time
+async def test_slow_server_is_used_again_when_the_other_one_fails():
+    async with two_servers() as (a, b, left):
+        a.check_s = 1.0
+        a.reports.put_nowait(NOT_SERVING)
+        await asyncio.sleep(5)
+        b.check_s = math.inf
+        b.reports.put_nowait(NOT_SERVING)
+        await asyncio.sleep(5)
+        assert left() == ["b"]
+
+
+@in_virtual_time
+async def test_server_that_shuts_down_keeps_its_running_calls():
+    async with two_servers() as (a, _, left):
+        a.is_ready, a.refusal = False, StatusCode.UNAVAILABLE
+        a.reports.put_nowait(NOT_SERVING)
+        await asyncio.sleep(5)
+        assert (left(), a.closes) == (["a"], 0)
+
+
+@in_virtual_time
+async def test_server_of_an_earlier_release_is_not_left_for_lacking_the_check():
+    async with two_servers() as (a, _, left):
+        a.refusal = StatusCode.UNIMPLEMENTED
+        a.reports.put_nowait(NOT_SERVING)
+        await asyncio.sleep(5)
+        assert (left(), a.closes) == ([], 0)
+
+
+def test_patience_doubles_up_to_a_limit_and_halves_each_minute():
+    patience = Patience(0.5)
+    for _ in range(10):
+        patience.double(100.0)
+    assert [patience.seconds(now_s) for now_s in (100.0, 160.0, 1000.0)] == [8.0, 4.0, 0.5]
