@@ -11,7 +11,7 @@ from minik8s.api.core_v1 import CONFIGMAPS, SERVICES, ConfigMap
 from minik8s.api.meta_v1 import ObjectMeta
 from minik8s.api.request import WatchEvent
 from minik8s.client.client import Client, ObjectList
-from minik8s.client.informer import Informer, Store, reach_all
+from minik8s.client.informer import Informer, Store, reach_all, stale_watches_error
 from minik8s.control.apiserver.reads.watch_cache import revision_too_large_error
 from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.harness import ADMIN, local_api, running
@@ -167,6 +167,24 @@ def test_informer_lists_again_if_its_revision_may_belong_to_another_history(erro
             api.objects, api.revision, api.errors = [configmap("new", 4)], revision, [error]
             await asyncio.sleep(10)
         assert list(informer.items) == [f"default/{expected}"]
+
+    run(main())
+
+
+@pytest.mark.parametrize(("failures", "is_stale"), [(3, False), (100, True)])
+def test_informer_is_stale_while_its_watches_have_failed_for_long(failures, is_stale):
+    async def main():
+        api = ScriptedApi([], 10)
+        api.errors = [errors.service_unavailable("cut off")] * failures
+        informer = Informer(api, CONFIGMAPS, clock=LoopClock(), rng=random.Random(1))
+        async with running(informer.run()):
+            await asyncio.sleep(30)
+            assert stale_watches_error([informer]) == (
+                "the watches of configmaps are stale: cut off" if is_stale else None
+            )
+            api.errors, api.history = [], [configmap("a", 11)]
+            await asyncio.sleep(10)
+            assert stale_watches_error([informer]) is None
 
     run(main())
 

@@ -50,9 +50,10 @@ class Candidate:
     def __init__(self, api, name, rng, leading, faults=CALM):
         self.transport = FaultyTransport(api.as_user(ADMIN), rng, faults)
         self.name, self.leading = name, leading
+        self.stale_reason = None
         client = Client(self.transport, field_manager=name)
         self.election = LeaderElection(client, "x", identity=name, clock=LoopClock(), rng=rng, timing=TIMING)
-        self.task = asyncio.ensure_future(self.election.run(self.lead))
+        self.task = asyncio.ensure_future(self.election.run(self.lead, stale_watches=lambda: self.stale_reason))
 
     async def lead(self):
         self.leading.add(self.name)
@@ -191,6 +192,33 @@ async def test_a_leader_stops_at_its_renew_deadline_if_its_requests_hang():
         candidate.transport.cut()
         await settle(TIMING.renew_deadline_s + 0.1)
         assert not leading
+        await candidate.stop()
+
+
+@in_virtual_time
+async def test_a_leader_with_stale_watches_hands_over_to_another_candidate():
+    async with local_api(clock=LoopClock()) as api:
+        leading = set()
+        blind = Candidate(api, "a", random.Random(1), leading)
+        await leader(leading)
+        seeing = Candidate(api, "b", random.Random(2), leading)
+        blind.stale_reason = "the watches of pods are stale"
+        await settle(TIMING.lease_duration_s)
+        assert leading == {"b"}
+        await blind.stop()
+        await seeing.stop()
+
+
+@in_virtual_time
+async def test_the_only_candidate_leads_nearly_all_the_time_although_its_watches_are_stale():
+    async with local_api(clock=LoopClock()) as api:
+        leading, seconds_led = set(), 0
+        candidate = Candidate(api, "a", random.Random(1), leading)
+        candidate.stale_reason = "the watches of secrets are stale"
+        for _ in range(100):
+            await settle(1)
+            seconds_led += len(leading)
+        assert 94 <= seconds_led < 100
         await candidate.stop()
 
 

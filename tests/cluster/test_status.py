@@ -18,7 +18,7 @@ from minik8s.cluster.processes.supervisor_state import (
     log_path,
 )
 from minik8s.cluster.startup import degraded_components
-from minik8s.cluster.status import collect_cluster_status
+from minik8s.cluster.status import collect_cluster_status, leader_problems
 from tests.clocks import HandClock
 from tests.ports import free_port
 
@@ -49,6 +49,17 @@ def test_status_suggests_upgrade_if_minik8s_was_installed_after_the_cluster_star
 ) -> None:
     (note,) = collect_cluster_status(cluster, tmp_path).notes
     assert "minik8s upgrade" in note
+
+
+def test_status_names_the_elected_components_that_have_no_leader() -> None:
+    free = [{"type": "Healthy", "status": "False", "error": "no component holds the lease"}]
+    held = [{"type": "Healthy", "status": "True", "message": "ok"}]
+    conditions = {"controller-manager": held, "scheduler": free, "etcd-0": free}
+    statuses = [{"metadata": {"name": name}, "conditions": conditions[name]} for name in conditions]
+    assert leader_problems(statuses, ["controllers", "scheduler"]) == [
+        "no instance of scheduler leads: no component holds the lease"
+    ]
+    assert leader_problems(statuses, ["controllers"]) == []
 
 
 def test_up_warns_with_the_last_error(cluster: Cluster, tmp_path: Path) -> None:

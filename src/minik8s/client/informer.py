@@ -41,6 +41,8 @@ Handler = Callable[[str, Any, Any], None]
 """Called with (type, old, new). The type is ADDED (old is None), MODIFIED, or DELETED (new is the last known state)."""
 
 _REVISION_TOO_LARGE = "ResourceVersionTooLarge"  # the cause of an error
+_STALE_AFTER_S = 10.0  # of failures without news between them; a change of the server takes much less
+_WORKING_WATCH_S = 20.0  # longer than a transport or a server that cannot serve lets a new watch wait
 _STEP_CHANGES = 1000  # of a list
 # How long `reach` waits for an event before it requests a bookmark, and between such requests.
 _PROGRESS_DELAY_S = 0.05
@@ -205,6 +207,8 @@ class Informer(Generic[T]):
         """
         self.kind = kind
         self.synced = asyncio.Event()  # set once the first list is in; stays set
+        self.stale_reason: str | None = None  # the last error, while a copy exists that gets no news
+        self._failing_since_s: float | None = None
         self.relisted_revision = 0  # of the last list, unless that was the first one
         self.store: Store[T] = Store()
         self.items: Mapping[str, T] = MappingProxyType(self.store.items)
@@ -272,17 +276,29 @@ class Informer(Generic[T]):
     async def run(self) -> None:
         """List and watch until cancelled. Failures are retried with back-off, without a limit."""
         while True:
+            started_s = self._clock.monotonic_s()
             try:
                 if self.store.must_list:
                     await self._list_and_replace()
                 await self._watch_until_restored()
             except StatusError as error:
+                self._record_failure(error, started_s)
                 self.store.fail(error)
                 self.store.must_list |= self._relists
                 delay_s = self._backoff.next_delay_s()
                 if self._backoff.attempts > 3:
                     log.warning("watch interrupted", kind=self.kind.name, reason=error.reason, error=error.message)
                 await sleep(delay_s)
+
+    def _record_failure(self, error: StatusError, started_s: float) -> None:
+        now_s = self._clock.monotonic_s()
+        has_worked = now_s - started_s > _WORKING_WATCH_S and not self.store.must_list and not self.stale_reason
+        if self._failing_since_s is None or has_worked:
+            self._failing_since_s = now_s
+        if error.code == 404:
+            self.stale_reason = None  # A kind that is not served has no news.
+        elif self.synced.is_set() and now_s - self._failing_since_s >= _STALE_AFTER_S:
+            self.stale_reason = error.message
 
     def _has_reached(self, revision: int, expects_event: bool) -> bool:
         reached = self.store.revision if expects_event else self.store.complete_revision
@@ -302,7 +318,7 @@ class Informer(Generic[T]):
             self._notify_handlers(changes)
             if self.store.must_list:
                 await sleep(0)  # The handlers of 100,000 pods take so long that the process would lose its Lease.
-        self._wake_revision_waiters()
+        self._announce_news()
         self.synced.set()
 
     async def _watch_until_restored(self) -> None:
@@ -333,6 +349,8 @@ class Informer(Generic[T]):
         opened_s = self._clock.monotonic_s()
         self._stream = stream
         try:
+            if self.stale_reason:
+                await stream.request_progress()  # The bookmark shows that this watch works, also for a quiet kind.
             async for event in stream:
                 self._handle_watch_event(event)
         finally:
@@ -351,14 +369,15 @@ class Informer(Generic[T]):
         else:
             change = self.store.apply(event.type, self._decode(event.object), event.revision)
             self._notify_handlers([change] if change else [])
-        self._wake_revision_waiters()
+        self._announce_news()
 
     def _notify_handlers(self, changes: Iterable[Change[T]]) -> None:
         for change in changes:
             for handler in self._handlers:
                 handler(change.type, change.old, change.new)
 
-    def _wake_revision_waiters(self) -> None:
+    def _announce_news(self) -> None:
+        self._failing_since_s = self.stale_reason = None
         self._moved.set()
         self._moved = LightweightAsyncEvent()
 
@@ -371,6 +390,15 @@ async def reach_all(informers: Iterable[Informer[Any]], revision: int, *, expect
                 tasks.create_task(informer.reach(revision, expects_event=expects_event))
     except ExceptionGroup as group:
         raise group.exceptions[0] from None
+
+
+def stale_watches_error(informers: Iterable[Informer[Any]]) -> str | None:
+    """Return which informers get no news, and why; None if all do. This is the check `watches` of /readyz."""
+    stale = [informer for informer in informers if informer.stale_reason]
+    if not stale:
+        return None
+    kinds = stale[0].kind.plural + (f" and {len(stale) - 1} more" if len(stale) > 1 else "")
+    return f"the watches of {kinds} are stale: {stale[0].stale_reason}"
 
 
 def _object_uid(obj: Any) -> str | None:

@@ -6,6 +6,9 @@ that cannot renew for `renew_deadline_s` (less than the duration) stops working 
 write contains the resourceVersion, so that only one of two candidates succeeds. A leader that is stopped releases the
 Lease, and the next one takes over within `retry_period_s`. If it was killed, this takes `lease_duration_s`, or no time
 if the next candidate has the same identity (`file_locks.reserve_stored_identity`).
+
+A leader whose watches are stale releases the Lease, too, and lets the other candidates go first. It takes the Lease
+again if none does: they may all lack the same kind, and a leader for the other kinds is better than none.
 """
 
 import asyncio
@@ -19,11 +22,15 @@ from typing import Any
 from minik8s.api.coordination_v1 import LEASES, Lease
 from minik8s.api.errors import StatusError
 from minik8s.client.client import Client
+from minik8s.kit.process.health import Check
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.aligned_ticks import seconds_until_next_tick
 from minik8s.kit.time.clock import Clock, clock_without_offset, micro_timestamp
 
 log = get_logger(__name__)
+
+_OFFER_EVERY_S = 60.0  # how often a leader with stale watches offers its Lease to the others
+_OFFER_RETRY_PERIODS = 3  # how long; a candidate tries at least every 1.2 periods
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,11 +118,14 @@ class LeaderElection:
         self._timing = timing or LeaderElectionTiming()
         self._seen = LeaseObservation()
         self._held: Lease | None = None  # as last written, so that a renewal needs one request
+        self._stale_watches: Check = lambda: None
+        self._offered_s = -math.inf
         self.is_leader = False
 
-    async def run(self, lead: Callable[[], Awaitable[None]]) -> None:
+    async def run(self, lead: Callable[[], Awaitable[None]], *, stale_watches: Check = lambda: None) -> None:
         """Call `lead` while this candidate is the leader, and cancel it when it is not. An exception of `lead` ends the
-        election."""
+        election. `stale_watches` returns why this candidate cannot see the cluster, or None."""
+        self._stale_watches = stale_watches
         while True:
             deadline_s = self._timer.monotonic_s() + self._timing.renew_deadline_s
             # The answer is worthless after the deadline, as when the process was frozen in between.
@@ -130,6 +140,8 @@ class LeaderElection:
                 self.is_leader = False
                 await self._release_lease()
             log.warning("lost leadership", lease=self._name, identity=self._identity)
+            if self._stale_watches():
+                await sleep(_OFFER_RETRY_PERIODS * self._timing.retry_period_s)
 
     async def _lead_until_lost(self, lead: Callable[[], Awaitable[None]], deadline_s: float) -> None:
         async def work() -> None:
@@ -147,6 +159,10 @@ class LeaderElection:
         while (left_s := deadline_s - self._timer.monotonic_s()) > 0:
             await sleep(min(left_s, pause_s))
             asked_s = self._timer.monotonic_s()
+            if asked_s >= self._offered_s + _OFFER_EVERY_S and (error := self._stale_watches()):
+                log.warning("releasing the lease", lease=self._name, error=error)
+                self._offered_s = asked_s
+                return
             # A call to a frozen server must end early enough for another one to another server.
             if await self._try_acquire_or_renew(min(self._timing.attempt_s, max(deadline_s - asked_s, 0.01))):
                 # Counted from before the request: other candidates count from its arrival, which is later.

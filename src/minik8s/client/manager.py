@@ -14,7 +14,7 @@ from minik8s.api.coordination_v1 import LEASES
 from minik8s.api.errors import StatusError
 from minik8s.client.context import Context, ControllerConfig, Reconciler, Watch
 from minik8s.client.controller import Controller
-from minik8s.client.informer import Informer
+from minik8s.client.informer import Informer, stale_watches_error
 from minik8s.client.leader import LeaderElection
 from minik8s.client.workqueue import WorkQueue
 from minik8s.kit.data.backoff import Backoff
@@ -68,7 +68,7 @@ class Manager:
 
     def checks(self) -> Mapping[str, Check]:
         """The checks for /readyz."""
-        return {"informer-sync": self._informer_sync_error}
+        return {"informer-sync": self._informer_sync_error, "watches": self._stale_watches_error}
 
     async def run(self) -> None:
         """Run informers and controllers until cancelled."""
@@ -78,7 +78,7 @@ class Manager:
                 tasks.create_task(informer.run())
             tasks.create_task(self._context.events.run())
             if self._config.leader_elect:
-                await self._election.run(self._run_as_leader)
+                await self._election.run(self._run_as_leader, stale_watches=self._stale_watches_error)
             else:
                 await self._run_as_leader()
 
@@ -169,6 +169,10 @@ class Manager:
         if is_gone:
             informer.clear()
         self._watches = [each for each in self._watches if each[2] is not informer]
+
+    def _stale_watches_error(self) -> str | None:
+        """Kinds that controllers added while running do not count: a broken webhook of one fails all candidates."""
+        return stale_watches_error(self.informers.values())
 
     def _informer_sync_error(self) -> str | None:
         waiting = sorted(plural for plural, informer in self.informers.items() if not informer.synced.is_set())

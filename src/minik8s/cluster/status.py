@@ -7,11 +7,12 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
+from time import sleep
 
 import msgspec
 
 from minik8s.cluster.clients import health
-from minik8s.cluster.clients.api import ApiClient, read_node_readiness
+from minik8s.cluster.clients.api import ApiClient, Document, read_node_readiness
 from minik8s.cluster.clients.membership import member_urls
 from minik8s.cluster.clients.store_members import StoreMemberStatus, fetch_member_status
 from minik8s.cluster.directory.certificates import ClusterCertificates
@@ -25,6 +26,8 @@ from minik8s.cluster.processes.process_identity import cpu_s, memory_kib, uptime
 from minik8s.cluster.processes.supervisor_state import STATE_FILE, TaskState, read_state
 
 _ASKED_AT_ONCE = 32
+_ELECTED = {"controller-manager": "controllers", "scheduler": "scheduler"}  # ComponentStatus → command
+_LEADER_LOOKS, _LEADER_LOOK_EVERY_S = 16, 0.25  # longer than between two renewals of a Lease
 
 
 class ComponentStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -90,6 +93,8 @@ def collect_cluster_status(cluster: Cluster, directory: Path) -> ClusterStatus:
         errors += [f"node {node.name} is not Ready" for node in nodes if not node.ready]
         missing = set(() if cluster.is_realistic else cluster.node_names) - {node.name for node in nodes}
         errors += [f"node {name} is not registered" for name in sorted(missing)]
+        api = ApiClient(cluster.api_url, certificates.admin_identity())
+        errors += _wait_for_leaders(api, _elected_commands(cluster, state.tasks), looks=1 if errors else _LEADER_LOOKS)
     return ClusterStatus(
         name=cluster.name,
         running=True,
@@ -148,6 +153,44 @@ def _reported_store_problems(members: list[StoreMemberStatus], unhealthy: set[st
             elif member.name not in unhealthy:
                 lines.append(f"{member.name}: {problem}")
     return list(dict.fromkeys(lines))
+
+
+def _elected_commands(cluster: Cluster, tasks: list[TaskState]) -> list[str]:
+    """Return the commands whose instances elect a leader in this cluster, with the usual Lease."""
+    # The arguments of a component that shares a process are a part of one argument.
+    arguments = " ".join(argument for task in tasks for argument in task.command)
+    settings = cluster.extra_config.keys()
+    if "--leader-elect-identity-file" not in arguments or "--leader-elect=false" in arguments:
+        return []
+    return [name for name in _ELECTED.values() if settings.isdisjoint({f"{name}.leader-elect", f"{name}.config"})]
+
+
+def _wait_for_leaders(api: ApiClient, commands: list[str], *, looks: int) -> list[str]:
+    """Return a line for each command that has no leader at the last look.
+
+    A Lease is free for a moment when its leader changes, and seems old for a moment when the cluster's time was moved.
+    """
+    for look in range(looks):
+        if look:
+            sleep(_LEADER_LOOK_EVERY_S)
+        try:
+            problems = leader_problems(api.get("/api/v1/componentstatuses", timeout_s=2)["items"], commands)
+        except (OSError, http.client.HTTPException):
+            problems = ["the API does not report the leaders of the components"]
+        if not problems:
+            break
+    return problems
+
+
+def leader_problems(statuses: list[Document], commands: list[str]) -> list[str]:
+    """Return a line for each of the commands whose ComponentStatus says that its Lease is free or has expired."""
+    problems = []
+    for status in statuses:
+        command = _ELECTED.get(status["metadata"]["name"])
+        error = status["conditions"][0].get("error")
+        if command in commands and error:
+            problems.append(f"no instance of {command} leads: {error}")
+    return problems
 
 
 def _outdated_version_notes(tasks: list[TaskState]) -> list[str]:

@@ -33,7 +33,7 @@ def test_dns_answers_track_changes_of_services_and_endpoint_slices():
                 clock=SystemClock(),
                 rng=random.Random(1),
             )
-            (check,) = dns.checks().values()
+            check = dns.checks()["kubernetes"]
             assert check() == "the cluster's objects are not listed yet"
             task = asyncio.ensure_future(dns.run())
             await until(lambda: not check())

@@ -54,10 +54,11 @@ def _serve_health_checks(listener: socket.socket, clients: list[socket.socket]) 
 
 
 def _is_healthy(port: int) -> bool:
-    """Whether the active instance responds to its health check."""
+    """Whether the active instance responds, and its watches work. One of an earlier release lacks that check."""
     try:
         with socket.create_connection(("127.0.0.1", port), _ANSWER_S) as connection:
-            connection.sendall(b"GET /livez HTTP/1.0\r\n\r\n")
-            return b" 200 " in connection.recv(100)
+            connection.sendall(b"GET /readyz/watches HTTP/1.0\r\n\r\n")
+            status_line = connection.recv(100).partition(b"\r\n")[0]
+            return b" 200 " in status_line or b" 404 " in status_line
     except OSError:
         return False

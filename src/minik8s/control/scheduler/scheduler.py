@@ -28,7 +28,7 @@ from minik8s.client.client import Client
 from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.events import EventRecorder
-from minik8s.client.informer import Informer, reach_all
+from minik8s.client.informer import Informer, reach_all, stale_watches_error
 from minik8s.client.leader import LeaderElection, LeaderElectionTiming
 from minik8s.control.scheduler import queueing_hints
 from minik8s.control.scheduler.config.parsing import DEFAULT_NAME, with_defaults
@@ -146,7 +146,7 @@ class Scheduler:
 
     def checks(self) -> Mapping[str, Check]:
         """Returns the checks of /readyz."""
-        return {"informer-sync": self._check_informers_synced}
+        return {"informer-sync": self._check_informers_synced, "watches": self._stale_watches_error}
 
     async def run(self) -> None:
         """Schedules pods until cancelled, while this instance is the leader."""
@@ -157,7 +157,7 @@ class Scheduler:
             tasks.create_task(self._events.run())
             try:
                 if self._config.leader_elect:
-                    await self._election.run(self._schedule_as_leader)
+                    await self._election.run(self._schedule_as_leader, stale_watches=self._stale_watches_error)
                 else:
                     await self._schedule_as_leader()
             finally:
@@ -321,6 +321,9 @@ class Scheduler:
             except (StatusError, TimeoutError) as error:
                 log.info("waiting for caches", error=str(error))
                 await asyncio.sleep(backoff.next_delay_s())
+
+    def _stale_watches_error(self) -> str | None:
+        return stale_watches_error(self._informers)
 
     def _check_informers_synced(self) -> str | None:
         waiting = [informer.kind.plural for informer in self._informers if not informer.synced.is_set()]

@@ -15,7 +15,7 @@ from prometheus_client import CollectorRegistry
 from minik8s.api.core_v1 import NAMESPACES, PODS, SERVICES
 from minik8s.api.discovery_v1 import ENDPOINTSLICES
 from minik8s.client.client import Client
-from minik8s.client.informer import Informer
+from minik8s.client.informer import Informer, stale_watches_error
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.health import Check
 from minik8s.kit.time.clock import Clock
@@ -59,7 +59,10 @@ class DnsComponent:
         self._server = DnsServer(self._resolver, config.address)
 
     def checks(self) -> Mapping[str, Check]:
-        return {"kubernetes": lambda: None if self._server.is_listening else "the cluster's objects are not listed yet"}
+        return {
+            "kubernetes": lambda: None if self._server.is_listening else "the cluster's objects are not listed yet",
+            "watches": lambda: stale_watches_error(self._informers),
+        }
 
     async def run(self) -> None:
         """Serves until cancelled. Raises StartError."""

@@ -20,7 +20,7 @@ from minik8s.api.discovery_v1 import ENDPOINTSLICES
 from minik8s.api.networking_v1 import INGRESSCLASSES, INGRESSES, IngressLoadBalancerIngress, IngressPortStatus
 from minik8s.client.client import Client
 from minik8s.client.events import EventRecorder
-from minik8s.client.informer import Informer
+from minik8s.client.informer import Informer, stale_watches_error
 from minik8s.client.leader import LeaderElection
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.health import Check
@@ -109,7 +109,8 @@ class IngressController:
                 None
                 if all(each.synced.is_set() for each in self._informers)
                 else "Ingresses and backends are not listed yet"
-            )
+            ),
+            "watches": lambda: stale_watches_error(self._informers),
         }
 
     async def run(self) -> None:
@@ -122,7 +123,10 @@ class IngressController:
             for informer in self._informers:
                 group.create_task(informer.run())
             group.create_task(self._events.run())
-            group.create_task(self._election.run(self._write_statuses) if self._election else self._write_statuses())
+            if self._election:
+                group.create_task(self._election.run(self._write_statuses, stale_watches=self.checks()["watches"]))
+            else:
+                group.create_task(self._write_statuses())
             # With incomplete data, existing hosts and paths would return 404.
             for informer in self._informers:
                 await informer.synced.wait()

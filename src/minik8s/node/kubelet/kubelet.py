@@ -27,7 +27,7 @@ from minik8s.client.client import Client
 from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.delegated_access import DelegatingAuthorizer
 from minik8s.client.events import WARNING
-from minik8s.client.informer import Informer
+from minik8s.client.informer import Informer, stale_watches_error
 from minik8s.kit.crypto.tls import lazy_server_context, server_context
 from minik8s.kit.process import subprocess_limits
 from minik8s.kit.process.health import Check
@@ -163,6 +163,7 @@ class Kubelet:
     def checks(self) -> Mapping[str, Check]:
         checks: dict[str, Check] = {
             "informer": lambda: None if self._pods.synced.is_set() else "pods are not listed yet",
+            "watches": lambda: stale_watches_error([self._pods]),
             "runtime": lambda: "; ".join(self._heartbeat.problems) or None,
         }
         if self._config.has_fake_runtime:

@@ -15,7 +15,7 @@ from minik8s.api.core_v1 import NAMESPACES, Pod
 from minik8s.api.networking_v1 import NETWORKPOLICIES
 from minik8s.client.client import Client
 from minik8s.client.compact_pods import COMPACT_PODS
-from minik8s.client.informer import Informer
+from minik8s.client.informer import Informer, stale_watches_error
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.health import Check
 from minik8s.kit.process.log import get_logger
@@ -61,7 +61,10 @@ class NetworkPolicyAgent:
         self._syncs = Histogram("minik8s_policy_sync_seconds", "Time to load rules.", registry=self.registry)
 
     def checks(self) -> Mapping[str, Check]:
-        return {"rules": lambda: None if self._was_loaded else "not loaded yet"}
+        return {
+            "rules": lambda: None if self._was_loaded else "not loaded yet",
+            "watches": lambda: stale_watches_error(self._informers),
+        }
 
     async def run(self) -> None:
         """Enforces policies until cancelled. The rules stay in the kernel. Raises StartError."""

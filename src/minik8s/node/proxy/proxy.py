@@ -18,7 +18,7 @@ from minik8s.api.meta_v1 import key_of
 from minik8s.client.client import Client
 from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.events import WARNING, EventRecorder
-from minik8s.client.informer import Informer
+from minik8s.client.informer import Informer, stale_watches_error
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.health import Check
 from minik8s.kit.process.log import get_logger
@@ -119,7 +119,11 @@ class ServiceProxy:
         )
 
     def checks(self) -> Mapping[str, Check]:
-        return {"informers": self._informer_sync_error, "rules": self._first_rules_error}
+        return {
+            "informers": self._informer_sync_error,
+            "rules": self._first_rules_error,
+            "watches": lambda: stale_watches_error(self._informers),
+        }
 
     def _make_http_server(self, kernel: KernelProxy) -> ProxyHttpServer:
         return ProxyHttpServer(
