@@ -101,7 +101,8 @@ class AsyncStoreClient:
         self, key: Text, value: Text, *, lease: LeaseReference | int = 0, lock: LockReference | None = None
     ) -> int:
         """Write a key, and return the revision. Raises LeaseExpired, and LockLost unless the `lock` is held."""
-        txn = rpc_pb2.TxnRequest(success=[Put(key, value, lease=lease).message])
+        txn = rpc_pb2.TxnRequest()
+        txn.success.append(Put(key, value, lease=lease).message)
         return (await self._writer.commit(txn, lock)).revision
 
     async def delete(
@@ -132,7 +133,7 @@ class AsyncStoreClient:
         if lock or not all(isinstance(operation, Get) for operation in (*success, *failure)):
             return await self._writer.commit(txn, lock)
         response = await self._connection.repeatable_txn(txn)
-        return decode_txn(txn, response, response.header.revision)
+        return decode_txn(response, response.header.revision)
 
     async def compact(self, revision: int) -> None:
         """Discard the history before a revision, unless that is already done."""

@@ -78,13 +78,14 @@ def decode_range(response: rpc_pb2.RangeResponse, revision: int) -> RangeResult:
     return RangeResult([decode_key_value(kv) for kv in response.kvs], response.count, revision)
 
 
-def decode_txn(request: rpc_pb2.TxnRequest, response: rpc_pb2.TxnResponse, revision: int) -> TxnResult:
-    operations = request.success if response.succeeded else request.failure
+def decode_txn(response: rpc_pb2.TxnResponse, revision: int) -> TxnResult:
     ranges, deleted = [], 0
-    for operation, result in zip(operations, response.responses, strict=True):
-        if operation.HasField("request_range"):
-            ranges.append(decode_range(result.response_range, operation.request_range.revision or revision))
-        deleted += result.response_delete_range.deleted
+    for result in response.responses[:]:  # A loop over a slice is faster than one over a repeated field.
+        match result.WhichOneof("response"):
+            case "response_range":
+                ranges.append(decode_range(result.response_range, revision))
+            case "response_delete_range":
+                deleted += result.response_delete_range.deleted
     return TxnResult(response.succeeded, revision, ranges, deleted)
 
 

@@ -13,11 +13,12 @@ fence, or without the permission for it, every lost response is an OutcomeUnknow
 """
 
 import math
+from functools import lru_cache
 
 from minik8s.store.client.connection import Attempts, FailoverConnection
 from minik8s.store.client.errors import LockLost, OutcomeUnknown, PermissionDenied, StoreError
 from minik8s.store.client.lost_writes import LostWrite
-from minik8s.store.client.operations import LockReference
+from minik8s.store.client.operations import Compare, Get, LockReference
 from minik8s.store.client.results import TxnResult, decode_txn
 from minik8s.wire.etcd import rpc_pb2
 
@@ -70,7 +71,8 @@ class FencedWriter:
             self.note_revision(revision)
             self._revision_seen_s = attempts.sent_s
             if response.succeeded:
-                return decode_txn(txn, response.responses[0].response_txn, revision)
+                inner = response.responses[0].response_txn if _needs_nesting(txn) else response
+                return decode_txn(inner, revision)
             if fence_revision is not None:
                 self._fence_revision = seen_revision = _mod_revision(response.responses[0].response_range)
                 if seen_revision != fence_revision:
@@ -82,10 +84,12 @@ class FencedWriter:
         self, txn: rpc_pb2.TxnRequest, fence_revision: int | None, lock: LockReference | None
     ) -> rpc_pb2.TxnRequest:
         request = rpc_pb2.TxnRequest()
-        request.success.add(request_txn=txn)
+        if _needs_nesting(txn):
+            request.success.add(request_txn=txn)
+        else:
+            request.CopyFrom(txn)
         if fence_revision is not None:
-            request.compare.add(key=self._fence_key, target=rpc_pb2.Compare.MOD, mod_revision=fence_revision)
-            request.failure.add().request_range.key = self._fence_key
+            request.MergeFrom(_fence_condition(self._fence_key, fence_revision))
         if lock:
             request.compare.add(key=lock.key, target=rpc_pb2.Compare.CREATE, create_revision=lock.revision)
         return request
@@ -109,6 +113,17 @@ class FencedWriter:
         else:
             self._fence_revision = _mod_revision(response.responses[0].response_range)
         return response.header.revision
+
+
+def _needs_nesting(txn: rpc_pb2.TxnRequest) -> bool:
+    """Whether a transaction has branches of its own. Others take the conditions directly, which costs less."""
+    return bool(txn.compare or txn.failure)
+
+
+@lru_cache(16)
+def _fence_condition(key: bytes, revision: int) -> rpc_pb2.TxnRequest:
+    """Return a transaction that tests the fence, and reads it if it has changed. Do not modify it."""
+    return rpc_pb2.TxnRequest(compare=[Compare.mod_revision(key, "==", revision).message], failure=[Get(key).message])
 
 
 def _mod_revision(response: rpc_pb2.RangeResponse) -> int:
