@@ -111,6 +111,7 @@ class Resource:
     # Sets fields of a new object that depend on admission. Called once; returns warnings for the client.
     settle: Callable[[Document], Sequence[str]] = _no_op_post_admission_hook
     on_update: Callable[[Document, Document], None] = _no_op_hook  # (new, old); the status is that of the old one
+    settle_update: Callable[[Document, Document], None] = _no_op_hook  # (new, old), after admission has seen the change
     validate: Callable[[Document], list[Cause]] = _no_errors
     validate_create: Callable[[Document], list[Cause]] = _no_errors  # rules for new objects only, after `validate`
     validate_update: Callable[[Document, Document], list[Cause]] = _no_errors  # (new, old)

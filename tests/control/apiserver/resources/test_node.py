@@ -2,6 +2,12 @@
 
 import pytest
 
+from minik8s.api.core_v1 import NODES
+from minik8s.api.errors import StatusError
+from minik8s.api.meta_v1 import document_of
+from minik8s.client.client import Client
+from minik8s.control.apiserver.request.users import ADMIN, User
+from tests.control.apiserver.harness import local_api, scenario
 from tests.control.apiserver.resources.kinds import (
     KINDS,
     META,
@@ -10,7 +16,6 @@ from tests.control.apiserver.resources.kinds import (
     places,
     status_faults,
     update_faults,
-    updated,
     validation_errors,
 )
 
@@ -99,8 +104,17 @@ def test_kernel_version_column_includes_the_node_architecture():
     assert KINDS["Node"].table_row(document, 0.0)[8] == "6.1 (arm64)"
 
 
-def test_kubelet_config_fields_are_dropped():
-    configured = node(configSource={"configMap": {"name": "a"}})
-    old = created("Node", configured)
-    assert "configSource" not in old["spec"]
-    assert "configSource" not in updated("Node", configured, old)["spec"]
+@scenario
+async def test_config_source_is_dropped_but_refused_to_a_kubelet():
+    spec = {"spec": {"configSource": {"configMap": {"name": "a"}}}}
+    async with local_api() as api:
+        admin, kubelet = (
+            Client(api.as_user(user), field_manager="test")
+            for user in (ADMIN, User("system:node:n1", ("system:nodes",)))
+        )
+        with pytest.raises(StatusError, match="non-nil configSource"):
+            await kubelet.create(NODES, {"metadata": {"name": "n1"}} | spec)
+        assert "configSource" not in document_of(await admin.create(NODES, {"metadata": {"name": "n1"}} | spec))["spec"]
+        assert "configSource" not in document_of(await admin.patch(NODES, "n1", spec))["spec"]
+        with pytest.raises(StatusError, match="to a new non-nil configSource"):
+            await kubelet.patch(NODES, "n1", spec)

@@ -184,6 +184,8 @@ class AdmissionPipeline:
                         resource, size_bytes, partial(_complete_after_admission, resource, document)
                     )
                 )
+            else:
+                resource.settle_update(document, old)
             causes = await run_in_thread_if_large(
                 resource, size_bytes, partial(_validate_document, call, document, old, view)
             )
