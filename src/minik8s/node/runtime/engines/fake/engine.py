@@ -9,6 +9,7 @@ responds to probes.
 import asyncio
 import socket
 from collections.abc import Collection, Mapping, Sequence
+from pathlib import Path
 
 from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
 from minik8s.kit.time import cluster_timers
@@ -30,6 +31,7 @@ from minik8s.node.runtime.state import RuntimeStateStore, SandboxRecord
 from minik8s.wire.cri.api_pb2 import LinuxContainerResources, PodSandboxConfig
 
 LOG_LINE = "This container is simulated: its node has the engine `fake`.\n"
+_ROOT = Path("/")  # for commands: a simulated container need not have a directory
 EXEC_LINE = "Nothing was executed: this container's node has the engine `fake`."
 
 
@@ -96,8 +98,8 @@ class FakeEngine:
     def exec_spec(self, bundle: EngineContainerSpec, argv: Sequence[str], *, has_terminal: bool) -> ExecSpec:
         """Returns a command that succeeds, and prints on stderr that nothing was executed; or a hook that fails."""
         if error := _container_behaviour(bundle).hook_error:
-            return ExecSpec(["/bin/sh", "-c", 'printf %s "$0" >&2; exit 1', error], bundle.home, {})
-        return ExecSpec(["/bin/sh", "-c", 'echo "$0" >&2', EXEC_LINE], bundle.home, {})
+            return ExecSpec(["/bin/sh", "-c", 'printf %s "$0" >&2; exit 1', error], _ROOT, {})
+        return ExecSpec(["/bin/sh", "-c", 'echo "$0" >&2', EXEC_LINE], _ROOT, {})
 
     def terminate(self, bundle: EngineContainerSpec) -> bool:
         self._end_program(bundle, 143)
