@@ -44,6 +44,7 @@ LONG = (
     "tests/e2e/test_dual_stack.py",
     "tests/e2e/test_images.py",
     "tests/e2e/test_rootless.py",
+    "tests/e2e/test_secrets.py",
     "tests/conformance/containerd/",
     "tests/node/runtime/engines/oci/test_runc.py",
     # Whole sweeps and rehearsals, and all situations of `minik8s why`.
