@@ -238,7 +238,7 @@ class ApiServerCore:
             clock=self.clock,
             rng=self._rng,
         )
-        self.definitions.listeners.append(keeper.changed.set)
+        self.definitions.listeners.append(keeper.notice_served_resources)
         return keeper
 
     async def _bootstrap(self) -> None:

@@ -63,6 +63,10 @@ class ServedResources:
         """Whether any resource of a group version such as `v1` or `apps/v1` is served."""
         return group_version in self._group_versions
 
+    def group_versions(self) -> frozenset[str]:
+        """Returns the group versions that have a served resource."""
+        return frozenset(self._group_versions)
+
     def is_builtin_storage_prefix(self, prefix: str) -> bool:
         """Whether a built-in kind is stored under this key below /registry/."""
         return prefix in self._builtin_prefixes

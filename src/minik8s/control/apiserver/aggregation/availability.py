@@ -85,6 +85,12 @@ class ApiServiceController:
         self._clock = clock
         self._rng = rng
         self.changed = asyncio.Event()  # set to check all APIServices again
+        self._registered: frozenset[str] = frozenset()  # the local group versions when their APIServices were synced
+
+    def notice_served_resources(self) -> None:
+        """Wakes the controller if a local group version has come or gone. Most changes of definitions do neither."""
+        if self._served.group_versions() != self._registered:
+            self.changed.set()
 
     async def run(self) -> None:
         """Runs the controller until cancelled."""
@@ -106,7 +112,6 @@ class ApiServiceController:
 
     async def _run_availability_loop(self) -> None:
         backoff = Backoff(self._rng, first_s=0.2, max_s=2.0)
-        generation = -1
         while True:
             self.changed.clear()
             is_well = True
@@ -114,9 +119,7 @@ class ApiServiceController:
                 if self._authentication:
                     await self._write_auth_configmap()
                     self._authentication = {}
-                if generation != self._served.generation:
-                    generation = self._served.generation
-                    await self._sync_local_api_services()
+                await self._register_group_versions()
                 remotes = self._aggregator.list_remote_apis()
                 for remote in remotes:
                     is_well = await self._check_availability(remote) and is_well
@@ -140,6 +143,22 @@ class ApiServiceController:
         body = msgspec.json.encode({"data": self._authentication})
         await self._write_ignoring_conflict(Request("patch", *place, name, body=body, content_type=MERGE_PATCH))
 
+    async def _register_group_versions(self) -> None:
+        """Updates the APIServices of local groups. New group versions need no look at the others."""
+        group_versions = self._served.group_versions()
+        if self._registered and self._registered <= group_versions:
+            for added in sorted(group_versions - self._registered):
+                group, _, version = added.partition("/")
+                await self._create_local_api_service(_local_api_service(group, version, _CUSTOM_PRIORITY, "true"))
+        else:
+            await self._sync_local_api_services()
+        self._registered = group_versions
+
+    async def _create_local_api_service(self, document: Document) -> None:
+        created = await self._write_ignoring_conflict(Request("create", *_PLACE, body=msgspec.json.encode(document)))
+        if created is not None:
+            await self._write_available_condition(created, *_LOCAL)
+
     async def _sync_local_api_services(self) -> None:
         """Creates missing APIServices of local groups, and deletes those of removed custom resources."""
         listed = await self._handler.call(Request("list", *_PLACE))
@@ -147,11 +166,7 @@ class ApiServiceController:
         desired = local_api_services(self._served)
         for name, document in desired.items():
             if name not in existing:
-                created = await self._write_ignoring_conflict(
-                    Request("create", *_PLACE, body=msgspec.json.encode(document))
-                )
-                if created is not None:
-                    await self._write_available_condition(created, *_LOCAL)
+                await self._create_local_api_service(document)
         for name, item in existing.items():
             is_ours = (item["metadata"].get("labels") or {}).get(MANAGED) == "true"
             if is_ours and name not in desired:
@@ -275,13 +290,18 @@ def local_api_services(served: ServedResources) -> dict[str, Document]:
                 reverse=True,
             )
             version_priority = 15 * (versions.index(version) + 1)
-        name = f"{version}.{group}"
-        spec = {"version": version, "groupPriorityMinimum": group_priority, "versionPriority": version_priority}
-        services[name] = {
-            "metadata": {"name": name, "labels": {MANAGED: "true" if is_custom else "onstart"}},
-            "spec": spec | ({"group": group} if group else {}),
-        }
+        managed = "true" if is_custom else "onstart"
+        services[f"{version}.{group}"] = _local_api_service(group, version, (group_priority, version_priority), managed)
     return services
+
+
+def _local_api_service(group: str, version: str, priorities: tuple[int, int], managed: str) -> Document:
+    group_priority, version_priority = priorities
+    spec = {"version": version, "groupPriorityMinimum": group_priority, "versionPriority": version_priority}
+    return {
+        "metadata": {"name": f"{version}.{group}", "labels": {MANAGED: managed}},
+        "spec": spec | ({"group": group} if group else {}),
+    }
 
 
 def service_endpoints_error(
