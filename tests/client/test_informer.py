@@ -14,7 +14,7 @@ from minik8s.client.client import Client, ObjectList
 from minik8s.client.informer import Informer, Store, reach_all, stale_watches_error
 from minik8s.control.apiserver.reads.watch_cache import revision_too_large_error
 from minik8s.kit.time.clock import LoopClock
-from tests.control.apiserver.harness import ADMIN, local_api, running
+from tests.control.apiserver.harness import ADMIN, local_api, local_core, running
 from tests.sim.control.faulty import Faults, FaultyTransport
 from tests.sim.store.virtual_loop import run
 
@@ -185,6 +185,21 @@ def test_informer_is_stale_while_its_watches_have_failed_for_long(failures, is_s
             api.errors, api.history = [], [configmap("a", 11)]
             await asyncio.sleep(10)
             assert stale_watches_error([informer]) is None
+
+    run(main())
+
+
+def test_informer_of_a_quiet_kind_is_not_stale_after_failures_with_working_watches_between_them():
+    async def main():
+        async with local_core(clock=LoopClock()) as core:
+            client = Client(core.api.as_user(ADMIN), field_manager="test")
+            informer = Informer(client, CONFIGMAPS, clock=LoopClock(), rng=random.Random(1))
+            async with running(informer.run()):
+                for _ in range(3):
+                    await asyncio.sleep(12)
+                    assert stale_watches_error([informer]) is None
+                    for watcher in core.cache.kind_cache(core.api.find_resource("", "v1", "configmaps")).watchers.all():
+                        watcher.end(errors.timeout("the connection was closed"))
 
     run(main())
 

@@ -190,8 +190,9 @@ async def test_a_leader_stops_at_its_renew_deadline_if_its_requests_hang():
         candidate = Candidate(api, "a", random.Random(1), leading)
         await leader(leading)
         candidate.transport.cut()
+        assert candidate.election.lost_lease_error() is None
         await settle(TIMING.renew_deadline_s + 0.1)
-        assert not leading
+        assert not leading and candidate.election.lost_lease_error()
         await candidate.stop()
 
 

@@ -42,7 +42,6 @@ Handler = Callable[[str, Any, Any], None]
 
 _REVISION_TOO_LARGE = "ResourceVersionTooLarge"  # the cause of an error
 _STALE_AFTER_S = 10.0  # of failures without news between them; a change of the server takes much less
-_WORKING_WATCH_S = 20.0  # longer than a transport or a server that cannot serve lets a new watch wait
 _STEP_CHANGES = 1000  # of a list
 # How long `reach` waits for an event before it requests a bookmark, and between such requests.
 _PROGRESS_DELAY_S = 0.05
@@ -276,13 +275,12 @@ class Informer(Generic[T]):
     async def run(self) -> None:
         """List and watch until cancelled. Failures are retried with back-off, without a limit."""
         while True:
-            started_s = self._clock.monotonic_s()
             try:
                 if self.store.must_list:
                     await self._list_and_replace()
                 await self._watch_until_restored()
             except StatusError as error:
-                self._record_failure(error, started_s)
+                self._record_failure(error)
                 self.store.fail(error)
                 self.store.must_list |= self._relists
                 delay_s = self._backoff.next_delay_s()
@@ -290,10 +288,9 @@ class Informer(Generic[T]):
                     log.warning("watch interrupted", kind=self.kind.name, reason=error.reason, error=error.message)
                 await sleep(delay_s)
 
-    def _record_failure(self, error: StatusError, started_s: float) -> None:
+    def _record_failure(self, error: StatusError) -> None:
         now_s = self._clock.monotonic_s()
-        has_worked = now_s - started_s > _WORKING_WATCH_S and not self.store.must_list and not self.stale_reason
-        if self._failing_since_s is None or has_worked:
+        if self._failing_since_s is None:
             self._failing_since_s = now_s
         if error.code == 404:
             self.stale_reason = None  # A kind that is not served has no news.
@@ -349,7 +346,7 @@ class Informer(Generic[T]):
         opened_s = self._clock.monotonic_s()
         self._stream = stream
         try:
-            if self.stale_reason:
+            if self._failing_since_s is not None:
                 await stream.request_progress()  # The bookmark shows that this watch works, also for a quiet kind.
             async for event in stream:
                 self._handle_watch_event(event)

@@ -120,7 +120,12 @@ class LeaderElection:
         self._held: Lease | None = None  # as last written, so that a renewal needs one request
         self._stale_watches: Check = lambda: None
         self._offered_s = -math.inf
+        self._is_out_of_touch = False
         self.is_leader = False
+
+    def lost_lease_error(self) -> str | None:
+        """The check `leader-election` of /readyz. It fails from the loss of the Lease until that can be read again."""
+        return "the lease was lost, and cannot be read" if self._is_out_of_touch else None
 
     async def run(self, lead: Callable[[], Awaitable[None]], *, stale_watches: Check = lambda: None) -> None:
         """Call `lead` while this candidate is the leader, and cancel it when it is not. An exception of `lead` ends the
@@ -132,12 +137,13 @@ class LeaderElection:
             if not await self._try_acquire_or_renew(self._timing.attempt_s) or self._timer.monotonic_s() >= deadline_s:
                 await self._sleep_retry_period()
                 continue
+            self._is_out_of_touch = False
             log.info("became leader", lease=self._name, identity=self._identity)
             self.is_leader = True
             try:
                 await self._lead_until_lost(lead, deadline_s)
             finally:
-                self.is_leader = False
+                self.is_leader, self._is_out_of_touch = False, True
                 await self._release_lease()
             log.warning("lost leadership", lease=self._name, identity=self._identity)
             if self._stale_watches():
@@ -202,6 +208,7 @@ class LeaderElection:
             return True
         now_s = self._timer.monotonic_s()
         self._seen.see(lease, now_s)
+        self._is_out_of_touch = False
         if not may_take(lease, self._seen, self._identity, now_s):
             return False
         old = lease.spec

@@ -68,7 +68,11 @@ class Manager:
 
     def checks(self) -> Mapping[str, Check]:
         """The checks for /readyz."""
-        return {"informer-sync": self._informer_sync_error, "watches": self._stale_watches_error}
+        return {
+            "informer-sync": self._informer_sync_error,
+            "watches": self._stale_watches_error,
+            "leader-election": self._election.lost_lease_error,
+        }
 
     async def run(self) -> None:
         """Run informers and controllers until cancelled."""

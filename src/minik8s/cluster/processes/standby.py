@@ -54,11 +54,10 @@ def _serve_health_checks(listener: socket.socket, clients: list[socket.socket]) 
 
 
 def _is_healthy(port: int) -> bool:
-    """Whether the active instance responds, and its watches work. One of an earlier release lacks that check."""
+    """Whether the active instance passes its checks. It may still be filling its caches."""
     try:
         with socket.create_connection(("127.0.0.1", port), _ANSWER_S) as connection:
-            connection.sendall(b"GET /readyz/watches HTTP/1.0\r\n\r\n")
-            status_line = connection.recv(100).partition(b"\r\n")[0]
-            return b" 200 " in status_line or b" 404 " in status_line
+            connection.sendall(b"GET /readyz?exclude=informer-sync HTTP/1.0\r\n\r\n")
+            return b" 200 " in connection.recv(100)
     except OSError:
         return False

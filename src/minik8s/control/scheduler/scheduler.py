@@ -146,7 +146,11 @@ class Scheduler:
 
     def checks(self) -> Mapping[str, Check]:
         """Returns the checks of /readyz."""
-        return {"informer-sync": self._check_informers_synced, "watches": self._stale_watches_error}
+        return {
+            "informer-sync": self._check_informers_synced,
+            "watches": self._stale_watches_error,
+            "leader-election": self._election.lost_lease_error,
+        }
 
     async def run(self) -> None:
         """Schedules pods until cancelled, while this instance is the leader."""
