@@ -1,5 +1,6 @@
 """Applies the objects of an installation to a cluster, in an order in which it accepts them."""
 
+import copy
 import json
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
@@ -21,8 +22,11 @@ from minik8s.install.manifest_lookup import (
     has_repeated_list_keys,
     namespace_and_name,
     services_called_by_apiserver,
+    webhook_client_configs,
     workloads,
 )
+
+_PLACEHOLDER_BUNDLE = "Cg=="  # a line break, as kubebuilder generates it
 
 FOLDER = "install"
 """The folder of a cluster's directory with the files of installed operators."""
@@ -95,9 +99,21 @@ def delete_webhooks(cluster: TargetCluster, installation: InstallationPlan) -> N
         cluster.kubectl("delete", "--ignore-not-found", "--filename=-", stdin=kubectl_input(webhooks))
 
 
+def without_placeholder_ca_bundle(definition: Document) -> Document:
+    """Return a CustomResourceDefinition without the caBundle that stands in for one that its operator will write.
+
+    With it, the definition would not be established before the operator runs.
+    """
+    definition = copy.deepcopy(definition)
+    for config in webhook_client_configs(definition):
+        if config.get("caBundle") == _PLACEHOLDER_BUNDLE:
+            del config["caBundle"]
+    return definition
+
+
 def apply(cluster: TargetCluster, documents: Sequence[Document], namespace: str) -> list[str]:
     """Apply objects and create their namespaces. Returns the objects that are left out, as their kind is not served."""
-    definitions = [each for each in documents if each["kind"] == CRD]
+    definitions = [without_placeholder_ca_bundle(each) for each in documents if each["kind"] == CRD]
     _run_kubectl_apply(cluster, definitions)
     cluster.wait_until_served([each["metadata"]["name"] for each in definitions])
     rest = [each for each in documents if each["kind"] != CRD]
