@@ -24,6 +24,7 @@ from minik8s.api.meta_v1 import ObjectMeta
 from minik8s.api.request import MERGE_PATCH, STRATEGIC_MERGE_PATCH
 from minik8s.client.client import Client
 from minik8s.client.controller import Writes
+from minik8s.client.informer import Informer, reach_all
 
 
 class ObjectWithMetadata(Protocol):
@@ -127,6 +128,14 @@ class Victim(Generic[Chosen]):
             return await self.patch(writer, patch, patch_type=STRATEGIC_MERGE_PATCH)
         left = [name for name in finalizers if name != finalizer]
         return await self.patch(writer, {"metadata": {"finalizers": left or None}})
+
+
+async def catch_up(client: Client, *informers: Informer[Any]) -> None:
+    """Wait until caches have all that the server has now, so that they can confirm a reason with many objects in it.
+
+    Raises TimeoutError if a cache lags.
+    """
+    await reach_all(informers, await client.current_revision(informers[0].kind), expects_event=False)
 
 
 async def read_live(client: Client, kind: Kind[T], name: str, *, namespace: str = "") -> T | None:

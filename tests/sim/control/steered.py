@@ -103,3 +103,15 @@ async def steered_controllers(
             await settle(1)
             yield Client(api.as_user(ADMIN), field_manager="test"), transport
         assert not any(loop.faults for loop in manager.loops)
+
+
+@contextlib.asynccontextmanager
+async def steered_component(make: Callable[[Client], Any]) -> AsyncIterator[tuple[Client, SteeredTransport]]:
+    """As `steered_controllers`, for any component that is made from a client and has a method `run`."""
+    async with local_api(clock=LoopClock()) as api:
+        transport = SteeredTransport(api.as_user(ADMIN))
+        component = make(Client(transport, field_manager="component"))
+        async with running(component.run()):
+            await settle(1)
+            yield Client(api.as_user(ADMIN), field_manager="test"), transport
+        assert not any(loop.faults for loop in getattr(component, "loops", ()))
