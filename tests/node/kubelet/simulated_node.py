@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import functools
 import random
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable
@@ -39,6 +40,17 @@ class ThreadlessLoop(VirtualLoop):
         except Exception as error:
             future.set_exception(error)
         return future
+
+
+def without_threads(test: Callable[..., Any]) -> Callable[..., None]:
+    """Lets pytest run a coroutine in a ThreadlessLoop."""
+
+    @functools.wraps(test)
+    def run_test(*args: Any, **kwargs: Any) -> None:
+        with asyncio.Runner(loop_factory=ThreadlessLoop) as runner:
+            runner.run(test(*args, **kwargs))
+
+    return run_test
 
 
 class SimulatedNode:

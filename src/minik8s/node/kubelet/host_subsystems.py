@@ -32,9 +32,11 @@ from minik8s.node.kubelet.pod_eviction.eviction_manager import EvictionManager
 from minik8s.node.kubelet.pods.cgroups import PodCgroupManager
 from minik8s.node.kubelet.pods.hosts_files import EtcHostsWriter
 from minik8s.node.kubelet.pods.launcher import PodLauncher
+from minik8s.node.kubelet.pods.pod_directories import uids_with_directories
 from minik8s.node.kubelet.pods.report_policy import StatusReportPolicy
 from minik8s.node.kubelet.spec.resources import HostResources
 from minik8s.node.kubelet.subsystems import SubsystemContext
+from minik8s.node.kubelet.volumes.csi.attachments import AttachmentTracker
 from minik8s.node.kubelet.volumes.csi.registry import CsiDriverRegistry
 from minik8s.node.kubelet.volumes.csi.volumes import CsiVolumeMounter
 from minik8s.node.kubelet.volumes.iscsi.iscsi import IscsiPlugin
@@ -89,6 +91,7 @@ class HostSubsystems:
         self._drivers = CsiVolumeMounter(
             client, self._registry, tokens, clock=clock, node_name=name, root=root, servers=servers
         )
+        self.attachments: AttachmentTracker | None = self._drivers.attachments
         self.launcher = self._make_launcher(tokens)
         self._images = ImageGarbageCollector(
             context.cri, config.images, events=self.events, node=context.node, clock=clock
@@ -126,7 +129,8 @@ class HostSubsystems:
         self._prepared = self._devices.load() | self._plugins.load_checkpoint()
 
     async def recovered_pod_uids(self) -> Collection[str]:
-        return self._prepared.union(await self._drivers.load_volume_use_records())
+        with_files = await asyncio.to_thread(uids_with_directories, self._context.config.root)
+        return self._prepared | with_files | await self._drivers.load_volume_use_records()
 
     async def wait_for_service_informer(self) -> None:
         await self._services.synced.wait()

@@ -16,7 +16,7 @@ import math
 import random
 import ssl
 from collections import ChainMap
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from msgspec.structs import replace
 from prometheus_client import CollectorRegistry
@@ -37,6 +37,7 @@ from minik8s.kit.rpc.protobuf_calls import ProtobufRpcConnection
 from minik8s.kit.time.clock import Clock
 from minik8s.node.kubelet.config import Config
 from minik8s.node.kubelet.host_subsystems import HostSubsystems
+from minik8s.node.kubelet.lifecycle.lost_containers import with_lost_containers
 from minik8s.node.kubelet.node.certificates import CertificateRotation
 from minik8s.node.kubelet.node.heartbeat import NodeHeartbeatSender
 from minik8s.node.kubelet.pod_admission.pod_admission import PodAdmission
@@ -50,6 +51,7 @@ from minik8s.node.kubelet.pods.status_manager import StatusManager, StatusReport
 from minik8s.node.kubelet.probes.handlers import HandlerRunner
 from minik8s.node.kubelet.runtime.cri import CriClient, CriError
 from minik8s.node.kubelet.runtime.pleg import PodLifecycleEventGenerator
+from minik8s.node.kubelet.runtime.runtime_view import PodView
 from minik8s.node.kubelet.server.authorization import KubeletAuthorizer
 from minik8s.node.kubelet.server.http import KubeletHttpServer
 from minik8s.node.kubelet.server.metrics import KubeletMetrics
@@ -102,6 +104,7 @@ class Kubelet:
         self._heartbeat = NodeHeartbeatSender(
             machine,
             plugins=parts.launcher.plugins,
+            volumes_in_use=parts.attachments.volumes_in_use if parts.attachments else tuple,
             lease_duration_s=config.lease_duration_s,
             status_s=config.status_report_s,
             check_s=parts.check_s,
@@ -136,6 +139,7 @@ class Kubelet:
         ]
         self._group: asyncio.TaskGroup | None = None
         self._knows_pods = False
+        self._unstarted: list[PodWorker] | None = []  # wait for `_admit_first_pods`; None after that
         self._meters.add_running_gauges(
             pods=lambda: len(self._workers),
             containers=lambda: sum(worker.running_containers for worker in self._workers.values()),
@@ -176,6 +180,7 @@ class Kubelet:
         for rotation in self._rotations:
             await rotation.ensure_certificate()
         context = await asyncio.to_thread(self._prepare_to_run)
+        recovered = await self._parts.recovered_pod_uids()
         machine, drivers = self._machine, self._parts.launcher.drivers
         http = KubeletHttpServer(
             cri=self._cri,
@@ -208,7 +213,10 @@ class Kubelet:
                 for part in (self._parts, self._pods, self._node, self._heartbeat, self._statics, self._announcer):
                     group.create_task(part.run())
                 group.create_task(PodLifecycleEventGenerator(self._cri, self._on_runtime_event).run())
-                group.create_task(self._sync_with_api_pods())
+                group.create_task(self._take_over_pods(recovered))
+                if attachments := self._parts.attachments:
+                    self._node.add_handler(attachments.on_node_changed)
+                    group.create_task(attachments.run())
                 group.create_task(self._components.run(self._mirrors))
                 for rotation in self._rotations:
                     group.create_task(rotation.run())
@@ -251,22 +259,36 @@ class Kubelet:
     def _log_certificate_error(self, error: OSError) -> None:
         log.error("cannot load the serving certificate", file=str(self._config.identity.cert_file), error=str(error))
 
-    async def _sync_with_api_pods(self) -> None:
-        """Ends pods that should not be here, once the API's pods are known, and creates mirror pods of static pods."""
+    async def _take_over_pods(self, recovered: Collection[str]) -> None:
+        """Admits the pods of the first list, clears away what belongs to no pod, and then keeps the mirror pods."""
         await self._statics.loaded.wait()
         await self._pods.synced.wait()
+        await self._heartbeat.met.wait()  # Admission depends on the runtime's features.
+        views = await self._list_runtime_pods()
+        await self._admit_first_pods(views)
+        await self._statics.complete.wait()
         self._knows_pods = True
-        # Pods may have been deleted while the kubelet was down: their volumes must be unmounted.
-        for uid in await self._parts.recovered_pod_uids():
+        for uid in {*recovered, *views}:
             self._on_runtime_event(uid)
+        await self._mirrors.run()
+
+    async def _list_runtime_pods(self) -> dict[str, PodView]:
         while True:
             try:
-                for uid in await self._cri.pod_views():
-                    self._on_runtime_event(uid)
-                break
+                return await self._cri.pod_views()
             except CriError:
                 await asyncio.sleep(RUNTIME_RETRY_S)
-        await self._mirrors.run()
+
+    async def _admit_first_pods(self, views: Mapping[str, PodView]) -> None:
+        """Admits the pods one after another, so that a new one cannot take the place of one that was here before."""
+        while workers := self._unstarted:
+            self._unstarted = []
+            for worker in sorted(workers, key=lambda worker: _admission_order(worker, views)):
+                if worker.pod:
+                    view = views.get(worker.uid) or PodView(worker.uid)
+                    await worker.check_admission(with_lost_containers(worker.pod, view))
+                self._start_worker(worker)
+        self._unstarted = None
 
     def _managed_pods(self) -> list[Pod]:
         """Returns all pods of this node that the kubelet runs, without mirror pods."""
@@ -328,9 +350,15 @@ class Kubelet:
             admit=self._admission.admit,
             room=self._admission.resize_shortage,
         )
+        if self._unstarted is None or uid in self._statics.pods:  # Static pods run without an API server.
+            self._start_worker(worker)
+        else:
+            self._unstarted.append(worker)
+        return worker
+
+    def _start_worker(self, worker: PodWorker) -> None:
         assert self._group is not None
         self._group.create_task(self._run_worker(worker))
-        return worker
 
     def _make_status_reporter(self, pod: Pod) -> StatusReporter:
         assert pod.metadata is not None
@@ -351,3 +379,11 @@ class Kubelet:
                 self._mirrors.forget_pod(worker.uid)
         if pod := worker.pod_restored_in_api:
             self._ensure_worker(worker.uid).update(pod)
+
+
+def _admission_order(worker: PodWorker, views: Mapping[str, PodView]) -> tuple[bool, bool, float]:
+    """Sorts first the pods that the runtime has, then those that an earlier kubelet has admitted, and then by age."""
+    pod = worker.pod
+    was_admitted = pod and pod.status and pod.status.startTime
+    created = pod.metadata.creationTimestamp if pod and pod.metadata else None
+    return worker.uid not in views, not was_admitted, created.timestamp() if created else 0.0

@@ -49,6 +49,7 @@ class SimulatedSubsystems:
                 client, machine.name, config.root, clock=context.clock, wake=context.wake
             )
             context.own_node.add_handler(self._attachments.on_node_changed)
+        self.attachments = self._attachments.tracker if self._attachments else None
         launcher = SimulatedLauncher(
             cri=context.cri,
             client=client,

@@ -23,6 +23,7 @@ from minik8s.node.kubelet.pods.pod_worker import PodWorker
 from minik8s.node.kubelet.pods.report_policy import StatusReportPolicy
 from minik8s.node.kubelet.runtime.cri import CriClient
 from minik8s.node.kubelet.runtime.runtime_view import RuntimeStatusView
+from minik8s.node.kubelet.volumes.csi.attachments import AttachmentTracker
 from minik8s.node.kubelet.volumes.csi.csi_node import CsiNodeWriter
 
 
@@ -53,6 +54,8 @@ class KubeletSubsystems(Protocol):
     events: EventRecorder
     launcher: PodLauncher
     reports: StatusReportPolicy
+    attachments: AttachmentTracker | None
+    """None: the node reports no volumes in use."""
     has_apparmor: bool
     check_s: float
     """The interval between checks of the runtime, while the node is ready."""
@@ -75,7 +78,7 @@ class KubeletSubsystems(Protocol):
         """Creates directories, and reads the state of an earlier kubelet. Blocking. Raises OSError and ValueError."""
 
     async def recovered_pod_uids(self) -> Collection[str]:
-        """Returns the UIDs of the pods that got volumes or devices from an earlier kubelet."""
+        """Returns the UIDs of the pods that got volumes, devices or files from an earlier kubelet. Call it first."""
 
     async def wait_for_service_informer(self) -> None:
         """Waits until the Services are known, if containers get environment variables for them."""

@@ -2,13 +2,16 @@
 
 import asyncio
 from types import SimpleNamespace
+from unittest.mock import AsyncMock, patch
 
 import msgspec
+import pytest
 
-from minik8s.api.core_v1 import Pod
+from minik8s.api.core_v1 import Node, Pod
 from minik8s.kit.time.clock import SystemClock
 from minik8s.node.kubelet.pod_eviction.eviction_manager import EvictionManager, EvictionPolicy
-from tests.control.apiserver.harness import scenario
+from minik8s.node.kubelet.pod_eviction.pressure import parse_thresholds
+from tests.control.apiserver.harness import running, scenario
 
 
 @scenario
@@ -42,3 +45,70 @@ async def test_eviction_manager_survives_a_pod_deleted_while_its_usage_is_measur
         for _ in range(2):
             await checks.get()
         running.cancel()
+
+
+class Worker:
+    """The worker of a running pod, which records its eviction."""
+
+    def __init__(self, uid, **spec):
+        meta = {"name": uid, "namespace": "n", "uid": uid}
+        self.pod = msgspec.convert({"metadata": meta, "spec": {"containers": [{"name": "c"}], **spec}}, Pod)
+        self.uid, self.verdict = uid, None
+        self.uses_node_resources, self.is_kubelet_terminating_pod = True, False
+
+    def evict(self, verdict, grace_s):
+        self.verdict, self.uses_node_resources, self.is_kubelet_terminating_pod = verdict, False, True
+
+
+async def check_once(root, workers, usage):
+    """Lets a node that is short of disk space be checked once."""
+    checked = asyncio.Event()
+
+    async def sleep(_):
+        checked.set()
+        await asyncio.Event().wait()
+
+    async def reclaim():
+        pass
+
+    manager = EvictionManager(
+        EvictionPolicy(parse_thresholds("nodefs.available<1Gi")),
+        SimpleNamespace(container_usages=usage),
+        root=root,
+        workers=lambda: workers,
+        reclaim=reclaim,
+        events=SimpleNamespace(event=lambda *_: None),
+        node=Node(),
+        clock=SystemClock(),
+    )
+    with patch("asyncio.sleep", sleep):
+        async with running(manager.run()):
+            await checked.wait()
+
+
+@pytest.fixture
+def disk(monkeypatch):
+    """The statistics of a full disk."""
+    full = SimpleNamespace(f_bavail=0, f_frsize=1, f_blocks=2**40, f_ffree=1, f_files=1)
+    monkeypatch.setattr("os.statvfs", lambda _: full)
+    return full
+
+
+@scenario
+async def test_pod_over_its_own_limit_is_not_disrupted_and_goes_before_others_do(tmp_path, disk):
+    greedy, other = Worker("greedy", volumes=[{"name": "v", "emptyDir": {"sizeLimit": "1Ki"}}]), Worker("other")
+    (volume := tmp_path / "pods/greedy/volumes/kubernetes.io~empty-dir/v").mkdir(parents=True)
+    (volume / "file").write_bytes(b"x" * 10_000)
+    await check_once(tmp_path, [greedy, other], AsyncMock(return_value=[]))
+    assert (greedy.verdict.is_disruption, other.verdict) == (False, None)
+
+
+@pytest.mark.parametrize("is_relieved", [False, True])
+@scenario
+async def test_no_pod_is_evicted_for_pressure_that_ends_while_the_pods_are_measured(tmp_path, disk, is_relieved):
+    async def usage():
+        disk.f_bavail = 2**39 * is_relieved
+        return []
+
+    await check_once(tmp_path, [worker := Worker("only")], usage)
+    assert (worker.verdict is None) == is_relieved

@@ -15,6 +15,7 @@ from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import document_of
 from minik8s.api.resource_v1 import RESOURCESLICES, ResourceSlice
 from minik8s.client.client import Client
+from minik8s.client.victims import Victim
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.process.log import get_logger
 
@@ -93,8 +94,8 @@ class SimulatedDevicePublisher:
         }:
             return
         generation = max((each.spec.pool.generation for each in listed), default=0) + 1
-        for name in existing:
-            await self.client.delete(RESOURCESLICES, name)
+        for outdated in listed:
+            await Victim.unchanged(RESOURCESLICES, outdated).delete(self.client)
         for each in wanted.values():
             each["spec"]["pool"]["generation"] = generation
             await self.client.create(RESOURCESLICES, each)

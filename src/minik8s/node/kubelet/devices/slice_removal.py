@@ -10,8 +10,10 @@ import asyncio
 from collections.abc import Iterable
 
 from minik8s.api.errors import StatusError
+from minik8s.api.meta_v1 import key_of
 from minik8s.api.resource_v1 import RESOURCESLICES
 from minik8s.client.client import Client
+from minik8s.client.victims import Victim
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
@@ -80,11 +82,9 @@ class ResourceSliceCleaner:
 
     async def _delete_driver_slices(self, driver: str) -> None:
         selector = f"spec.nodeName={self._node_name}" + (f",spec.driver={driver}" if driver else "")
-        for each in (await self._client.list(RESOURCESLICES, field_selector=selector)).items:
-            assert each.metadata is not None and each.metadata.name is not None
-            log.info("deleting a ResourceSlice, as its driver is not running", name=each.metadata.name)
-            try:
-                await self._client.delete(RESOURCESLICES, each.metadata.name)
-            except StatusError as error:
-                if error.reason != "NotFound":
-                    raise
+        listed = (await self._client.list(RESOURCESLICES, field_selector=selector)).items
+        for each in listed:
+            if driver in self._drivers.connected_drivers():
+                return  # It has come back, and the slices may be its new ones.
+            log.info("deleting a ResourceSlice, as its driver is not running", name=key_of(each))
+            await Victim.unchanged(RESOURCESLICES, each).delete(self._client)

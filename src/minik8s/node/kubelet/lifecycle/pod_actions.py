@@ -81,8 +81,11 @@ def has_pod_finished(pod: Pod | None, view: PodView, facts: PodSyncInputs) -> bo
         return True
     if restarts_all_containers(pod, view, facts):
         return False
-    if failed_init_container(pod, view):
-        return True
+    return bool(failed_init_container(pod, view)) or _have_containers_ended(pod, view, facts)
+
+
+def _have_containers_ended(pod: Pod, view: PodView, facts: PodSyncInputs) -> bool:
+    assert pod.spec is not None
     latest = [view.latest_attempt(container.name) for container in pod.spec.containers]
     return all(
         attempt is not None and attempt.state == "exited" and not will_restart(pod, attempt, facts.replaced)
@@ -115,7 +118,9 @@ def is_initialized(pod: Pod, view: PodView, facts: PodSyncInputs) -> bool:
     assert pod.spec is not None
     if any(_latest_attempt_in_sandbox(view, container.name) for container in pod.spec.containers):
         return True
-    return all(_is_init_container_satisfied(init, view, facts) for init in pod.spec.initContainers or ())
+    if all(_is_init_container_satisfied(init, view, facts) for init in pod.spec.initContainers or ()):
+        return True
+    return _have_containers_ended(pod, view, facts)  # The runtime may have lost their sandbox.
 
 
 def failed_init_container(pod: Pod, view: PodView) -> ContainerView | None:

@@ -72,6 +72,7 @@ class NodeHeartbeatSender:
         clock: Clock,
         rng: random.Random,
         plugins: DevicePluginManager | None = None,
+        volumes_in_use: Callable[[], Sequence[str]] = tuple,
         lease_duration_s: int = LEASE_DURATION_S,
         status_s: float = STATUS_S,
         check_s: float = CHECK_S,
@@ -85,6 +86,7 @@ class NodeHeartbeatSender:
         self._check_s = check_s
         self._is_simulated = is_simulated
         self._plugins = plugins
+        self._volumes_in_use = volumes_in_use
         self.problems: list[str] = ["container runtime status check may not have completed yet"]
         self.runtime_version = "unknown://unknown"
         self.runtime = RuntimeStatusView()
@@ -160,8 +162,10 @@ class NodeHeartbeatSender:
 
     async def _create_node_or_patch_labels(self) -> None:
         status, now_s = self._build_node_status(), self._clock.monotonic_s()
+        # If the Node was deleted while pods ran, their volumes must not look unused for a moment.
+        in_use = {"volumesInUse": names} if (names := self._volumes_in_use()) else {}
         try:
-            await self._client.create(NODES, node_document(self._machine) | {"status": status})
+            await self._client.create(NODES, node_document(self._machine) | {"status": status | in_use})
         except StatusError as error:
             if error.reason != "AlreadyExists":
                 raise

@@ -103,7 +103,8 @@ class EvictionManager:
                 continue  # deleted meanwhile
             beside = {container.name: container.written_bytes for container in written.get(worker.uid, ())}
             use = await asyncio.to_thread(self._pod_storage_use, pod, beside)
-            if verdict := storage_limit_eviction_reason(pod, use):
+            if worker.uses_node_resources and (verdict := storage_limit_eviction_reason(pod, use)):
+                self._last, self._last_at_s = worker, self._clock.now_s()  # Its end may relieve the node, too.
                 worker.evict(verdict, HARD_GRACE_S)
 
     def _pod_storage_use(self, pod: Pod, written: Mapping[str, int]) -> PodStorageUsage:
@@ -161,13 +162,16 @@ class EvictionManager:
         used = {uid: sum(containers.values()) for uid, containers in memory.items()}
         if SIGNALS[due.signal].condition == "DiskPressure":
             used = await asyncio.to_thread(self._disk_use_by_pod, list(workers), resource, usage_by_pod)
-        candidates = pressure.rank_for_eviction(
-            (worker.pod for worker in workers.values() if worker.pod), resource, used
-        )
+        # Measuring the pods takes long. Meanwhile, the pressure or a pod may have ended.
+        amount = (await asyncio.to_thread(observe_signals, self._root))[due.signal]
+        if not due.is_met(amount):
+            return
+        active = [worker.pod for worker in workers.values() if worker.uses_node_resources and worker.pod]
+        candidates = pressure.rank_for_eviction(active, resource, used)
         if not candidates:
             log.warning("the node is under pressure, but has no pod to evict", resource=resource)
             return
-        pod, amount = candidates[0], (await asyncio.to_thread(observe_signals, self._root))[due.signal]
+        pod = candidates[0]
         uid = (pod.metadata and pod.metadata.uid) or ""
         grace_s = HARD_GRACE_S if due.grace_s is None else self._policy.pod_grace_s_max
         self._last, self._last_at_s = workers[uid], now_s

@@ -57,4 +57,5 @@ def storage_limit_eviction_reason(pod: Pod, use: PodStorageUsage) -> PodRejectio
 
 
 def _eviction_reason(message: str) -> PodRejection:
-    return PodRejection(EVICTED, message, is_disruption=True)
+    # As upstream, it is no disruption: a Job that ignores disruptions would repeat the pod for ever.
+    return PodRejection(EVICTED, message)

@@ -130,7 +130,15 @@ class PodCgroupManager(msgspec.Struct, frozen=True):
 
     def remove(self, pod: Pod) -> None:
         """Removes a pod's cgroup, after its containers have stopped."""
-        steps = (*self.parents, *pod_cgroup_names(pod))
+        self._remove(pod_cgroup_names(pod))
+
+    def remove_orphan(self, uid: str) -> None:
+        """Removes the cgroup of a pod whose QoS class is unknown, after its containers have stopped."""
+        for between in _CLASSES.values():
+            self._remove((TOP, *between, f"pod{uid}"))
+
+    def _remove(self, inner: Sequence[str]) -> None:
+        steps = (*self.parents, *inner)
         if self.driver() == "systemd":
             slice_ = cgroup_path("systemd", steps).rpartition("/")[2]
             for verb in ("stop", "revert"):

@@ -14,6 +14,7 @@ from minik8s.api.errors import StatusError
 from minik8s.api.nodes.simulation import CopiedState, copied_state
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.client import Client
+from minik8s.client.victims import Victim
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.time import cluster_timers
 from minik8s.kit.time.clock import Clock, timestamp
@@ -96,7 +97,7 @@ class CopiedPods:
             if meta.finalizers:  # The pod stays in the API, where its Job may wait for this phase.
                 await self._report(pod, is_ready=False, phase="Failed")
         await self._release_volumes(pod)
-        await self._client.delete(PODS, meta.name, namespace=meta.namespace, uid=meta.uid, grace_period_s=0)
+        await Victim.irrevocable(PODS, pod).delete(self._client, grace_period_s=0)
 
     async def _restore_readiness(self, pod: Pod) -> None:
         uid = pod.metadata.uid

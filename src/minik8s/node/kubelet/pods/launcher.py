@@ -5,7 +5,6 @@ status.py shows.
 """
 
 import asyncio
-import shutil
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -29,7 +28,6 @@ from minik8s.api.node_v1 import RUNTIMECLASSES
 from minik8s.api.volumes import volume_matching
 from minik8s.client.client import Client
 from minik8s.client.events import NORMAL, WARNING, EventRecorder
-from minik8s.kit.linux import kernel
 from minik8s.kit.net import resolv
 from minik8s.kit.process.log import get_logger
 from minik8s.node.kubelet.devices.claim_preparation import ResourceClaimPreparer
@@ -38,7 +36,7 @@ from minik8s.node.kubelet.devices.dra_drivers import DraDriverError
 from minik8s.node.kubelet.images.pull_records import PullRecords
 from minik8s.node.kubelet.images.puller import ImagePuller
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
-from minik8s.node.kubelet.pods import cri_configs, termination_message
+from minik8s.node.kubelet.pods import cri_configs, pod_directories, termination_message
 from minik8s.node.kubelet.pods.cgroups import PodCgroupManager
 from minik8s.node.kubelet.pods.hosts_files import EtcHostsWriter
 from minik8s.node.kubelet.runtime.cri import ContainerCommand, CriClient, CriError, image_spec
@@ -48,7 +46,7 @@ from minik8s.node.kubelet.spec.configmap_secret_refs import ObjectReference
 from minik8s.node.kubelet.spec.downward_api import ContainerConfigError, NodeFieldValues
 from minik8s.node.kubelet.spec.pod_containers import container_field_path, ephemeral_containers, event_reference
 from minik8s.node.kubelet.spec.resources import HostResources
-from minik8s.node.kubelet.volumes import claim_volumes, sub_paths, volumes
+from minik8s.node.kubelet.volumes import claim_volumes, csi_paths, sub_paths, volumes
 from minik8s.node.kubelet.volumes.csi.errors import CsiDriverError
 from minik8s.node.kubelet.volumes.csi.volumes import ClaimWithVolume, CsiVolumeMounter
 from minik8s.node.kubelet.volumes.tokens import TokenManager
@@ -304,6 +302,10 @@ class PodLauncher(msgspec.Struct, frozen=True):
         assert pod.metadata is not None
         home = self.pod_directory(pod.metadata.uid or "")
         recursive = await self._has_recursive_readonly(pod, container)
+        try:
+            await asyncio.to_thread(volumes.check_sources, home, pod, container)
+        except volumes.VolumeError as error:
+            raise self._report_mount_failure(pod, error) from error
         mounts = await asyncio.to_thread(
             volumes.container_mounts,
             home,
@@ -363,14 +365,23 @@ class PodLauncher(msgspec.Struct, frozen=True):
         if self.cgroups:
             await asyncio.to_thread(self.cgroups.remove, pod)
         home, logs = self.pod_directory(pod.metadata.uid or ""), cri_configs.log_directory(self.logs_directory, pod)
-        await asyncio.to_thread(shutil.rmtree, logs, ignore_errors=True)
-        try:
-            # Unmounts tmpfs volumes, and what containers have mounted in theirs with mount propagation.
-            await asyncio.to_thread(kernel.unmount_below, home)
-        except OSError as error:
-            log.warning("volumes not deleted", directory=str(home), error=str(error))
+        await asyncio.to_thread(pod_directories.delete_directories, home, logs)
+
+    async def clean_up_orphan(self, uid: str) -> None:
+        """Deletes the volumes, logs and cgroup of a pod that was deleted before this kubelet started."""
+        await asyncio.to_thread(self._delete_orphan, uid)
+
+    def _delete_orphan(self, uid: str) -> None:
+        home, logs = self.pod_directory(uid), pod_directories.log_directories(self.root).get(uid)
+        if not (logs or home.exists()):
             return
-        await asyncio.to_thread(shutil.rmtree, home, ignore_errors=True)
+        if csi_paths.has_published_volumes(home):
+            # Their records are damaged, so no driver has unpublished them, and the files may be those of a volume.
+            log.error("the directory of a deleted pod stays, as it has CSI volumes", directory=str(home))
+            return
+        if self.cgroups:
+            self.cgroups.remove_orphan(uid)
+        pod_directories.delete_directories(home, logs)
 
     async def _sandbox_config(self, pod: Pod, attempt: int) -> tuple[PodSandboxConfig, list[dns.DnsWarning]]:
         """Returns the configuration of the sandbox, and DNS warnings for events. Raises LaunchError."""

@@ -15,6 +15,7 @@ from minik8s.api.core_v1 import PODS, Node, Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import key_of
 from minik8s.client.client import Client
+from minik8s.client.victims import Victim
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
 from minik8s.kit.process.log import get_logger
@@ -111,11 +112,9 @@ class MirrorPodManager:
         if uid is None or meta.uid in self._kept or (uid in self._statics and meta.deletionTimestamp is None):
             return
         try:
-            await self._client.delete(
-                PODS, meta.name or "", namespace=meta.namespace or "", uid=meta.uid or "", grace_period_s=0
-            )
+            await Victim.irrevocable(PODS, pod).delete(self._client, grace_period_s=0)
         except StatusError as error:
-            if error.reason not in ("NotFound", "Conflict"):
+            if error.reason != "Conflict":
                 raise
         else:
             self._has_deleted |= uid in self._statics

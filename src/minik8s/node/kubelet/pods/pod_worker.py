@@ -20,6 +20,7 @@ from minik8s.node.kubelet.lifecycle import pod_actions, restarts
 from minik8s.node.kubelet.lifecycle.container_attempts import ContainerStartHistory
 from minik8s.node.kubelet.lifecycle.crash_loop import CrashLoopPolicy
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
+from minik8s.node.kubelet.lifecycle.lost_containers import with_lost_containers
 from minik8s.node.kubelet.lifecycle.plan import (
     FAILED_HOOK,
     KillContainer,
@@ -212,8 +213,7 @@ class PodWorker:
             try:
                 view = await self._read_pod_view()
                 self._prober.sync_probe_tasks(self.pod, view, self._pod_ip(view), group)
-                if not self._is_admitted and self.pod:
-                    await self._check_admission(self.pod, view)
+                await self.check_admission(view)
                 facts = self._pod_sync_inputs()
                 if (
                     self.pod
@@ -287,12 +287,16 @@ class PodWorker:
         self._seen_at_s = view.at_s
         if view.ready_sandbox:
             self._last_ips = self._pod_ips(view)
-        if self.pod is None or all(container.state != "exited" for container in view.containers):
+        if (pod := self.pod) is None:
             return view
-        return await self._launcher.with_termination_messages(self.pod, view)
+        if any(container.state == "exited" for container in view.containers):
+            view = await self._launcher.with_termination_messages(pod, view)
+        return with_lost_containers(pod, view, removed=self._attempts.removed)
 
-    async def _check_admission(self, pod: Pod, view: PodView) -> None:
+    async def check_admission(self, view: PodView) -> None:
         """Checks once whether the node admits the pod. One that has a sandbox already stays."""
+        if self._is_admitted or (pod := self.pod) is None:
+            return
         facts = self._pod_sync_inputs()
         is_new = not view.sandboxes and not pod_actions.is_stopping(pod, view, facts)
         if is_new and not pod_actions.has_pod_finished(pod, view, facts) and (verdict := await self._admit(pod)):
@@ -434,6 +438,8 @@ class PodWorker:
             log.warning("pod not removed from the runtime", pod=self._pod_key, error=error.message)
         if self._last_pod:
             await self._launcher.clean_up(self._last_pod)
+        else:
+            await self._launcher.clean_up_orphan(self.uid)
 
     def _schedule_volume_refresh(self, pod: Pod, delay_s: float) -> None:
         """Schedules the next refresh, if any volume can change: those made of API objects, and those that can grow."""

@@ -29,7 +29,7 @@ class SimulatedAttachments:
         self._client, self._wake = client, wake
         self._file = root / "volumes-in-use.json"
         self._uses: _Uses = {}  # by the UID of the pod
-        self._tracker = AttachmentTracker(
+        self.tracker = AttachmentTracker(
             client, node, clock, lambda: [use for uses in self._uses.values() for use in uses]
         )
         self._releasing: set[str] = set()  # pods whose release is not reported yet
@@ -52,7 +52,7 @@ class SimulatedAttachments:
                 self._uses[uid] = uses
                 self._save()
             for use in uses:
-                await self._tracker.publish_context(use)
+                await self.tracker.publish_context(use)
         except CsiDriverError as error:
             raise LaunchError("ContainerCreating", str(error), awaits_wake=True) from error
         except StatusError as error:
@@ -72,7 +72,7 @@ class SimulatedAttachments:
         if uid not in self._releasing:
             return
         try:
-            await self._tracker.report_volumes_in_use()
+            await self.tracker.report_volumes_in_use()
         except StatusError as error:
             raise LaunchError("FailedUnMount", error.message, is_passing=True) from error
         self._releasing.remove(uid)

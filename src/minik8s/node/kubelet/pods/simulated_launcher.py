@@ -81,6 +81,11 @@ class SimulatedLauncher(PodLauncher, frozen=True):
         ):
             await super().clean_up(pod)
 
+    async def clean_up_orphan(self, uid: str) -> None:
+        """As `clean_up`."""
+        if self.pod_directory(uid).exists():
+            await super().clean_up_orphan(uid)
+
     async def _report_missing_objects(self, pod: Pod) -> None:
         """Emits an event that lists the missing objects that a pod starts without. Raises LaunchError."""
         references = volumes.referenced_objects(without_unused_volumes(pod)).union(

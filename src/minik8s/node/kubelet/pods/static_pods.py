@@ -41,14 +41,15 @@ class StaticPodSource:
 
     `on_change` is called for pods that start, change or have to end. The caller confirms with `forget_pod` that nothing
     of a pod is left.
-
-    The caller confirms with `forget_pod` that nothing of a pod is left.
     """
 
     def __init__(self, directory: Path | None, node: str, *, on_change: Callable[[Pod], None], clock: Clock) -> None:
         self.pods: dict[str, Pod] = {}
         """The static pods by uid, until nothing of them is left."""
         self.loaded = LightweightAsyncEvent()
+        """Set after the first attempt to read the manifests."""
+        self.complete = LightweightAsyncEvent()
+        """Set once the directory could be read. Until then, a pod that is not in `pods` may still be a static one."""
         self._directory = directory
         self._node = node
         self._on_change = on_change
@@ -59,14 +60,22 @@ class StaticPodSource:
         """Follows the manifests until cancelled."""
         while self._directory:
             # Starting a thread costs more than this check, and most directories are empty.
+            is_complete = True
             if self._readings or not _is_empty_directory(self._directory):
-                self._readings = await asyncio.to_thread(self._read_manifests, self._directory)
+                try:
+                    self._readings = await asyncio.to_thread(self._read_manifests, self._directory)
+                except OSError as error:
+                    log.warning("cannot read the manifests", path=str(self._directory), error=error.strerror)
+                    is_complete = False
             self._sync_pods(
                 {reading.pod.metadata.uid: reading.pod for reading in self._readings.values() if reading.pod}
             )
             self.loaded.set()
+            if is_complete:
+                self.complete.set()
             await asyncio.sleep(READ_S)
         self.loaded.set()
+        self.complete.set()
 
     def get(self, key: str) -> Pod | None:
         """Returns the static pod with that namespace and name."""
@@ -111,15 +120,15 @@ class StaticPodSource:
         return msgspec.structs.replace(pod, metadata=meta)
 
     def _read_manifests(self, directory: Path) -> dict[str, _ParsedManifest]:
-        """Reads all manifests. Files that did not change are not parsed again, so an error is logged once. Blocking."""
+        """Reads all manifests. Blocking. Raises OSError if the directory cannot be read.
+
+        Files that did not change are not parsed again, so an error is logged once.
+        """
         readings = {}
         try:
             paths = sorted(path for path in directory.iterdir() if not path.name.startswith(".") and path.is_file())
         except FileNotFoundError:
             paths = []
-        except OSError as error:
-            log.warning("cannot read the manifest directory", path=str(directory), error=error.strerror)
-            return self._readings
         for path in paths:
             try:
                 state = path.stat()
@@ -143,7 +152,7 @@ class StaticPodSource:
 
 
 def _is_empty_directory(directory: Path) -> bool:
-    """Returns False if the directory cannot be read: `_read_manifests` then logs the reason."""
+    """Returns False if the directory cannot be read: `_read_manifests` then raises the reason."""
     try:
         with os.scandir(directory) as entries:
             return next(entries, None) is None

@@ -17,6 +17,7 @@ from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import ObjectMeta, document_of
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.client import Client
+from minik8s.client.victims import Victim
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
 from minik8s.kit.process.log import get_logger
@@ -159,8 +160,7 @@ class StatusManager:
             self._waiting = [each for each in self._waiting if each is not status]
 
     async def _delete_pod(self) -> None:
-        name, namespace, uid = self._meta.name or "", self._meta.namespace or "", self._meta.uid or ""
-        await self._client.delete(PODS, name, namespace=namespace, uid=uid, grace_period_s=0)
+        await Victim.irrevocable(PODS, Pod(metadata=self._meta)).delete(self._client, grace_period_s=0)
 
     @property
     def _pod_key(self) -> str:

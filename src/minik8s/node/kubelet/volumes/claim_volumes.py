@@ -17,6 +17,7 @@ from minik8s.api.volumes import volume_matching
 from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
 from minik8s.node.kubelet.spec.pod_containers import all_containers
 from minik8s.node.kubelet.volumes import csi_paths, nfs
+from minik8s.node.kubelet.volumes.host_paths import check_host_path
 from minik8s.node.kubelet.volumes.ownership import change_group_recursively
 
 Claimed = Mapping[str, PersistentVolume]
@@ -89,8 +90,7 @@ def volume_source_path(volume: PersistentVolume, home: Path, network: Path | Non
         path = csi_paths.device_path(home, name) if is_block else csi_paths.mount_path(home, name)
     elif spec.hostPath is not None:
         path = Path(spec.hostPath.path)
-        if spec.hostPath.type == "DirectoryOrCreate":
-            path.mkdir(parents=True, exist_ok=True)
+        check_host_path(path, spec.hostPath.type or "")
     elif spec.local is not None:
         path = Path(spec.local.path)
     elif spec.nfs is not None:

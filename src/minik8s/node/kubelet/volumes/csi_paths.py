@@ -71,6 +71,11 @@ def device_path(home: Path, name: str) -> Path:
     return home / "volumeDevices" / PLUGIN / name
 
 
+def has_published_volumes(home: Path) -> bool:
+    """Returns whether a driver may still have a volume published to the pod with this directory."""
+    return any(home.glob(f"volumes/{PLUGIN}/*/mount")) or any(home.glob(f"volumeDevices/{PLUGIN}/*"))
+
+
 def write_volume_use_record(root: Path, use: PodVolumeUseRecord) -> None:
     """Records a use, and creates the directories that drivers expect. Raises OSError."""
     staging, target = staging_path(root, use), target_path(root, use)

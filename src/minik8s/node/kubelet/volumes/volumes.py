@@ -42,6 +42,7 @@ from minik8s.node.kubelet.spec.resources import HostResources
 from minik8s.node.kubelet.spec.variable_expansion import expand
 from minik8s.node.kubelet.volumes import claim_volumes, csi_paths, nfs, sub_paths, tmpfs
 from minik8s.node.kubelet.volumes.files import Files, VolumeFile, change_owner, write_files
+from minik8s.node.kubelet.volumes.host_paths import check_host_path
 from minik8s.node.kubelet.volumes.plugin_paths import path_on_node
 
 Tokens = Mapping[tuple[str, str], str]
@@ -140,7 +141,7 @@ def set_up(
             if volume.emptyDir:
                 _create_empty_dir(host_path(home, volume), group, is_new=is_new)
             elif volume.hostPath:
-                _check_host_path(host_path(home, volume), volume.hostPath.type or "")
+                check_host_path(host_path(home, volume), volume.hostPath.type or "")
             elif volume.nfs:
                 nfs.mount(host_path(home, volume), volume.nfs, network=network)
             elif volume.name in persistent:
@@ -152,6 +153,25 @@ def set_up(
             else:
                 write_files(host_path(home, volume), volume_files(pod, volume, objects, tokens, addresses), group)
                 _create_nested_mount_points(host_path(home, volume), pod, volume.name)
+        except (OSError, ContainerConfigError) as error:
+            raise VolumeError(f'MountVolume.SetUp failed for volume "{volume.name}": {error}') from error
+
+
+def check_sources(home: Path, pod: Pod, container: Container) -> None:
+    """Checks that the paths of the host behind a container's volumes are still there. Blocking. Raises VolumeError.
+
+    A disk can vanish after `set_up`, and runtimes create an empty directory in place of a missing one.
+    """
+    assert pod.spec is not None
+    mounted = {mount.name for mount in container.volumeMounts or ()}
+    for volume in pod.spec.volumes or ():
+        if volume.name not in mounted:
+            continue
+        try:
+            if volume.hostPath:
+                check_host_path(host_path(home, volume), volume.hostPath.type or "")
+            elif (volume.persistentVolumeClaim or volume.ephemeral) and not (link := host_path(home, volume)).exists():
+                raise ContainerConfigError(f'path "{link.readlink()}" does not exist')
         except (OSError, ContainerConfigError) as error:
             raise VolumeError(f'MountVolume.SetUp failed for volume "{volume.name}": {error}') from error
 
@@ -416,19 +436,3 @@ def _check_relative_path(path: str) -> str:
     if path.startswith("/") or ".." in PurePosixPath(path).parts:
         raise ContainerConfigError(f'path "{path}" must stay within its volume')
     return str(PurePosixPath(path))
-
-
-def _check_host_path(path: Path, type_: str) -> None:
-    if type_ == "DirectoryOrCreate":
-        path.mkdir(parents=True, exist_ok=True)
-    elif type_ == "FileOrCreate":
-        path.touch(exist_ok=True)
-    tests = {
-        "Directory": path.is_dir,
-        "File": path.is_file,
-        "Socket": path.is_socket,
-        "CharDevice": path.is_char_device,
-    }
-    tests["BlockDevice"] = path.is_block_device
-    if type_ in tests and not tests[type_]():
-        raise ContainerConfigError(f"hostPath type check failed: {path} is not a {type_}")

@@ -26,8 +26,10 @@ from minik8s.node.kubelet.volumes.tokens import TokenManager
 from minik8s.wire.csi import csi_pb2 as csi
 from tests.api.storage import claim, held, volume
 from tests.clocks import HandClock
+from tests.control.apiserver.harness import running
 from tests.node.kubelet.factories import make_pod
 from tests.node.kubelet.volumes.csi.driver import ABILITIES, ALL, Crash, StrictDriver
+from tests.waiting import until
 
 NAME = "disks.example.com"
 ADDRESSES = NodeFieldValues(pod_ip="127.9.0.2", host_ip="10.0.0.1", allocatable={})
@@ -380,6 +382,8 @@ def test_volume_leaves_volumes_in_use_after_an_api_outage(root, tmp_path, is_kil
         if is_killed:
             node.start()
             assert not await node.volumes.load_volume_use_records()
+            async with running(node.volumes.attachments.run()):
+                await until(lambda: not api.node["status"]["volumesInUse"])
         else:
             await node.volumes.release("u1")
         assert api.node["status"]["volumesInUse"] == []

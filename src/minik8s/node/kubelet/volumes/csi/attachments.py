@@ -23,6 +23,7 @@ from minik8s.node.kubelet.volumes.csi_paths import PodVolumeUseRecord
 
 _PATIENCE_S = 123.0
 """How long a pod waits when the node has reached its attachment limit; as upstream."""
+_RETRY_S = 1.0
 
 
 @dataclass(slots=True)
@@ -38,14 +39,42 @@ class AttachmentTracker:
     uses: Callable[[], Iterable[PodVolumeUseRecord]]
     _reported: list[str] | None = None  # None: unknown what an earlier kubelet has reported
     _lock: asyncio.Lock = field(default_factory=asyncio.Lock)
+    _must_report: asyncio.Event = field(default_factory=asyncio.Event)
 
-    async def report_volumes_in_use(self) -> Node | None:
-        """Updates volumesInUse in the Node's status. Returns the Node; None if the list has not changed. Raises
-        StatusError.
+    def volumes_in_use(self) -> list[str]:
+        """Returns what the Node must have in volumesInUse."""
+        return sorted({use.unique_name for use in self.uses() if not use.is_inline})
+
+    def on_node_changed(self, type_: str, old: Node | None, new: Node) -> None:
+        """Has the volumes reported again if the Node lacks one, as after another client has replaced it."""
+        shown = (new.status and new.status.volumesInUse) or ()
+        if type_ != "DELETED" and not set(shown).issuperset(self.volumes_in_use()):
+            self.report_soon()
+
+    def report_soon(self) -> None:
+        """Lets `run` report the volumes, whatever was reported before."""
+        self._must_report.set()
+
+    async def run(self) -> None:
+        """Sends the reports that `report_soon` has requested, until cancelled."""
+        while True:
+            await self._must_report.wait()
+            self._must_report.clear()
+            try:
+                await self.report_volumes_in_use(is_forced=True)
+            except StatusError as error:
+                if error.reason != "NotFound":  # The next Node is created with the list.
+                    self._must_report.set()
+                    await asyncio.sleep(_RETRY_S)
+
+    async def report_volumes_in_use(self, *, is_forced: bool = False) -> Node | None:
+        """Updates volumesInUse in the Node's status, and returns the Node. Raises StatusError.
+
+        Without `is_forced`, it sends nothing and returns None if the list is that of the last report.
         """
         async with self._lock:
-            names = sorted({use.unique_name for use in self.uses() if not use.is_inline})
-            if names == self._reported:
+            names = self.volumes_in_use()
+            if names == self._reported and not is_forced:
                 return None
             node = await self.client.patch(NODES, self.name, {"status": {"volumesInUse": names}}, subresource="status")
             self._reported = names
@@ -68,6 +97,9 @@ class AttachmentTracker:
         StatusError.
         """
         node = await self.report_volumes_in_use() or await self.client.get(NODES, self.name)
+        if use.unique_name not in ((node.status and node.status.volumesInUse) or ()):
+            self.report_soon()
+            raise _not_attached_error(use, "volume has not been added to the list of VolumesInUse in the node's status")
         attached = {volume.name for volume in (node.status and node.status.volumesAttached) or ()}
         if use.unique_name not in attached:
             raise _not_attached_error(use, "volume not attached according to node status")

@@ -19,6 +19,7 @@ from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import document_of
 from minik8s.api.storage_v1 import CSINODES, CSINode
 from minik8s.client.client import Client
+from minik8s.client.victims import Victim, read_live
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
 from minik8s.kit.process.log import get_logger
@@ -125,20 +126,19 @@ class CsiNodeWriter:
         """Returns the node's CSINode. Creates it if there is none, or only that of an earlier Node. Raises
         StatusError.
         """
-        if not self._uid:
+        existing = await read_live(self.client, CSINODES, self.name)
+        if not self._uid or (existing and not self._is_owned_by_node(existing)):  # The informer's Node may be outdated.
             node = await self.client.get(NODES, self.name)
             self._uid = (node.metadata and node.metadata.uid) or ""
-        try:
-            existing = await self.client.get(CSINODES, self.name)
-        except StatusError as error:
-            if error.reason != "NotFound":
-                raise
-        else:
-            owners = (existing.metadata and existing.metadata.ownerReferences) or ()
-            if any(owner.uid == self._uid for owner in owners):
-                return existing
-            await self.client.delete(CSINODES, self.name, uid=(existing.metadata and existing.metadata.uid) or "")
+        if existing and self._is_owned_by_node(existing):
+            return existing
+        if existing:
+            await Victim.unchanged(CSINODES, existing).delete(self.client)
         return await self._create_csi_node()
+
+    def _is_owned_by_node(self, csi_node: CSINode) -> bool:
+        owners = (csi_node.metadata and csi_node.metadata.ownerReferences) or ()
+        return any(owner.uid == self._uid for owner in owners)
 
     async def _create_or_replace(self) -> None:
         """Creates the CSINode of a new Node, which usually has none. Raises StatusError."""

@@ -122,7 +122,7 @@ class CsiVolumeMounter:
         self._published: dict[PodVolumeUseRecord, dict[str, Any]] = {}
         self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         self._unattachable: set[str] = set()  # unique names of volumes whose drivers need no attachment
-        self._attachments = AttachmentTracker(client, node_name, clock, self._uses_needing_attachment)
+        self.attachments = AttachmentTracker(client, node_name, clock, self._uses_needing_attachment)
 
     async def run(self, backoff: Backoff) -> None:
         """Retries to unstage volumes after failures, until cancelled."""
@@ -133,14 +133,14 @@ class CsiVolumeMounter:
                 backoff.reset()
 
     async def load_volume_use_records(self) -> set[str]:
-        """Loads the records of an earlier kubelet, and returns the uids of its pods."""
+        """Loads the records of an earlier kubelet, and returns the uids of its pods. Call it before all else."""
         self._uses |= set(await asyncio.to_thread(places.read_volume_use_records, self._root))
         for use in await asyncio.to_thread(places.staged_volumes, self._root):
             self._may_be_staged.add(use.unique_name)
             if not self._is_volume_in_use(use):
                 self._staged[use.unique_name] = use
                 self._must_unstage.set()
-        await self._attachments.report_unused_volumes()
+        self.attachments.report_soon()
         return {use.uid for use in self._uses}
 
     async def set_up(self, pod: Pod, claimed: Mapping[str, ClaimWithVolume], *, is_refresh: bool = False) -> None:
@@ -180,7 +180,7 @@ class CsiVolumeMounter:
                     await self._release_volume(use)
             except (DriverNotRegistered, OSError) as error:
                 raise CsiDriverError("UnmountVolume.TearDown", use.name, error, is_passing=True) from error
-        await self._attachments.report_unused_volumes()
+        await self.attachments.report_unused_volumes()
 
     async def unstage_unused(self) -> bool:
         """Unstages the volumes that no pod uses any more. Returns whether none is left."""
@@ -193,7 +193,7 @@ class CsiVolumeMounter:
                 else:
                     await self._unstage_volume(use)
         try:
-            await self._attachments.report_unused_volumes()
+            await self.attachments.report_unused_volumes()
         except StatusError as error:
             log.debug("cannot update the node's volumesInUse", error=error.message)
             return False
@@ -238,7 +238,7 @@ class CsiVolumeMounter:
             self._unattachable.discard(use.unique_name)
         elif use.unique_name not in self._unattachable:
             self._unattachable.add(use.unique_name)
-            await self._attachments.report_unused_volumes()
+            await self.attachments.report_unused_volumes()
 
     def _volume_lock(self, use: PodVolumeUseRecord) -> asyncio.Lock:
         """Returns the lock that serializes operations on a volume."""
@@ -298,9 +298,9 @@ class CsiVolumeMounter:
     async def _wait_for_attachment(self, use: PodVolumeUseRecord, about: CSIDriver | None) -> Mapping[str, str]:
         """Returns the publish context of a volume, once it is attached. Raises CsiDriverError or StatusError."""
         try:
-            return await self._attachments.publish_context(use)
+            return await self.attachments.publish_context(use)
         except CsiDriverError as error:
-            if not allocatable_update_period_s(about) or not await self._attachments.is_attach_limit_reached(use):
+            if not allocatable_update_period_s(about) or not await self.attachments.is_attach_limit_reached(use):
                 raise
             await self._registry.refresh_node_info(use.driver)  # Updates the limit that the scheduler uses.
             why = "Node has reached its volume attachment limit, rejecting pod"
@@ -419,7 +419,7 @@ class CsiVolumeMounter:
         await self._client.patch(
             PERSISTENTVOLUMECLAIMS,
             claim.metadata.name or "",
-            {"status": status},
+            {"metadata": {"uid": claim.metadata.uid}, "status": status},
             namespace=claim.metadata.namespace or "",
             subresource="status",
         )

@@ -1,0 +1,40 @@
+"""Finds and deletes the directories that a kubelet has for its pods: pods/UID and logs/NAMESPACE_NAME_UID.
+
+All functions block.
+"""
+
+import shutil
+from pathlib import Path
+
+from minik8s.kit.linux import kernel
+from minik8s.kit.process.log import get_logger
+
+log = get_logger(__name__)
+
+
+def uids_with_directories(root: Path) -> set[str]:
+    """Returns the UIDs of the pods that have a directory below the kubelet's root."""
+    homes = {path.name for path in root.glob("pods/*") if _is_directory(path)}
+    return homes | set(log_directories(root))
+
+
+def log_directories(root: Path) -> dict[str, Path]:
+    """Returns the log directories below the kubelet's root, by the UID of their pod."""
+    return {path.name.split("_", 2)[2]: path for path in root.glob("logs/*_*_?*") if _is_directory(path)}
+
+
+def delete_directories(home: Path, logs: Path | None) -> None:
+    """Deletes the logs of a pod, and its directory unless something stays mounted in it."""
+    if logs:
+        shutil.rmtree(logs, ignore_errors=True)
+    try:
+        # Unmounts tmpfs volumes, and what containers have mounted in theirs with mount propagation.
+        kernel.unmount_below(home)
+    except OSError as error:
+        log.warning("volumes not deleted", directory=str(home), error=str(error))
+        return
+    shutil.rmtree(home, ignore_errors=True)
+
+
+def _is_directory(path: Path) -> bool:
+    return path.is_dir() and not path.is_symlink()

@@ -1,0 +1,259 @@
+"""A kubelet that starts again first accounts for what has run, and clears away what belongs to no pod."""
+
+import asyncio
+import contextlib
+import random
+from pathlib import Path
+
+import pytest
+
+from minik8s.api import errors
+from minik8s.api.core_v1 import EVENTS, NODES, PODS, SECRETS
+from minik8s.client.client import Client
+from minik8s.control.apiserver.request.users import User
+from minik8s.kit.crypto.tls import CertificateAuthority
+from minik8s.kit.time.clock import LoopClock
+from minik8s.node.kubelet.config import Config
+from minik8s.node.kubelet.kubelet import Kubelet
+from minik8s.node.kubelet.node.node_object import StaticNodeInfo
+from minik8s.node.kubelet.runtime.cri import CriClient
+from minik8s.node.kubelet.volumes import csi_paths
+from minik8s.node.runtime import server as runtime
+from tests.control.apiserver.authn import tokens
+from tests.control.apiserver.harness import ADMIN, local_api, running
+from tests.factories import make_pod
+from tests.node.kubelet.simulated_node import SimulatedNode, summary, without_threads
+from tests.ports import free_port
+from tests.sim.control.steered import SteeredTransport, settle
+
+RUNS_ON = {"annotations": {"main.fake.minik8s.io/completion": "never"}}
+MOUNT = {"volumeMounts": [{"name": "v", "mountPath": "/v"}]}
+
+
+class Machine(SimulatedNode):
+    """A node whose kubelet has the parts of a real one, above a runtime that runs no programs."""
+
+    def __init__(self, home, api, server):
+        super().__init__(Client(api.as_user(ADMIN), field_manager="test"))
+        self.home, self.root, self.server = home, home / "kubelet", server
+        self.transport = SteeredTransport(api.as_user(User("system:node:n1", ("system:nodes",))))
+        self.cri = CriClient("", lambda *_: None, server.connection)
+        self.identity = CertificateAuthority(home / "pki").issue("kubelet", user="system:node:n1", hosts=["127.0.0.1"])
+
+    @contextlib.asynccontextmanager
+    async def kubelet(self):
+        """Runs a kubelet during the block, and lets it settle before and after it."""
+        capacity = {"cpu": "2", "memory": "1Gi", "pods": "110"}
+        config = Config(
+            machine=StaticNodeInfo(
+                name="n1", ip="127.0.0.1", port=free_port(), capacity=capacity, pod_cidr="127.77.1.0/24"
+            ),
+            root=self.root,
+            manifests=self.home / "manifests",
+            runtime_endpoint=f"unix://{self.home}/cri.sock",
+            identity=self.identity,
+        )
+        client = Client(self.transport, field_manager="kubelet")
+        kubelet = Kubelet(config, client, clock=LoopClock(), rng=random.Random(1), connection=self.server.connection)
+        async with running(kubelet.run()):
+            await settle()
+            yield
+            await settle()
+
+    async def state(self, name):
+        return summary(await self.client.get(PODS, name, namespace="default"))
+
+    async def lose_pods(self):
+        """Does what `crictl rmp -af` does."""
+        for view in (await self.cri.pod_views()).values():
+            await self.cri.stop_sandbox(view.sandbox.id)
+            await self.cri.remove_sandbox(view.sandbox.id)
+
+    async def volumes_in_use(self):
+        return (await self.client.get(NODES, "n1")).status.volumesInUse or []
+
+
+@contextlib.asynccontextmanager
+async def machine(home):
+    config = runtime.Config(listen=home / "cri.sock", root=home / "runtime", engine="fake", stop_grace_s=None)
+    server = runtime.RuntimeServer(config, clock=LoopClock(), rng=random.Random(1))
+    async with local_api(clock=LoopClock(), config=tokens.config()) as api, running(server.run()):
+        await server.connection.serving.wait()
+        yield Machine(home, api, server)
+
+
+@without_threads
+async def test_container_that_the_runtime_has_lost_starts_again_only_if_its_policy_says_so(tmp_path):
+    async with machine(tmp_path) as node:
+        async with node.kubelet():
+            init = [{"name": "init", "image": "app:1"}]
+            for name, spec in {
+                "never": {"restartPolicy": "Never"},
+                "initialized": {"restartPolicy": "Never", "initContainers": init},
+                "on-failure": {"restartPolicy": "OnFailure", "initContainers": init},
+            }.items():
+                await node.client.create(PODS, make_pod(name, node="n1", metadata=RUNS_ON, spec=spec))
+        await node.lose_pods()
+        async with node.kubelet():
+            failed, lost = "Failed IP Initialized PodFailed", "main:ContainerStatusUnknown(137)"
+            assert await node.state("never") == f"{failed} {lost}"
+            assert await node.state("initialized") == f"{failed} init:Completed(0) {lost}"
+            assert (await node.state("on-failure")).endswith("main:ready,restarts=1,last=137")
+            assert [view.name for view in (await node.cri.pod_views()).values()] == ["on-failure"]
+
+
+@pytest.mark.parametrize("is_rebooted", [False, True])
+@without_threads
+async def test_pod_that_was_bound_meanwhile_cannot_take_the_room_of_an_earlier_one(tmp_path, is_rebooted):
+    large = {"resources": {"requests": {"cpu": "1500m"}}}
+    async with machine(tmp_path) as node:
+        async with node.kubelet():
+            await node.create("old", large)
+        await node.create("new", large)
+        if is_rebooted:
+            await node.lose_pods()
+        async with node.kubelet():
+            assert (await node.state("new")).startswith("Failed OutOfcpu")
+            assert (await node.state("old")).startswith("Running")
+
+
+@without_threads
+async def test_resize_that_was_requested_meanwhile_must_fit_the_node(tmp_path):
+    async with machine(tmp_path) as node:
+        async with node.kubelet():
+            for name in ("grown", "other"):
+                await node.create(name, {"resources": {"requests": {"cpu": "900m"}}})
+        more = [{"op": "replace", "path": "/spec/containers/0/resources/requests/cpu", "value": "1500m"}]
+        json_patch = "application/json-patch+json"
+        await node.client.patch(PODS, "grown", more, namespace="default", subresource="resize", patch_type=json_patch)
+        async with node.kubelet():
+            status = (await node.client.get(PODS, "grown", namespace="default")).status
+            assert status.containerStatuses[0].allocatedResources == {"cpu": "900m"}
+            assert [each.reason for each in status.conditions if each.type == "PodResizePending"] == ["Deferred"]
+
+
+async def leave_orphan(node):
+    """Lets a pod with a Secret and logs be deleted while no kubelet runs. Returns its directories."""
+    await node.client.create(SECRETS, {"metadata": {"name": "s"}, "stringData": {"k": "v"}}, namespace="default")
+    async with node.kubelet():
+        await node.create("gone", MOUNT, volumes=[{"name": "v", "secret": {"secretName": "s"}}])
+    [home] = node.root.glob("pods/*")
+    logs = node.root / f"logs/default_gone_{home.name}"
+    logs.mkdir(parents=True, exist_ok=True)
+    await node.client.delete(PODS, "gone", namespace="default", grace_period_s=0)
+    return home, logs
+
+
+@pytest.mark.parametrize("is_rebooted", [False, True])
+@without_threads
+async def test_files_of_a_pod_that_was_deleted_meanwhile_are_removed(tmp_path, is_rebooted):
+    async with machine(tmp_path) as node:
+        home, logs = await leave_orphan(node)
+        if is_rebooted:
+            await node.lose_pods()
+        async with node.kubelet():
+            assert not home.exists() and not logs.exists()
+
+
+@pytest.mark.parametrize("unknown", ["pods", "manifests"])
+@without_threads
+async def test_nothing_is_cleared_away_before_both_lists_of_pods_are_complete(tmp_path, monkeypatch, unknown):
+    async def refuse(request):
+        if request.resource == unknown:
+            raise errors.service_unavailable("not now")
+
+    def unreadable(path, iterdir=Path.iterdir):
+        if path.name == unknown == "manifests":
+            raise PermissionError(13, "Permission denied")
+        return iterdir(path)
+
+    async with machine(tmp_path) as node:
+        home, _ = await leave_orphan(node)
+        (tmp_path / "manifests/.hidden").touch()
+        node.transport.before = refuse
+        monkeypatch.setattr(Path, "iterdir", unreadable)
+        async with node.kubelet():
+            assert home.exists() and await node.cri.pod_views()
+            node.transport.before = None
+            monkeypatch.undo()
+            await settle(10)
+            assert not home.exists()
+
+
+@without_threads
+async def test_orphan_keeps_its_directory_while_a_volume_without_a_record_is_in_it(tmp_path):
+    async with machine(tmp_path) as node:
+        home, _ = await leave_orphan(node)
+        data = csi_paths.mount_path(home, "disk") / "data"
+        data.parent.mkdir(parents=True)
+        data.touch()
+        async with node.kubelet():
+            assert data.exists()
+
+
+@without_threads
+async def test_container_waits_for_a_host_path_that_has_vanished(tmp_path):
+    (data := tmp_path / "data").mkdir()
+    async with machine(tmp_path) as node:
+        async with node.kubelet():
+            await node.create(
+                "db", MOUNT, volumes=[{"name": "v", "hostPath": {"path": str(data), "type": "Directory"}}]
+            )
+        [view] = (await node.cri.pod_views()).values()
+        await node.cri.stop_container(view.containers[0].id, 0)
+        data.rmdir()
+        await settle()
+        async with node.kubelet():
+            assert "c:ContainerCreating" in await node.state("db")
+            assert "FailedMount" in {event.reason for event in (await node.client.list(EVENTS)).items}
+            data.mkdir()
+            await settle(30)
+            assert "c:ready" in await node.state("db")
+
+
+async def leave_mounted_volume(node):
+    """Lets a finished pod and a pod with the record of a CSI volume outlive a kubelet. Returns the volume's name."""
+    async with node.kubelet():
+        await node.create("done", restartPolicy="Never")
+        await node.create("user")
+    pod = await node.client.get(PODS, "user", namespace="default")
+    use = csi_paths.PodVolumeUseRecord(pod.metadata.uid, "pv", "disks.example.com", "h")
+    csi_paths.write_volume_use_record(node.root, use)
+    return use.unique_name
+
+
+@without_threads
+async def test_volumes_in_use_are_never_reported_before_their_records_are_read(tmp_path, monkeypatch):
+    async def slow_disk(function, *arguments, to_thread=asyncio.to_thread, **options):
+        await asyncio.sleep(function is csi_paths.read_volume_use_records)
+        return await to_thread(function, *arguments, **options)
+
+    async with machine(tmp_path) as node:
+        name = await leave_mounted_volume(node)
+        node.transport.writes.clear()
+        monkeypatch.setattr(asyncio, "to_thread", slow_disk)
+        async with node.kubelet():
+            reports = [bytes(write.body) for write in node.transport.writes if b"volumesInUse" in bytes(write.body)]
+            assert reports and all(name.encode() in report for report in reports)
+
+
+@without_threads
+async def test_volumes_in_use_return_to_a_node_that_has_lost_them(tmp_path):
+    async with machine(tmp_path) as node:
+        name = await leave_mounted_volume(node)
+        async with node.kubelet():
+            await node.client.patch(NODES, "n1", {"status": {"volumesInUse": None}}, subresource="status")
+            await settle()
+            assert await node.volumes_in_use() == [name]
+
+
+@without_threads
+async def test_node_is_registered_again_with_its_volumes_in_use(tmp_path):
+    async with machine(tmp_path) as node:
+        name = await leave_mounted_volume(node)
+        async with node.kubelet():
+            await node.client.delete(NODES, "n1")
+            await settle(310)
+            assert await node.volumes_in_use() == [name]
+            created = [write for write in node.transport.writes if (write.verb, write.resource) == ("create", "nodes")]
+            assert name.encode() in bytes(created[-1].body)
