@@ -12,6 +12,7 @@ from minik8s.api.core_v1 import PODS
 from minik8s.api.scheduling_v1 import PRIORITYCLASSES
 from minik8s.kit.crypto import tls
 from tests.control.scheduler.running import scheduling
+from tests.waiting import until
 
 
 class Colleague:
@@ -192,7 +193,11 @@ def test_extender_takes_part_in_preemption(is_caching):
         await made.pod("urgent", "4", priorityClassName="high")
         await made.refusal_of("urgent")
         assert (await made.get("urgent")).status.nominatedNodeName == "n1"
-        assert (await made.get(places["n1"])).metadata.deletionTimestamp
+
+        async def is_evicted():
+            return (await made.get(places["n1"])).metadata.deletionTimestamp
+
+        await until(is_evicted)
         assert not (await made.get(places["n2"])).metadata.deletionTimestamp
 
     caching = f"nodeCacheCapable: {str(is_caching).lower()}"

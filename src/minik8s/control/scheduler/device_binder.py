@@ -18,13 +18,14 @@ from typing import Any
 import msgspec
 
 from minik8s.api.compute_resources import resource_claims
-from minik8s.api.core_v1 import Pod
+from minik8s.api.core_v1 import PODS, Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import document_of, key_of
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.api.resource_v1 import DEVICECLASSES, RESOURCECLAIMS, RESOURCESLICES, AllocationResult, ResourceClaim
 from minik8s.client.client import Client
 from minik8s.client.informer import Informer
+from minik8s.client.victims import Victim, read_again
 from minik8s.control.scheduler.devices import extended_resource_claim
 from minik8s.control.scheduler.devices.allocated_devices import AllocatedDevices
 from minik8s.control.scheduler.devices.allocation_results import allocation_document
@@ -254,16 +255,15 @@ class PodDeviceBinder:
         """Removes the reservations of a pod that could not be bound, and its claim for extended resources."""
         cycle = self._cycles.get(info.uid)
         for claim in cycle.reserved if cycle else ():
-            assert claim.metadata is not None
-            users = [{"$patch": "delete", "uid": info.uid}]
-            patch = {"metadata": {"uid": claim.metadata.uid}, "status": {"reservedFor": users}}
+            patch = {"status": {"reservedFor": [{"$patch": "delete", "uid": info.uid}]}}
             try:
-                await self._patch_claim(claim, patch, "status", STRATEGIC_MERGE_PATCH)
+                for victim in await self._unused_claim(claim, info.pod, may_change=True):
+                    await victim.patch(self._client, patch, patch_type=STRATEGIC_MERGE_PATCH, subresource="status")
             except StatusError as error:
                 log.info("cannot remove the reservation of a claim", claim=key_of(claim), error=error.message)
         for claim in cycle.obsolete if cycle else ():
             try:
-                await self._delete_claim(claim)
+                await self._delete_claim(claim, info.pod)
             except StatusError as error:
                 log.info("cannot delete the claim for extended resources", claim=key_of(claim), error=error.message)
 
@@ -277,7 +277,7 @@ class PodDeviceBinder:
             return []
         for claim in cycle.obsolete:
             try:
-                await self._delete_claim(claim)
+                await self._delete_claim(claim, info.pod)
             except StatusError as error:
                 raise SchedulingError(f"deleting ResourceClaim {key_of(claim)}: {error.message}") from error
             return ["deletion of ResourceClaim completed"]
@@ -286,9 +286,8 @@ class PodDeviceBinder:
             if key_of(claim) in cycle.unavailable and all(user.uid == info.uid for user in users):
                 status = {"allocation": None, "reservedFor": None, "devices": None}
                 try:
-                    await self._patch_claim(
-                        claim, {"metadata": _precondition_metadata(claim), "status": status}, "status"
-                    )
+                    for victim in await self._unused_claim(claim, info.pod, may_change=False):
+                        await victim.patch(self._client, {"status": status}, subresource="status")
                 except StatusError as error:
                     raise SchedulingError(f"deallocating ResourceClaim {key_of(claim)}: {error.message}") from error
                 return ["deallocation of ResourceClaim completed"]
@@ -329,17 +328,20 @@ class PodDeviceBinder:
                 raise
             return claim
 
-    async def _delete_claim(self, claim: ResourceClaim) -> None:
+    async def _delete_claim(self, claim: ResourceClaim, pod: Pod) -> None:
         """Deletes a claim for extended resources at once: its pod has never run."""
-        meta = claim.metadata
-        assert meta is not None and meta.name is not None
-        patch = {"metadata": {"uid": meta.uid, "$deleteFromPrimitiveList/finalizers": [resource_claims.FINALIZER]}}
-        try:
-            await self._patch_claim(claim, patch, patch_type=STRATEGIC_MERGE_PATCH)
-            await self._client.delete(RESOURCECLAIMS, meta.name, namespace=meta.namespace or "", uid=meta.uid)
-        except StatusError as error:
-            if error.reason != "NotFound":
-                raise
+        for victim in await self._unused_claim(claim, pod, may_change=True):
+            if await victim.remove_finalizer(self._client, resource_claims.FINALIZER):
+                await victim.delete(self._client)
+
+    async def _unused_claim(self, claim: ResourceClaim, pod: Pod, *, may_change: bool) -> list[Victim[ResourceClaim]]:
+        """Returns a pod's claim as a victim, unless the server says that another client has bound the pod."""
+
+        async def is_unbound() -> bool:
+            live = await read_again(self._client, PODS, pod)
+            return not (live and live.spec and live.spec.nodeName)
+
+        return await Victim.confirmed(RESOURCECLAIMS, [claim], is_unbound, may_change=may_change)
 
     async def _write_reservation(self, wanted: "_ClaimReservation") -> ResourceClaim:
         """Writes the allocation and reservation of one claim. Raises SchedulingError if another client was faster."""
@@ -383,17 +385,15 @@ class PodDeviceBinder:
         return claim
 
     async def _patch_claim(
-        self, claim: ResourceClaim, patch: Mapping[str, Any], subresource: str = "", patch_type: str = ""
+        self, claim: ResourceClaim, patch: Mapping[str, Any], subresource: str = ""
     ) -> ResourceClaim:
         assert claim.metadata is not None and claim.metadata.name is not None
-        options = {"patch_type": patch_type} if patch_type else {}
         return await self._client.patch(
             RESOURCECLAIMS,
             claim.metadata.name,
             patch,
             namespace=claim.metadata.namespace or "",
             subresource=subresource,
-            **options,
         )
 
     def _is_synced(self) -> bool:

@@ -14,6 +14,7 @@ from minik8s.api.core_v1 import PODS, Pod, PodCondition
 from minik8s.api.errors import StatusError
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.client import Client
+from minik8s.client.victims import Victim
 from minik8s.control.scheduler.pod_info import PodInfo
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.time.clock import Clock, timestamp
@@ -33,14 +34,14 @@ class SchedulingDecisionWriter:
         """Binds a pod to a node. Raises StatusError only if the pod is certainly not bound."""
         await self.retry_until_outcome_known(lambda: self._try_to_bind(info, node))
 
-    async def evict(self, info: PodInfo, scheduler_name: str) -> None:
+    async def evict(self, victim: Victim[Pod], scheduler_name: str) -> None:
         """Deletes a preempted pod, and sets its condition DisruptionTarget.
 
         Raises StatusError only if the pod certainly stays.
         """
         message = f"{scheduler_name}: preempting to accommodate a higher priority pod"
-        why = self._build_condition(info.pod, "DisruptionTarget", "True", "PreemptionByScheduler", message)
-        await self.retry_until_outcome_known(lambda: self._try_to_evict(info, why))
+        why = self._build_condition(victim.obj, "DisruptionTarget", "True", "PreemptionByScheduler", message)
+        await self.retry_until_outcome_known(lambda: self._try_to_evict(victim, why))
 
     async def mark_unschedulable(
         self, pod: Pod, message: str, nominated: str = "", *, reason: str = "Unschedulable"
@@ -54,6 +55,10 @@ class SchedulingDecisionWriter:
             status["nominatedNodeName"] = nominated or None
         if status:
             await self._patch_status(pod, status)
+
+    async def nominate_node(self, pod: Pod, node: str) -> None:
+        """Writes the nominated node to a pod's status."""
+        await self._patch_status(pod, {"nominatedNodeName": node})
 
     async def clear_nominated_node(self, pod: Pod) -> None:
         """Removes the nominated node from a pod's status."""
@@ -98,15 +103,13 @@ class SchedulingDecisionWriter:
             if not (is_same and live.spec is not None and live.spec.nodeName == node):
                 raise
 
-    async def _try_to_evict(self, info: PodInfo, why: dict[str, str]) -> None:
-        meta = info.pod.metadata
-        assert meta is not None and meta.name is not None
+    async def _try_to_evict(self, victim: Victim[Pod], why: dict[str, str]) -> None:
+        patch = {"status": {"conditions": [why]}}
         try:
-            await self._patch_status(info.pod, {"conditions": [why]})
-            await self._client.delete(PODS, meta.name, namespace=info.namespace, uid=info.uid)
+            if await victim.patch(self._client, patch, patch_type=STRATEGIC_MERGE_PATCH, subresource="status"):
+                await victim.delete(self._client)
         except StatusError as error:
-            # Conflict: the pod was replaced by another of the same name.
-            if error.reason not in ("NotFound", "Conflict"):
+            if error.reason != "Conflict":  # The pod was replaced by another of the same name.
                 raise
 
     async def _patch_status(self, pod: Pod, status: dict[str, Any]) -> None:

@@ -30,6 +30,7 @@ from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.events import EventRecorder
 from minik8s.client.informer import Informer, reach_all, stale_watches_error
 from minik8s.client.leader import LeaderElection, LeaderElectionTiming
+from minik8s.client.victims import catch_up
 from minik8s.control.scheduler import queueing_hints
 from minik8s.control.scheduler.config.parsing import DEFAULT_NAME, with_defaults
 from minik8s.control.scheduler.config.schema import Configuration
@@ -48,6 +49,7 @@ from minik8s.control.scheduler.scheduling_attempts import SchedulingAttemptRunne
 from minik8s.control.scheduler.scheduling_cycle import SchedulingError
 from minik8s.control.scheduler.snapshot import Snapshot, is_finished
 from minik8s.control.scheduler.volume_binder import PodVolumeBinder
+from minik8s.control.scheduler.waiting_pods import WaitingPods
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.net.proxies import NO_PROXIES, ProxySettings
@@ -108,6 +110,7 @@ class Scheduler:
         self._snapshot = Snapshot()
         self._nominations = PodNominator(self._snapshot)
         self._evicted: set[str] = set()  # UIDs of preempted pods, until they are gone
+        self._waiting = WaitingPods()
         # Extenders and users' plugins receive pods and nodes, and may need all of their fields.
         has_user_code = bool(self._extenders) or any(profile.user_plugins for profile in self._profiles.values())
         self._pods: Informer[Any] = Informer(client, PODS if has_user_code else COMPACT_PODS, clock=clock, rng=rng)
@@ -177,6 +180,7 @@ class Scheduler:
         self._snapshot.unassume_all()
         self._evicted.clear()
         self._queue.clear()
+        self._volumes.forget_choices()
         self._devices.forget_pending_allocations()
         for pod in self._pods.items.values():
             self._reserve_nominated_node(pod)
@@ -186,6 +190,8 @@ class Scheduler:
             snapshot=self._snapshot,
             nominations=self._nominations,
             evicted=self._evicted,
+            waiting=self._waiting,
+            refresh_pods=lambda: catch_up(self._client, self._nodes, self._pods),
             volumes=self._volumes,
             devices=self._devices,
             nodes=self._nodes.items,
@@ -227,6 +233,7 @@ class Scheduler:
             self._nominations.delete(uid)
             self._snapshot.delete_pod(uid)
             self._evicted.discard(uid)
+            self._waiting.interrupt(uid)
             self._queue.on_cluster_change(queueing_hints.ROOM)
         elif new.spec.nodeName:
             self._queue.delete(key)
@@ -240,6 +247,8 @@ class Scheduler:
                 self._queue.on_cluster_change(concerned)
         else:
             self._devices.start_caches_if_needed(new)
+            if new.metadata.deletionTimestamp:
+                self._waiting.interrupt(uid)
             if (
                 new.spec.resourceClaims
                 and old is not None
@@ -257,6 +266,7 @@ class Scheduler:
         assert new.metadata is not None and new.metadata.name is not None
         if type_ == "DELETED":
             self._snapshot.delete_node(new.metadata.name)
+            self._volumes.wake_waiting_pods()
             self._queue.on_cluster_change(queueing_hints.NEIGHBOURS)
             return
         self._snapshot.set_node(new)

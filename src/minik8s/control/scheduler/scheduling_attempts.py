@@ -10,14 +10,16 @@ for extenders and users' plugins. The steps after it run concurrently with later
 import asyncio
 import functools
 import random
-from collections.abc import Awaitable, Coroutine, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 
-from minik8s.api.core_v1 import Node, Pod
+from minik8s.api.core_v1 import PODS, Node, Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.policy_v1 import PodDisruptionBudget
 from minik8s.api.syntax.duration import parse_duration_ns
 from minik8s.client.events import NORMAL, WARNING, EventRecorder
+from minik8s.client.victims import Victim
 from minik8s.control.scheduler import queueing_hints, scheduling_cycle
 from minik8s.control.scheduler.device_binder import PodDeviceBinder
 from minik8s.control.scheduler.extenders import Extenders
@@ -25,13 +27,14 @@ from minik8s.control.scheduler.metrics import SchedulerMetrics
 from minik8s.control.scheduler.nominations import PodNominator
 from minik8s.control.scheduler.plugins import defaultpreemption, dynamicresources, nodeaffinity, volumebinding
 from minik8s.control.scheduler.plugins.defaultpreemption import PreemptionResult
-from minik8s.control.scheduler.pod_info import GOING, PodInfo, pod_info
+from minik8s.control.scheduler.pod_info import EXPECTED, GOING, PodInfo, pod_info
 from minik8s.control.scheduler.pod_writes import SchedulingDecisionWriter
 from minik8s.control.scheduler.profile import Profile
 from minik8s.control.scheduler.queue import ANYTHING, SchedulingQueue
 from minik8s.control.scheduler.scheduling_cycle import PodRejected, ScheduleResult, SchedulingError
 from minik8s.control.scheduler.snapshot import NodeInfo, Snapshot
 from minik8s.control.scheduler.volume_binder import PodVolumeBinder
+from minik8s.control.scheduler.waiting_pods import WaitingPods
 from minik8s.kit.process.log import get_logger
 
 log = get_logger(__name__)
@@ -42,7 +45,8 @@ _BINDER = "DefaultBinder"
 class SchedulingAttemptRunner:
     """Schedules one pod at a time: selects a node and binds the pod, or preempts other pods.
 
-    The attempts update the snapshot, the nominations and the set of preempted pods.
+    The attempts update the snapshot, the nominations and the set of preempted pods. `refresh_pods` waits until
+    the snapshot and the queue show all that has happened to pods so far.
     """
 
     def __init__(
@@ -52,6 +56,8 @@ class SchedulingAttemptRunner:
         snapshot: Snapshot,
         nominations: PodNominator,
         evicted: set[str],
+        waiting: WaitingPods,
+        refresh_pods: Callable[[], Awaitable[None]],
         volumes: PodVolumeBinder,
         devices: PodDeviceBinder,
         nodes: Mapping[str, Node],
@@ -77,6 +83,9 @@ class SchedulingAttemptRunner:
         self._rng = rng
         self._slots = asyncio.Semaphore(bindings_max)
         self._evicted = evicted
+        self._waiting = waiting
+        self._announced: set[str] = set()  # UIDs of assumed pods whose status names their node
+        self._refresh_pods = refresh_pods
 
     async def run(self, key: str, pod: Pod, profile: Profile) -> Coroutine[Any, Any, None]:
         """Runs the scheduling cycle for a pod, once few enough pods are being bound.
@@ -99,6 +108,7 @@ class SchedulingAttemptRunner:
         finally:
             profile.user_plugins.end_attempt(info)
             self._devices.end_cycle(info)
+            self._announced.discard(info.uid)
             self._slots.release()
 
     async def _begin_attempt(self, profile: Profile, key: str, info: PodInfo, since: int) -> Awaitable[None]:
@@ -117,6 +127,8 @@ class SchedulingAttemptRunner:
             self._snapshot.assume(info, decision.node)
             if nominated not in ("", decision.node):
                 self._queue.on_cluster_change(queueing_hints.ROOM)
+            if info.claims and volumebinding.NAME in profile.enabled["preBind"]:
+                self._volumes.assume(info, self._nodes[decision.node])
             self._devices.reserve(info, decision.node)
             if profile.user_plugins:
                 profile.user_plugins.reserve(info, decision.node)
@@ -126,7 +138,7 @@ class SchedulingAttemptRunner:
         notes += [f"preemption: {outcome.message}"] if outcome.message else []
         message = decision.failure_message() + (f" {', '.join(notes)}" if notes else "")
         self._emit_event(profile, info, WARNING, "FailedScheduling", message)
-        writes = self._report_unschedulable(profile, info, message, outcome)
+        writes = self._report_unschedulable(profile, key, info, message, outcome, self._pods_on(outcome.node))
         return self._requeue_after_write(writes, key, _requeue_triggers(profile, decision.plugins), since)
 
     async def _schedule_pod(self, profile: Profile, info: PodInfo) -> ScheduleResult:
@@ -276,6 +288,7 @@ class SchedulingAttemptRunner:
         except (PodRejected, SchedulingError, StatusError) as error:
             await self._handle_binding_failure(profile, key, info, error)
             return
+        self._volumes.release(info)
         self._queue.delete(key)
         self._meters.record_attempt("scheduled", profile.name)
         log.debug("pod bound", pod=info.key, node=node)
@@ -289,31 +302,46 @@ class SchedulingAttemptRunner:
         Raises PodRejected, SchedulingError and StatusError.
         """
         if profile.user_plugins.has_permit_plugins():
-            # Free the binding slot: the plugin may wait for other pods, which need slots themselves.
-            self._slots.release()
-            try:
-                await profile.user_plugins.permit(info, name)
-            finally:
-                await self._slots.acquire()
+            await self._wait_without_slot(profile.user_plugins.permit(info, name))
         for plugin in profile.enabled["preBind"]:
             if plugin == volumebinding.NAME:
-                timeout_s = profile.args[plugin].bindTimeoutSeconds
-                why = await self._volumes.bind(info.pod, functools.partial(self._nodes.get, name), timeout_s)
-                if why:
-                    raise PodRejected(plugin, f'running PreBind plugin "{plugin}": binding volumes: {why}')
+                if name not in self._nodes:
+                    raise SchedulingError(f'binding rejected: node "{name}" no longer exists')
+                if self._volumes.has_claims_to_bind(info):
+                    await self._bind_volumes(profile, info, name)
             elif plugin == dynamicresources.NAME:
                 if not await self._devices.bind(info):
                     await self._wait_for_devices(profile, info, name)
             elif profile.user_plugins.has_plugin(plugin):
                 await profile.user_plugins.pre_bind(plugin, info, name)
 
+    async def _bind_volumes(self, profile: Profile, info: PodInfo, node: str) -> None:
+        """Has the pod's claims bound, and waits for that. Raises PodRejected, SchedulingError and StatusError."""
+        await self._announce_node(info, node)
+        await self._volumes.write_choices(info, node)
+        timeout_s = profile.args[volumebinding.NAME].bindTimeoutSeconds
+        find_node = functools.partial(self._nodes.get, node)
+        bound = self._volumes.wait_until_bound(info, find_node, timeout_s)
+        await self._wait_without_slot(self._waiting.wait(info.uid, bound))
+
     async def _wait_for_devices(self, profile: Profile, info: PodInfo, node: str) -> None:
-        """Waits until drivers have prepared the pod's devices. Raises SchedulingError."""
+        """Waits until drivers have prepared the pod's devices. Raises SchedulingError and StatusError."""
         message = f"waiting for binding conditions for device on node {node}"
         self._emit_event(profile, info, NORMAL, "BindingConditionsPending", message)
-        self._slots.release()  # This can take minutes.
+        await self._announce_node(info, node)
+        prepared = self._devices.wait_until_prepared(info, _binding_timeout_s(profile))
+        await self._wait_without_slot(self._waiting.wait(info.uid, prepared))
+
+    async def _announce_node(self, info: PodInfo, node: str) -> None:
+        """Nominates the node in the status of a pod that will wait, so that the next leader keeps its room, too."""
+        self._announced.add(info.uid)
+        await self._writes.nominate_node(info.pod, node)
+
+    async def _wait_without_slot(self, until: Awaitable[None]) -> None:
+        """Frees the binding slot during a wait, which can take minutes, or depend on pods that need slots."""
+        self._slots.release()
         try:
-            await self._devices.wait_until_prepared(info, _binding_timeout_s(profile))
+            await until
         finally:
             await self._slots.acquire()
 
@@ -333,6 +361,8 @@ class SchedulingAttemptRunner:
     ) -> Coroutine[Any, Any, None]:
         """Releases the resources of an assumed pod whose binding failed, and returns the coroutine that retries it."""
         node = self._snapshot.assumed_node(info.uid)
+        self._volumes.release(info)
+        self._evicted.discard(info.uid)
         if node:
             self._snapshot.unassume(info.uid)
             self._devices.release(info)
@@ -368,33 +398,67 @@ class SchedulingAttemptRunner:
         if profile.user_plugins and node:
             profile.user_plugins.unreserve(info, node)
         await self._devices.unreserve(info)
+        if info.uid in self._announced:
+            await self._writes.clear_nominated_node(info.pod)
         if isinstance(error, StatusError):
             raise error
         reason = "Unschedulable" if isinstance(error, PodRejected) else "SchedulerError"
         await self._writes.mark_unschedulable(info.pod, str(error), reason=reason)
 
     async def _report_unschedulable(
-        self, profile: Profile, info: PodInfo, message: str, outcome: PreemptionResult
+        self, profile: Profile, key: str, info: PodInfo, message: str, outcome: PreemptionResult, counted: set[str]
     ) -> None:
-        """Writes to a pod why it has no node, and evicts the pods that it preempts."""
+        """Writes to a pod why it has no node, and evicts the pods that it preempts.
+
+        `counted` has the UIDs of the pods that the cycle has seen on the nominated node.
+        """
         displaced = self._nominations.lower_priority_pods(info.priority, outcome.node) if outcome.victims else []
         for pod in displaced:
             self._nominations.delete(pod.uid)
+        spared = {victim.uid for victim in outcome.victims}
         try:
             # Write the nomination first: a new leader must know for which pod the victims are evicted.
             await self._writes.mark_unschedulable(info.pod, message, outcome.node)
             for pod in displaced:
-                await self._writes.clear_nominated_node(pod.pod)
-            for victim in outcome.victims:
-                await self._writes.evict(victim, profile.name)
-                event_message = f"Preempted by pod {info.uid} on node {outcome.node}"
-                self._emit_event(profile, victim, NORMAL, "Preempted", event_message)
-        except StatusError:
-            self._evicted.difference_update(victim.uid for victim in outcome.victims)
-            raise
+                with suppress(StatusError):  # As upstream: it may be gone, and its next attempt corrects the field.
+                    await self._writes.clear_nominated_node(pod.pod)
+            reason = functools.partial(self._still_lacks_room, key, info, outcome.node, counted)
+            chosen = [victim.pod for victim in outcome.victims]
+            for victim in await Victim.confirmed(PODS, chosen, reason, may_change=True):
+                await self._evict(profile, victim, f"Preempted by pod {info.uid} on node {outcome.node}")
+                spared.discard(_uid_of(victim.obj))
+        finally:
+            self._evicted -= spared
+
+    def _pods_on(self, node: str) -> set[str]:
+        """Returns the UIDs of the pods that are bound to a node, or are being bound."""
+        there = self._snapshot.find_node(node)
+        return {pod.uid for pod in there.pods.values() if pod.presence != EXPECTED} if there else set()
+
+    async def _still_lacks_room(self, key: str, info: PodInfo, node: str, counted: set[str]) -> bool:
+        """Whether, by the server's present state, the pod still waits for the node, and no pod has left the node."""
+        try:
+            await self._refresh_pods()
+        except TimeoutError:
+            raise SchedulingError("preemption: the cache of pods is not up to date") from None
+        is_waiting = key in self._queue and self._nominations.node_of(info.uid) == node
+        return is_waiting and counted <= self._pods_on(node)
+
+    async def _evict(self, profile: Profile, victim: Victim[Pod], message: str) -> None:
+        """Makes a preempted pod leave its node, unless it is leaving already. Raises StatusError."""
+        pod = victim.obj
+        if pod.metadata and pod.metadata.deletionTimestamp:
+            return
+        if not self._waiting.interrupt(_uid_of(pod)):  # As upstream, a pod that waits there only loses its node.
+            await self._writes.evict(victim, profile.name)
+        self._events.event(pod, NORMAL, "Preempted", message, component=profile.name)
 
     def _emit_event(self, profile: Profile, info: PodInfo, type_: str, reason: str, message: str) -> None:
         self._events.event(info.pod, type_, reason, message, component=profile.name)
+
+
+def _uid_of(pod: Pod) -> str:
+    return (pod.metadata and pod.metadata.uid) or ""
 
 
 def _requeue_triggers(profile: Profile, plugins: frozenset[str]) -> frozenset[str]:

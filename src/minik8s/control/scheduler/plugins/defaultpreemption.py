@@ -145,6 +145,8 @@ def _select_victims_on_node(
             if refusal():
                 snapshot.remove_from_node(pod.uid)
                 victims.append(pod)
+        if not victims:  # An extender has rejected the node, or it has got room meanwhile.
+            return _NOBODY
         return PreemptionCandidate(
             node.name, sorted(victims, key=_importance_sort_key), sum(pod.uid in protected for pod in victims)
         )

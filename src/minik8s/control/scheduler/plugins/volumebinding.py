@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 import msgspec
 
 from minik8s.api.core_v1 import Node, PersistentVolume, PersistentVolumeClaim, Pod
+from minik8s.api.meta_v1 import key_of
 from minik8s.api.storage_v1 import CSIDriver, CSIStorageCapacity, StorageClass
 from minik8s.api.syntax.quantity import parse
 from minik8s.api.syntax.selectors import label_selector_matches
@@ -42,6 +43,8 @@ class PodVolumeNeeds(msgspec.Struct, frozen=True):
     bound: Sequence[PersistentVolumeClaim] = ()
     waiting: Sequence[PersistentVolumeClaim] = ()  # claims with WaitForFirstConsumer that are not bound
     storage: StorageObjects = msgspec.field(default_factory=StorageObjects)
+    reserved: Mapping[str, PersistentVolume] = msgspec.field(default_factory=dict)
+    """The volumes that waiting claims are about to be bound to, by the key of the claim."""
 
     def filter_node(self, info: PodInfo, node: NodeInfo) -> Sequence[str]:
         """Returns the reasons why the node cannot access or get the pod's volumes."""
@@ -59,13 +62,16 @@ class PodVolumeNeeds(msgspec.Struct, frozen=True):
 
         Returns a message instead if that is impossible on the node.
         """
-        free = dict(self.storage.volumes)
+        free = dict(self.storage.volumes) if self.waiting else {}
         chosen = []
         for claim in self.waiting:
-            volume = volume_matching.find_best_volume(claim, free.values(), node=node)
-            if volume is not None and volume.metadata is not None:
-                del free[volume.metadata.name or ""]
-            elif not _can_provision(claim, self.storage.classes[volume_matching.storage_class_name(claim)], node):
+            if volume_matching.get_annotation(claim, volume_matching.SELECTED_NODE) not in ("", key_of(node)):
+                return _NO_VOLUME  # A volume may be being provisioned for the other node.
+            reserved = self.reserved.get(key_of(claim))
+            volume = volume_matching.find_best_volume(claim, [reserved] if reserved else free.values(), node=node)
+            if volume is not None:
+                del free[key_of(volume)]
+            elif reserved or not _can_provision(self.storage.classes[volume_matching.storage_class_name(claim)], node):
                 return _NO_VOLUME
             elif not _has_enough_capacity(claim, self.storage, node):
                 return _NO_SPACE
@@ -76,7 +82,8 @@ class PodVolumeNeeds(msgspec.Struct, frozen=True):
 def pod_volume_needs(pod: Pod, storage: StorageObjects) -> PodVolumeNeeds:
     """Returns the requirements of the pod's claims."""
     assert pod.metadata is not None
-    bound, waiting = [], []
+    bound: list[PersistentVolumeClaim] = []
+    waiting: list[PersistentVolumeClaim] = []
     for _, name, is_own in volume_matching.pod_volume_claims(pod):
         claim = storage.claims.get(f"{pod.metadata.namespace}/{name}")
         if claim is None:
@@ -96,19 +103,23 @@ def pod_volume_needs(pod: Pod, storage: StorageObjects) -> PodVolumeNeeds:
         elif volume_matching.waits_for_consumer(
             storage.classes.get(volume_matching.storage_class_name(claim))
         ) and not _volume_name(claim):
-            waiting.append(claim)
+            waiting += [] if claim in waiting else [claim]  # Two volumes of the pod may name one claim.
         else:
             return PodVolumeNeeds("pod has unbound immediate PersistentVolumeClaims")
-    return PodVolumeNeeds(bound=bound, waiting=waiting, storage=storage)
+    if not waiting:
+        return PodVolumeNeeds(bound=bound, storage=storage)
+    reserved = {key_of(claim): volume for claim in waiting if (volume := _reserved_volume(claim, storage))}
+    return PodVolumeNeeds(bound=bound, waiting=waiting, storage=storage, reserved=reserved)
 
 
-def _can_provision(claim: PersistentVolumeClaim, storageclass: StorageClass, node: Node) -> bool:
-    assert node.metadata is not None
+def _reserved_volume(claim: PersistentVolumeClaim, storage: StorageObjects) -> PersistentVolume | None:
+    reserved = (volume for volume in storage.volumes.values() if volume_matching.is_reserved_for_claim(volume, claim))
+    return volume_matching.find_best_volume(claim, reserved)
+
+
+def _can_provision(storageclass: StorageClass, node: Node) -> bool:
     if storageclass.provisioner == volume_matching.NO_PROVISIONER:
         return False
-    selected = volume_matching.get_annotation(claim, volume_matching.SELECTED_NODE)
-    if selected and selected != node.metadata.name:
-        return False  # A volume may be being provisioned for the other node.
     return volume_matching.is_in_allowed_topologies(storageclass, node)
 
 
