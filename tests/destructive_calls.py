@@ -10,7 +10,14 @@ from collections.abc import Iterator
 from pathlib import Path
 
 PAGE = Path(__file__).resolve().parent.parent / "src/minik8s/control/controllers/DESIGN.md"
-FOLDERS = ("control/controllers/", "control/cloud/", "control/scheduler/", "control/storage/", "node/kubelet/")
+FOLDERS = (
+    "control/controllers/",
+    "control/cloud/",
+    "control/scheduler/",
+    "control/storage/",
+    "node/kubelet/",
+    "node/simulation/",
+)
 
 _CALLS = re.compile(
     r"""Victim(\.\w+)?

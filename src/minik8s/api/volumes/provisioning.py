@@ -62,11 +62,24 @@ def should_be_deleted(volume: PersistentVolume, provisioner: str, finalizer: str
     assert volume.metadata is not None
     is_ours = volume_matching.get_annotation(volume, volume_matching.PROVISIONED_BY) == provisioner
     phase = volume.status.phase if volume.status else None
-    if is_deleted_with_claim(volume):
-        is_over = phase == "Released"
-    else:
-        is_over = volume.metadata.deletionTimestamp is not None and phase != "Bound"
-    return is_ours and finalizer in (volume.metadata.finalizers or ()) and is_over
+    is_terminating = volume.metadata.deletionTimestamp is not None
+    if not is_ours or (is_terminating and finalizer not in (volume.metadata.finalizers or ())):
+        return False
+    return phase == "Released" if is_deleted_with_claim(volume) else is_terminating and phase != "Bound"
+
+
+def missing_finalizer_patch(volume: PersistentVolume, provisioner: str, finalizer: str) -> dict[str, Any] | None:
+    """The patch that gives a bound volume its provisioner's finalizer, so that it cannot go and leave its data behind.
+
+    None if it needs none. A volume lacks it if it was restored from a manifest, or made by an older provisioner.
+    """
+    assert volume.metadata is not None
+    finalizers = volume.metadata.finalizers or []
+    is_ours = volume_matching.get_annotation(volume, volume_matching.PROVISIONED_BY) == provisioner
+    is_bound = volume.status is not None and volume.status.phase == "Bound" and not volume.metadata.deletionTimestamp
+    if not (is_ours and is_bound and is_deleted_with_claim(volume)) or finalizer in finalizers:
+        return None
+    return volume_matching.patch_with_precondition(volume, {"metadata": {"finalizers": [*finalizers, finalizer]}})
 
 
 def is_deleted_with_claim(volume: PersistentVolume) -> bool:

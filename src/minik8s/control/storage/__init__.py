@@ -2,9 +2,18 @@
 
 from minik8s.control.storage.attacher import Attacher
 from minik8s.control.storage.capacity import CapacityController
+from minik8s.control.storage.clone_protection import CloningProtectionController
 from minik8s.control.storage.modifier import VolumeModifier
 from minik8s.control.storage.provisioner import Provisioner
 from minik8s.control.storage.resizer import VolumeResizer
 from minik8s.control.storage.snapshotter import Snapshotter
 
-ALL = (Provisioner, Attacher, VolumeResizer, VolumeModifier, CapacityController, Snapshotter)
+ALL = (
+    Provisioner,
+    CloningProtectionController,
+    Attacher,
+    VolumeResizer,
+    VolumeModifier,
+    CapacityController,
+    Snapshotter,
+)

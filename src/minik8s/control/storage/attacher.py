@@ -16,10 +16,12 @@ from minik8s.api.errors import StatusError, internal
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.storage_v1 import CSINODES, VOLUMEATTACHMENTS, VolumeAttachment
 from minik8s.api.volumes import volume_matching
+from minik8s.api.volumes.attachments import attachment_name, has_attachment, is_attachment_name
 from minik8s.client.controller import Writes
 from minik8s.client.csi_capability import persistent_volume_capability
 from minik8s.client.csi_connection import CsiConnectionError
 from minik8s.client.csi_secrets import read_secret
+from minik8s.client.victims import Victim, catch_up, read_again
 from minik8s.control.storage.context import Can, Context, Watch
 from minik8s.kit.rpc.status import StatusCode
 from minik8s.kit.time.clock import timestamp
@@ -66,10 +68,10 @@ class Attacher:
             return None
         finalizers = attachment.metadata.finalizers or []
         if attachment.metadata.deletionTimestamp is not None:
-            if self._finalizer in finalizers:
+            # The driver's call has no precondition, and a successor of the same name may have the volume attached.
+            if self._finalizer in finalizers and await read_again(self._client, VOLUMEATTACHMENTS, attachment):
                 await self._detach(attachment, writes)
-                left = [name for name in finalizers if name != self._finalizer]
-                await self._patch_attachment(attachment, {"metadata": {"finalizers": left or None}}, writes)
+                await Victim.irrevocable(VOLUMEATTACHMENTS, attachment).remove_finalizer(writes, self._finalizer)
         elif not (attachment.status and attachment.status.attached):
             has_to_attach = Can.PUBLISH_UNPUBLISH_VOLUME in self._driver.abilities
             publish_context = await self._attach(attachment, writes) if has_to_attach else {}
@@ -84,13 +86,14 @@ class Attacher:
         finalizers = (volume and volume.metadata and volume.metadata.finalizers) or []
         if volume is None or volume.metadata is None or volume.metadata.deletionTimestamp is None:
             return
-        is_attached = any(
-            attachment.spec.source.persistentVolumeName == name for attachment in self._attachments.items.values()
-        )
-        if self._finalizer in finalizers and not is_attached:
-            left = [finalizer for finalizer in finalizers if finalizer != self._finalizer]
-            change = volume_matching.patch_with_precondition(volume, {"metadata": {"finalizers": left or None}})
-            await writes.patch(PERSISTENTVOLUMES, name, change)
+
+        async def is_detached() -> bool:
+            await catch_up(self._client, self._attachments)
+            return not has_attachment(name, self._attachments.items.values())
+
+        if self._finalizer in finalizers and not has_attachment(name, self._attachments.items.values()):
+            for victim in await Victim.confirmed(PERSISTENTVOLUMES, [volume], is_detached):
+                await victim.remove_finalizer(writes, self._finalizer)
 
     async def _attach(self, attachment: VolumeAttachment, writes: Writes) -> dict[str, str] | None:
         """Attaches a volume, and returns the publish context for the node plugin.
@@ -138,7 +141,7 @@ class Attacher:
         return True
 
     async def _detach(self, attachment: VolumeAttachment, writes: Writes) -> None:
-        """Detaches a volume and removes the finalizer of its VolumeAttachment. Raises StatusError."""
+        """Has the driver detach a volume. Raises StatusError."""
         try:
             volume = self._persistent_volume_of(attachment)
             assert volume.spec is not None and volume.spec.csi is not None
@@ -183,6 +186,9 @@ class Attacher:
         volume = self._volumes.get(name)
         if volume is None or volume.spec is None or volume.spec.csi is None:
             raise internal(f'persistentvolume "{name}" not found, or not a CSI volume')
+        expected = attachment_name(volume.spec.csi.driver, volume.spec.csi.volumeHandle, attachment.spec.nodeName)
+        if is_attachment_name(key_of(attachment)) and key_of(attachment) != expected:
+            raise internal(f'persistentvolume "{name}" was replaced by one with another driver or volumeHandle')
         return volume
 
     def _node_id(self, attachment: VolumeAttachment) -> str:

@@ -23,6 +23,7 @@ from minik8s.api.syntax import quantity
 from minik8s.client.controller import Writes
 from minik8s.client.csi_capability import build_volume_capability
 from minik8s.client.csi_connection import CsiConnectionError
+from minik8s.client.victims import Victim, catch_up
 from minik8s.control.storage import storage_class_parameters, topology
 from minik8s.control.storage.context import Can, Context, Watch
 from minik8s.wire.csi import csi_pb2 as csi
@@ -40,6 +41,7 @@ class CapacityController:
     name = "capacity"
 
     def __init__(self, context: Context) -> None:
+        self._client = context.client
         self._driver = context.config.driver
         self._period_s = context.config.capacity_s
         self._classes = context.informer(STORAGECLASSES)
@@ -59,23 +61,25 @@ class CapacityController:
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         """Writes one CSIStorageCapacity for each topology segment whose capacity has changed."""
-        storageclass, about = self._classes.get(key), self._drivers.get(self._driver.name)
-        is_ours = storageclass is not None and storageclass.provisioner == self._driver.name
-        desired: dict[str, dict[str, Any]] = {}
-        if storageclass and is_ours and about and about.spec.storageCapacity:
-            places = topology.allowed_segments(
-                self._driver.name, self._csinodes.items.values(), self._nodes.items, storageclass
-            )
-            for place in places:
-                document = await self._capacity_document(storageclass, place)
-                desired[document["metadata"]["name"]] = document
+        storageclass, places = self._classes.get(key), self._places(key)
+        desired = {
+            name: await self._capacity_document(name, storageclass, place)
+            for name, place in places.items()
+            if storageclass
+        }
         existing = {
             (capacity.metadata and capacity.metadata.name) or "": capacity
             for capacity in self._capacities.items.values()
             if capacity.storageClassName == key and self._belongs_to_driver(capacity)
         }
-        for name in existing.keys() - desired.keys():
-            await writes.delete(CSISTORAGECAPACITIES, name, namespace=NAMESPACE)
+        obsolete = existing.keys() - desired.keys()
+
+        async def is_obsolete() -> bool:
+            await catch_up(self._client, self._classes, self._drivers, self._nodes, self._csinodes)
+            return obsolete.isdisjoint(self._places(key))
+
+        for victim in await Victim.confirmed(CSISTORAGECAPACITIES, [existing[name] for name in obsolete], is_obsolete):
+            await victim.delete(writes)
         for name, document in desired.items():
             if name not in existing:
                 await writes.create(CSISTORAGECAPACITIES, document, namespace=NAMESPACE)
@@ -87,11 +91,26 @@ class CapacityController:
                     await writes.patch(CSISTORAGECAPACITIES, name, change, namespace=NAMESPACE)
         return self._period_s if desired else None
 
-    def _belongs_to_driver(self, capacity: CSIStorageCapacity) -> bool:
-        return ((capacity.metadata and capacity.metadata.labels) or {}).get(DRIVER) == self._driver.name
+    def _places(self, key: str) -> dict[str, topology.Segments]:
+        """Returns the topology segments of a StorageClass, by the names of their CSIStorageCapacity objects."""
+        storageclass, driver = self._classes.get(key), self._driver.name
+        about = self._drivers.get(driver)
+        if not (storageclass and storageclass.provisioner == driver and about and about.spec.storageCapacity):
+            return {}
+        places = {}
+        for place in topology.allowed_segments(driver, self._csinodes.items.values(), self._nodes.items, storageclass):
+            digest = sha256(repr((driver, key, sorted(place.items()))).encode()).hexdigest()
+            places[f"csisc-{digest[:20]}"] = place
+        return places
 
-    async def _capacity_document(self, storageclass: StorageClass, place: topology.Segments) -> dict[str, Any]:
-        class_parameters, name = storageclass.parameters or {}, key_of(storageclass)
+    def _belongs_to_driver(self, capacity: CSIStorageCapacity) -> bool:
+        meta = capacity.metadata
+        return meta is not None and meta.namespace == NAMESPACE and (meta.labels or {}).get(DRIVER) == self._driver.name
+
+    async def _capacity_document(
+        self, name: str, storageclass: StorageClass, place: topology.Segments
+    ) -> dict[str, Any]:
+        class_parameters = storageclass.parameters or {}
         use = build_volume_capability(
             "ReadWriteOnce", is_finer=False, fs_type=storage_class_parameters.fs_type(class_parameters)
         )
@@ -105,13 +124,12 @@ class CapacityController:
         except CsiConnectionError as error:
             raise internal(str(error)) from error
         maximum = response.maximum_volume_size if response.HasField("maximum_volume_size") else None
-        digest = sha256(repr((self._driver.name, name, sorted(place.items()))).encode()).hexdigest()
         return {
             "metadata": {
-                "name": f"csisc-{digest[:20]}",
+                "name": name,
                 "labels": {DRIVER: self._driver.name, MANAGED_BY: "external-provisioner"},
             },
-            "storageClassName": name,
+            "storageClassName": key_of(storageclass),
             "nodeTopology": {"matchLabels": place},
             "capacity": _format_mebibytes(response.available_capacity),
             "maximumVolumeSize": maximum and _format_mebibytes(maximum.value),

@@ -23,14 +23,17 @@ from minik8s.api.meta_v1 import key_of
 from minik8s.api.storage_v1 import CSINODES, STORAGECLASSES, VOLUMEATTACHMENTS, VOLUMEATTRIBUTESCLASSES, StorageClass
 from minik8s.api.syntax import quantity
 from minik8s.api.volumes import provisioning, volume_matching
+from minik8s.api.volumes.attachments import has_attachment
 from minik8s.client.controller import Writes
 from minik8s.client.csi_capability import build_volume_capability
 from minik8s.client.csi_connection import CsiConnectionError
 from minik8s.client.csi_secrets import read_secret
 from minik8s.client.events import NORMAL, WARNING
+from minik8s.client.victims import Victim, catch_up, read_again, read_live
 from minik8s.control.storage import storage_class_parameters, topology
 from minik8s.control.storage.context import Can, Context, Watch
 from minik8s.control.storage.snapshot_kinds import VOLUMESNAPSHOTCONTENTS, VOLUMESNAPSHOTS, is_bound
+from minik8s.control.storage.source_protection import CLONE_SOURCE, protect_source
 from minik8s.control.storage.storage_class_parameters import ParameterError
 from minik8s.wire.csi import csi_pb2 as csi
 
@@ -130,6 +133,8 @@ class Provisioner:
             volume = self._volumes.get(key)
             if volume and provisioning.should_be_deleted(volume, self._driver.name, FINALIZER):
                 await self._delete_volume(volume, writes)
+            elif volume and (patch := provisioning.missing_finalizer_patch(volume, self._driver.name, FINALIZER)):
+                await writes.patch(PERSISTENTVOLUMES, key, patch)
         elif order := self._provisioning_request(key):
             await self._provision(order, writes)
             return 0.0  # A new claim may have the same name by now.
@@ -157,7 +162,7 @@ class Provisioner:
         message = f'External provisioner is provisioning volume for claim "{key}"'
         self._emit_event(claim, NORMAL, "Provisioning", message)
         try:
-            request = request or await self._create_volume_request(claim, storageclass)
+            request = request or await self._create_volume_request(claim, storageclass, writes)
             self._begun[key] = ProvisioningRequest(claim, storageclass, request)
             volume = await self._create_volume(request)
             document = volume_document(claim, storageclass, volume, self._driver.name)
@@ -185,6 +190,8 @@ class Provisioner:
         """
         volume: csi.Volume = (await self._driver.call(request)).volume
         if why := created_volume_mismatch_reason(request, volume):
+            if await read_live(self._client, PERSISTENTVOLUMES, request.name):
+                raise ParameterError(f"{why}, but the volume has a PersistentVolume already")
             try:
                 await self._driver.call(csi.DeleteVolumeRequest(volume_id=volume.volume_id, secrets=request.secrets))
             except CsiConnectionError as error:
@@ -193,7 +200,7 @@ class Provisioner:
         return volume
 
     async def _create_volume_request(
-        self, claim: PersistentVolumeClaim, storageclass: StorageClass
+        self, claim: PersistentVolumeClaim, storageclass: StorageClass, writes: Writes
     ) -> csi.CreateVolumeRequest:
         """Builds the CreateVolumeRequest for a claim. Raises ParameterError and StatusError."""
         assert claim.spec is not None and claim.metadata is not None
@@ -218,7 +225,7 @@ class Provisioner:
                 self._client, storage_class_parameters.operation_secret(class_parameters, "provisioner", name, claim)
             ),
             mutable_parameters=self._mutable_parameters(claim),
-            volume_content_source=await self._content_source(claim),
+            volume_content_source=await self._content_source(claim, writes),
         )
         if requirement := self._topology_requirement(claim, storageclass):
             request.accessibility_requirements.CopyFrom(requirement)
@@ -249,7 +256,7 @@ class Provisioner:
             raise ParameterError(f"topology {place} from selected node {selected} is not in requisite: {all_segments}")
         return topology.topology_requirement(all_segments, place, (claim.metadata and claim.metadata.name) or "")
 
-    async def _content_source(self, claim: PersistentVolumeClaim) -> csi.VolumeContentSource | None:
+    async def _content_source(self, claim: PersistentVolumeClaim, writes: Writes) -> csi.VolumeContentSource | None:
         """Returns the snapshot or volume from which the new volume is copied. Raises ParameterError and StatusError."""
         assert claim.spec is not None and claim.metadata is not None
         source = claim.spec.dataSource or claim.spec.dataSourceRef
@@ -272,6 +279,7 @@ class Provisioner:
             )
         if volume_matching.requested_size(claim) < volume_matching.requested_size(source_claim):
             raise ParameterError("error, new PVC request must be greater than or equal in size to the specified PVC")
+        await protect_source(source_claim, CLONE_SOURCE, writes)
         return csi.VolumeContentSource(volume={"volume_id": volume.spec.csi.volumeHandle})
 
     async def _snapshot_source(self, claim: PersistentVolumeClaim, name: str) -> csi.VolumeContentSource:
@@ -310,13 +318,14 @@ class Provisioner:
             await writes.patch(PERSISTENTVOLUMECLAIMS, meta.name or "", change, namespace=meta.namespace or "")
 
     async def _delete_volume(self, volume: PersistentVolume, writes: Writes) -> None:
-        assert volume.metadata is not None and volume.metadata.name is not None
-        name = volume.metadata.name
-        if any(attachment.spec.source.persistentVolumeName == name for attachment in self._attachments.items.values()):
+        if has_attachment(key_of(volume), self._attachments.items.values()):
             return  # The controller watches VolumeAttachments, and reconciles the volume when this one is gone.
-        # Deleted data cannot be restored, and the cache may be stale: read the volume from the server.
-        live = await self._client.get(PERSISTENTVOLUMES, name)
-        assert live.metadata is not None and live.spec is not None
+        # Deleted data cannot be restored, and the caches may be stale: ask the server.
+        await catch_up(self._client, self._attachments)
+        live = await read_again(self._client, PERSISTENTVOLUMES, volume)
+        if live is None or has_attachment(key_of(volume), self._attachments.items.values()):
+            return
+        assert live.spec is not None
         csi_source = live.spec.csi
         is_ours = csi_source is not None and csi_source.driver == self._driver.name
         if csi_source is None or not is_ours or not provisioning.should_be_deleted(live, self._driver.name, FINALIZER):
@@ -336,15 +345,11 @@ class Provisioner:
             except CsiConnectionError as error:
                 self._emit_event(live, WARNING, "VolumeFailedDelete", str(error))
                 raise internal(str(error)) from error
-        if live.metadata.deletionTimestamp is None:
-            await writes.delete(PERSISTENTVOLUMES, name, uid=live.metadata.uid or "")
+        victim = Victim.unchanged(PERSISTENTVOLUMES, live)
+        if live.metadata and live.metadata.deletionTimestamp:
+            await victim.remove_finalizer(writes, FINALIZER)
         else:
-            left = [finalizer for finalizer in live.metadata.finalizers or () if finalizer != FINALIZER]
-            await writes.patch(
-                PERSISTENTVOLUMES,
-                name,
-                volume_matching.patch_with_precondition(live, {"metadata": {"finalizers": left or None}}),
-            )
+            await victim.delete(writes)
 
     def _emit_event(self, obj: Any, type_: str, reason: str, message: str) -> None:
         self._events.event(obj, type_, reason, message, component=self._driver.name)

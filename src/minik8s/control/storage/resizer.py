@@ -90,7 +90,8 @@ class VolumeResizer:
             if error.is_final:
                 await self._report_infeasible_expansion(claim, error, writes)
             raise internal(message) from error
-        has = quantity.format_quantity(max(answer.capacity_bytes, quantity.integer_value(size)), "binary")
+        before = quantity.integer_value((volume.spec.capacity or {}).get("storage", "0"))
+        has = quantity.format_quantity(max(answer.capacity_bytes, quantity.integer_value(size), before), "binary")
         await writes.patch(
             PERSISTENTVOLUMES,
             name,

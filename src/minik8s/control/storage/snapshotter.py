@@ -3,8 +3,8 @@
     VolumeSnapshot ─▶ VolumeSnapshotContent ─▶ CreateSnapshot ─▶ the content's status ─▶ the snapshot's
     deleted        ─▶ content deleted ─▶ DeleteSnapshot ─▶ both gone; with the policy Retain, the content stays
 
-Does the work of upstream's snapshot-controller and csi-snapshotter for one driver. Each reconcile makes at most one
-write.
+Does the work of upstream's snapshot-controller and csi-snapshotter for one driver. A finalizer keeps the claim until
+its snapshot is ready.
 """
 
 from collections.abc import Iterable, Mapping
@@ -12,8 +12,8 @@ from typing import Any
 
 from minik8s.api.apiextensions_v1 import CUSTOMRESOURCEDEFINITIONS
 from minik8s.api.core_v1 import PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PersistentVolume, PersistentVolumeClaim
-from minik8s.api.errors import StatusError, internal
-from minik8s.api.kind import Kind, T
+from minik8s.api.errors import internal
+from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.syntax import quantity
 from minik8s.api.volumes import volume_matching
@@ -23,6 +23,7 @@ from minik8s.client.csi_secrets import read_secret
 from minik8s.client.events import NORMAL, WARNING
 from minik8s.client.informer import Informer
 from minik8s.client.unstructured import metadata_kind
+from minik8s.client.victims import Victim, catch_up, read_again, read_live
 from minik8s.control.storage import storage_class_parameters
 from minik8s.control.storage.context import Can, Context, Watch
 from minik8s.control.storage.snapshot_kinds import (
@@ -36,6 +37,7 @@ from minik8s.control.storage.snapshot_kinds import (
     content_name,
     is_bound,
 )
+from minik8s.control.storage.source_protection import SNAPSHOT_SOURCE, is_protected, protect_source, release_source
 from minik8s.kit.time.clock import rfc3339
 from minik8s.wire.csi import csi_pb2 as csi
 
@@ -46,19 +48,21 @@ _DEFAULT = "snapshot.storage.kubernetes.io/is-default-class"
 _LOOK_AGAIN_S = 2.0  # interval between checks whether the driver has finished a snapshot
 _DEFINITIONS = metadata_kind(CUSTOMRESOURCEDEFINITIONS)
 _NAMES = {f"{kind.plural}.{kind.group}" for kind in KINDS}
+_BY_SOURCE = "being taken of"
 _KINDS = "kinds"  # the key that checks whether the snapshot kinds are defined
 
 
 class Snapshotter:
     """Creates, binds and deletes the driver's snapshots.
 
-    Keys are VolumeSnapshots (with a slash) and VolumeSnapshotContents (without).
+    Keys are VolumeSnapshots (with a slash), VolumeSnapshotContents (without), and claims (after a further slash).
     """
 
     name = "snapshotter"
 
     def __init__(self, context: Context) -> None:
         self._context = context
+        self._client = context.client
         self._events = context.events
         self._driver = context.config.driver
         self._definitions = context.informer(_DEFINITIONS)
@@ -71,17 +75,25 @@ class Snapshotter:
     def watches(self) -> Iterable[Watch]:
         if Can.CREATE_DELETE_SNAPSHOT not in self._driver.abilities:
             return ()
-        return (Watch(_DEFINITIONS, lambda definition: [_KINDS] if key_of(definition) in _NAMES else []),)
+        return (
+            Watch(_DEFINITIONS, lambda definition: [_KINDS] if key_of(definition) in _NAMES else []),
+            Watch(
+                PERSISTENTVOLUMECLAIMS,
+                lambda claim: [f"/{key_of(claim)}"] if is_protected(claim, SNAPSHOT_SOURCE) else [],
+            ),
+        )
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         if self._contents is None or self._snapshots is None:
-            if self._definitions.items.keys() >= _NAMES:
-                follow = self._context.follow
-                self._classes = follow(self.name, Watch(VOLUMESNAPSHOTCLASSES, lambda _: []))
-                self._contents = follow(self.name, Watch(VOLUMESNAPSHOTCONTENTS, _keys_of_content))
-                self._snapshots = follow(
-                    self.name, Watch(VOLUMESNAPSHOTS, lambda snapshot: [key_of(snapshot), content_name(snapshot)])
-                )
+            if not self._definitions.items.keys() >= _NAMES:
+                return None
+            follow = self._context.follow
+            self._classes = follow(self.name, Watch(VOLUMESNAPSHOTCLASSES, lambda _: []))
+            self._contents = follow(self.name, Watch(VOLUMESNAPSHOTCONTENTS, _keys_of_content))
+            self._snapshots = follow(self.name, Watch(VOLUMESNAPSHOTS, _keys_of_snapshot))
+            self._snapshots.add_index(_BY_SOURCE, _needed_source)
+        if key.startswith("/"):
+            await self._sync_source(key.removeprefix("/"), self._snapshots, writes)
             return None
         if "/" not in key:
             content = self._contents.get(key)
@@ -112,7 +124,31 @@ class Snapshotter:
         elif (document := self._content_document(snapshot, name)) and not await _add_finalizer(
             VOLUMESNAPSHOTS, snapshot, SNAPSHOT_FINALIZER, writes
         ):
+            await self._protect_source(snapshot, writes)
             await writes.create(VOLUMESNAPSHOTCONTENTS, document)
+
+    async def _protect_source(self, snapshot: VolumeSnapshot, writes: Writes) -> None:
+        """Keeps the claim of a new snapshot from vanishing. Raises StatusError if it is being deleted already."""
+        claim = self._claims.items[_source_key(snapshot)]
+        if claim.metadata and claim.metadata.deletionTimestamp and not is_protected(claim, SNAPSHOT_SOURCE):
+            self._emit_warning(snapshot, "ErrorPVCFinalizer", f"The source claim {key_of(claim)} is being deleted")
+        await protect_source(claim, SNAPSHOT_SOURCE, writes)
+
+    async def _sync_source(self, key: str, snapshots: Informer[VolumeSnapshot], writes: Writes) -> None:
+        """Lets a claim have its finalizer exactly while a snapshot of it is being taken."""
+
+        async def is_unused() -> bool:
+            await catch_up(self._client, snapshots)
+            return not snapshots.by_index(_BY_SOURCE, key)
+
+        claim, taking = self._claims.get(key), snapshots.by_index(_BY_SOURCE, key)
+        if claim is None or claim.metadata is None:
+            return
+        if not taking and is_protected(claim, SNAPSHOT_SOURCE):
+            await release_source(claim, SNAPSHOT_SOURCE, is_unused, writes)
+        is_begun = any(SNAPSHOT_FINALIZER in (snapshot.metadata.finalizers or ()) for snapshot in taking)
+        if is_begun and not claim.metadata.deletionTimestamp:  # Its release may have crossed with the next snapshot.
+            await protect_source(claim, SNAPSHOT_SOURCE, writes)
 
     async def _bind_to_content(self, snapshot: VolumeSnapshot, content: VolumeSnapshotContent, writes: Writes) -> None:
         """Binds a snapshot and its content by references in both."""
@@ -131,16 +167,22 @@ class Snapshotter:
 
         Raises StatusError while a claim is being created from the snapshot: its volume could never be provisioned.
         """
-        if any(_is_restoring_from(claim, snapshot) for claim in self._claims.items.values()):
-            self._emit_warning(snapshot, "SnapshotDeletePending", "Snapshot is being used to restore a PVC")
-            raise internal(f"snapshot {key_of(snapshot)} is being used to restore a PVC")
-        # The cache may be stale, and a missed content would never be deleted: read it from the server.
-        content = await self._read_object(VOLUMESNAPSHOTCONTENTS, name)
-        if content and is_bound(snapshot, content) and content.spec.deletionPolicy == "Delete":
-            if content.metadata.deletionTimestamp is None:
-                await writes.delete(VOLUMESNAPSHOTCONTENTS, name, uid=content.metadata.uid or "")
-            return  # The controller watches contents, and reconciles the snapshot when this one is gone.
-        await _remove_finalizer(VOLUMESNAPSHOTS, snapshot, SNAPSHOT_FINALIZER, writes)
+        content = await read_live(self._client, VOLUMESNAPSHOTCONTENTS, name)  # The cache may not have it yet.
+
+        async def is_unneeded() -> bool:
+            await catch_up(self._client, self._claims)
+            if any(_is_restoring_from(claim, snapshot) for claim in self._claims.items.values()):
+                self._emit_warning(snapshot, "SnapshotDeletePending", "Snapshot is being used to restore a PVC")
+                raise internal(f"snapshot {key_of(snapshot)} is being used to restore a PVC")
+            # A content that is reserved by name may be meant for the snapshot's successor.
+            return await read_again(self._client, VOLUMESNAPSHOTS, snapshot) is not None
+
+        if not (content and is_bound(snapshot, content) and content.spec.deletionPolicy == "Delete"):
+            for victim in await Victim.confirmed(VOLUMESNAPSHOTS, [snapshot], is_unneeded):
+                await victim.remove_finalizer(writes, SNAPSHOT_FINALIZER)
+        elif content.metadata.deletionTimestamp is None:  # When it is gone, the snapshot is reconciled again.
+            for unneeded in await Victim.confirmed(VOLUMESNAPSHOTCONTENTS, [content], is_unneeded):
+                await unneeded.delete(writes)
 
     def _content_document(self, snapshot: VolumeSnapshot, name: str) -> dict[str, Any] | None:
         """Returns the content to create for a snapshot; None if it is another driver's, or its class is invalid.
@@ -149,7 +191,7 @@ class Snapshotter:
         both may exist already, and only be missing in this controller's caches.
         """
         meta = snapshot.metadata
-        claim = self._claims.get(f"{meta.namespace}/{snapshot.spec.source.persistentVolumeClaimName}")
+        claim = self._claims.get(_source_key(snapshot))
         volume = self._volumes.get((claim and claim.spec and claim.spec.volumeName) or "")
         if claim is None or volume is None or not volume_matching.is_bound(claim):
             raise internal(f"snapshot {key_of(snapshot)} has no bound claim yet")
@@ -209,10 +251,7 @@ class Snapshotter:
         try:
             if content.metadata.deletionTimestamp is not None:
                 if CONTENT_FINALIZER in finalizers and not await self._has_snapshot(content):
-                    if content.spec.deletionPolicy == "Delete" and (handle := await self._snapshot_handle(content)):
-                        secrets = await self._read_secrets(content)
-                        await self._driver.call(csi.DeleteSnapshotRequest(snapshot_id=handle, secrets=secrets))
-                    await _remove_finalizer(VOLUMESNAPSHOTCONTENTS, content, CONTENT_FINALIZER, writes)
+                    await self._finalize_content(content, writes)
                 return None
             if await _add_finalizer(VOLUMESNAPSHOTCONTENTS, content, CONTENT_FINALIZER, writes):
                 return None
@@ -233,10 +272,20 @@ class Snapshotter:
         await _patch_object(writes, VOLUMESNAPSHOTCONTENTS, content, {"status": new_status}, subresource="status")
         return None if snapshot.ready_to_use else _LOOK_AGAIN_S
 
+    async def _finalize_content(self, cached: VolumeSnapshotContent, writes: Writes) -> None:
+        """Deletes a snapshot if its policy says so, and lets the content go. Raises CsiConnectionError."""
+        content = await read_again(self._client, VOLUMESNAPSHOTCONTENTS, cached)  # The policy may have changed.
+        if content is None or CONTENT_FINALIZER not in (content.metadata.finalizers or ()):
+            return
+        if content.spec.deletionPolicy == "Delete" and (handle := await self._snapshot_handle(content)):
+            secrets = await self._read_secrets(content)
+            await self._driver.call(csi.DeleteSnapshotRequest(snapshot_id=handle, secrets=secrets))
+        await Victim.unchanged(VOLUMESNAPSHOTCONTENTS, content).remove_finalizer(writes, CONTENT_FINALIZER)
+
     async def _has_snapshot(self, content: VolumeSnapshotContent) -> bool:
         """Whether a deleted content must stay because its VolumeSnapshot exists and is not being deleted."""
         reference = content.spec.volumeSnapshotRef
-        snapshot = await self._read_object(VOLUMESNAPSHOTS, reference.name, reference.namespace)
+        snapshot = await read_live(self._client, VOLUMESNAPSHOTS, reference.name, namespace=reference.namespace)
         return (
             snapshot is not None
             and snapshot.metadata.uid == reference.uid
@@ -255,20 +304,9 @@ class Snapshotter:
                 raise
             return ""
 
-    async def _read_object(self, kind: Kind[T], name: str, namespace: str = "") -> T | None:
-        """Reads an object from the server; None if it does not exist. Raises StatusError."""
-        try:
-            return await self._context.client.get(kind, name, namespace=namespace)
-        except StatusError as error:
-            if error.reason != "NotFound":
-                raise
-            return None
-
     async def _read_secrets(self, content: VolumeSnapshotContent) -> dict[str, str]:
         """Returns the content of the Secret for the driver's calls. Raises StatusError."""
-        return await read_secret(
-            self._context.client, storage_class_parameters.secret_from_annotations(content, _SECRET)
-        )
+        return await read_secret(self._client, storage_class_parameters.secret_from_annotations(content, _SECRET))
 
     async def _create_snapshot_request(self, content: VolumeSnapshotContent) -> csi.CreateSnapshotRequest:
         snapshotclass = self._classes.get(content.spec.volumeSnapshotClassName) if self._classes else None
@@ -314,6 +352,20 @@ def _is_restoring_from(claim: PersistentVolumeClaim, snapshot: VolumeSnapshot) -
     return is_named and is_waiting and claim.metadata.namespace == snapshot.metadata.namespace
 
 
+def _source_key(snapshot: VolumeSnapshot) -> str:
+    return f"{snapshot.metadata.namespace}/{snapshot.spec.source.persistentVolumeClaimName}"
+
+
+def _needed_source(snapshot: VolumeSnapshot) -> list[str]:
+    """Returns the key of a snapshot's claim, until the snapshot is ready."""
+    is_ready = snapshot.status is not None and snapshot.status.readyToUse
+    return [_source_key(snapshot)] if snapshot.spec.source.persistentVolumeClaimName and not is_ready else []
+
+
+def _keys_of_snapshot(snapshot: VolumeSnapshot) -> list[str]:
+    return [key_of(snapshot), content_name(snapshot), *(f"/{key}" for key in _needed_source(snapshot))]
+
+
 def _keys_of_content(content: VolumeSnapshotContent) -> list[str]:
     held = content.spec.volumeSnapshotRef
     return [key_of(content), f"{held.namespace}/{held.name}"]
@@ -326,11 +378,6 @@ async def _add_finalizer(kind: Kind[Any], obj: Any, finalizer: str, writes: Writ
         return False
     await _patch_object(writes, kind, obj, {"metadata": {"finalizers": [*finalizers, finalizer]}})
     return True
-
-
-async def _remove_finalizer(kind: Kind[Any], obj: Any, finalizer: str, writes: Writes) -> None:
-    left = [name for name in obj.metadata.finalizers or () if name != finalizer]
-    await _patch_object(writes, kind, obj, {"metadata": {"finalizers": left or None}})
 
 
 async def _patch_object(writes: Writes, kind: Any, obj: Any, change: dict[str, Any], *, subresource: str = "") -> None:

@@ -20,6 +20,7 @@ from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
 from minik8s.client.leader import LeaderElectionTiming
 from minik8s.client.manager import Manager
+from minik8s.client.victims import Victim
 from minik8s.kit.time.clock import Clock
 from minik8s.node.simulation import disks
 
@@ -74,7 +75,7 @@ class SimulatedProvisioner:
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         if "/" not in key:
             if (volume := self._volumes.get(key)) and disks.should_delete(volume):
-                await writes.delete(PERSISTENTVOLUMES, key, uid=volume.metadata.uid)
+                await Victim.unchanged(PERSISTENTVOLUMES, volume).delete(writes)
             return None
         since_s, claim = self._classless_since_s.pop(key, None), self._claims.get(key)
         if claim is None:

@@ -53,12 +53,14 @@ def test_toleration_seconds_restart_when_a_device_taint_is_removed_and_added_aga
     now = SimpleNamespace(s=0.0)
     caches = {kind: Objects() for kind in (COMPACT_PODS, RESOURCECLAIMS, RESOURCESLICES)}
     clock = SimpleNamespace(now_s=lambda: now.s)
-    controller = DeviceTaintEviction(SimpleNamespace(clock=clock, events=None, informer=caches.__getitem__))
+    controller = DeviceTaintEviction(
+        SimpleNamespace(client=None, clock=clock, events=None, informer=caches.__getitem__)
+    )
     [result] = ALLOCATION["devices"]["results"]
     devices = {"results": [result | {"tolerations": [tolerating(tolerationSeconds=30)]}]}
     claim = {"metadata": {"name": "c", "namespace": "d"}, "spec": {}, "status": {"allocation": {"devices": devices}}}
     caches[RESOURCECLAIMS].apply("ADDED", msgspec.convert(claim, ResourceClaim), 1)
-    [_, slices] = controller.watches()
+    [_, slices, _] = controller.watches()
     left_s = []
     for revision, (at_s, taints) in enumerate([(0, [TAINT]), (10, [TAINT]), (20, []), (100, [TAINT])], 1):
         now.s = at_s

@@ -11,13 +11,13 @@ from minik8s.api.storage_v1 import VOLUMEATTACHMENTS, VolumeAttachment
 from minik8s.api.volumes.attachments import attachment_name, unique_volume_name
 from minik8s.client.client import Client
 from minik8s.control.controllers.volumes.attach_detach import (
-    ATTACH_TIMEOUT_S,
     LOST_S,
     AttachDetachController,
     AttachmentAction,
-    VolumeToAttach,
     plan_attachments,
 )
+from minik8s.control.controllers.volumes.attachment_events import ATTACH_TIMEOUT_S
+from minik8s.control.controllers.volumes.attachment_state import VolumeToAttach
 from tests.clocks import HandClock
 from tests.control.apiserver.harness import ADMIN, local_api
 from tests.control.controllers.running import controllers
@@ -45,7 +45,7 @@ def attachment(*, attached=True, going=False):
         pytest.param(node(), [], {}, {}, AttachmentAction(), id="nothing to do"),
         pytest.param(node(), [WANTED], {}, {}, AttachmentAction(attach=WANTED), id="a pod has come"),
         pytest.param(
-            node(), [WANTED], {}, {"taken": {"pv": "n2"}}, AttachmentAction(blocked=(WANTED,)), id="another has it"
+            node(), [WANTED], {}, {"taken": {NAME: "n2"}}, AttachmentAction(blocked=(WANTED,)), id="another has it"
         ),
         pytest.param(
             node(), [WANTED], {NAME: attachment(attached=False)}, {}, AttachmentAction(), id="the driver's turn"
@@ -79,7 +79,7 @@ def attachment(*, attached=True, going=False):
             None, [], {NAME: attachment()}, {}, AttachmentAction(), id="the Node is gone, and its machine may be there"
         ),
         pytest.param(
-            None, [], {NAME: attachment()}, {"is_lost": True}, AttachmentAction(detach="va"), id="for too long"
+            None, [], {NAME: attachment()}, {"given_up": [NAME]}, AttachmentAction(detach="va"), id="for too long"
         ),
     ],
 )

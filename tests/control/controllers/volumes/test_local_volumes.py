@@ -75,7 +75,8 @@ def test_pvc_with_block_mode_selector_data_source_or_attributes_class_is_rejecte
         ("Released", "Retain", PROVISIONER, [FINALIZER], False, False),
         ("Released", "Retain", PROVISIONER, [FINALIZER], True, True),
         ("Released", "Delete", "a.b/c", [FINALIZER], False, False),
-        ("Released", "Delete", PROVISIONER, [], False, False),
+        ("Released", "Delete", PROVISIONER, [], False, True),
+        ("Released", "Delete", PROVISIONER, [], True, False),
         ("Bound", "Delete", PROVISIONER, [FINALIZER], True, False),
         ("Available", "Delete", PROVISIONER, [FINALIZER], True, False),
         ("Available", "Retain", PROVISIONER, [FINALIZER], True, True),
@@ -90,7 +91,7 @@ def test_released_volume_is_deleted(phase, policy, provisioner, finalizers, is_g
 
 def test_directory_is_deleted_if_its_claim_is_deleted_before_the_volume_exists(tmp_path):
     class Api:
-        async def get(self, kind, name):
+        async def get(self, kind, name, namespace):
             raise not_found(kind.plural, "", name)
 
     async def main():

@@ -11,11 +11,11 @@ from typing import Any
 
 from minik8s.api.compute_resources import resource_claims
 from minik8s.api.core_v1 import PODS, Pod
-from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import controller_of, document_of, key_of
 from minik8s.api.resource_v1 import RESOURCECLAIMS, ResourceClaim, ResourceClaimConsumerReference
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
+from minik8s.client.victims import Victim, read_live
 from minik8s.control.controllers.shared.context import Context, Watch
 
 
@@ -52,58 +52,47 @@ class ClaimReleaseController:
         if claim is None:
             return None
         assert claim.metadata is not None
-        users = (claim.status and claim.status.reservedFor) or []
+        meta, users = claim.metadata, (claim.status and claim.status.reservedFor) or []
+        # That the pod with some uid is gone or done can never cease. The rest of each reason is in the claim.
+        victim: Victim[ResourceClaim] | None = Victim.unchanged(RESOURCECLAIMS, claim)
         remaining = [user for user in users if await self._is_claim_needed_by_consumer(claim, user)]
-        is_protected = resource_claims.FINALIZER in (claim.metadata.finalizers or ())
-        is_unused = not remaining and (len(users) > 0 or claim.metadata.deletionTimestamp is not None)
-        if len(remaining) < len(users) or (is_unused and is_protected and resource_claims.is_allocated(claim)):
+        is_protected = resource_claims.FINALIZER in (meta.finalizers or ())
+        is_unused = not remaining and (len(users) > 0 or meta.deletionTimestamp is not None)
+        is_deallocated = is_unused and is_protected and resource_claims.is_allocated(claim)
+        if victim and (len(remaining) < len(users) or is_deallocated):
             status: dict[str, Any] = {"reservedFor": document_of(remaining) or None}
-            if is_unused and is_protected:
+            if is_deallocated:
                 status |= {"allocation": None, "devices": None}
-            claim = await self._patch_claim(claim, {"status": status}, writes, "status")
-        assert claim.metadata is not None
-        if is_unused and is_protected and not resource_claims.is_allocated(claim):
-            finalizers = [name for name in claim.metadata.finalizers or () if name != resource_claims.FINALIZER]
-            claim = await self._patch_claim(claim, {"metadata": {"finalizers": finalizers}}, writes)
-        if not remaining and self._is_owner_pod_done_or_replaced(claim):
-            assert claim.metadata is not None
-            await writes.delete(
-                RESOURCECLAIMS, claim.metadata.name or "", namespace=claim.metadata.namespace, uid=claim.metadata.uid
-            )
+            victim = await victim.patch(writes, {"status": status}, subresource="status")
+        if victim and is_unused:
+            victim = await victim.remove_finalizer(writes, resource_claims.FINALIZER)
+        if victim and not remaining and await self._is_owner_pod_done_or_replaced(claim):
+            await victim.delete(writes)
         return None
 
     async def _is_claim_needed_by_consumer(self, claim: ResourceClaim, user: ResourceClaimConsumerReference) -> bool:
         """Whether a user of a claim still needs it. Users other than pods are never removed."""
         if user.apiGroup or user.resource != "pods":
             return True
-        assert claim.metadata is not None
-        pod = self._pods.get(f"{claim.metadata.namespace}/{user.name}")
-        if pod is None:
-            # The scheduler may have reserved the claim for a pod that the cache does not show yet.
-            try:
-                pod = await self._client.get(PODS, user.name, namespace=claim.metadata.namespace or "")
-            except StatusError as error:
-                if error.reason != "NotFound":
-                    raise
-                return False
-        return pod.metadata is not None and pod.metadata.uid == user.uid and not is_pod_done(pod)
+        return await self._is_pod_active(claim, user.name, user.uid)
 
-    def _is_owner_pod_done_or_replaced(self, claim: ResourceClaim) -> bool:
-        """Whether the claim was created for a pod that will not use it."""
+    async def _is_owner_pod_done_or_replaced(self, claim: ResourceClaim) -> bool:
+        """Whether the claim was created for a pod that will not use it. If that is gone, the garbage collector acts."""
         owner = controller_of(claim)
         assert claim.metadata is not None
         if owner is None or owner.kind != PODS.name or claim.metadata.deletionTimestamp is not None:
             return False
-        pod = self._pods.get(f"{claim.metadata.namespace}/{owner.name}")
-        return pod is not None and pod.metadata is not None and (pod.metadata.uid != owner.uid or is_pod_done(pod))
+        has_pod = self._pods.get(f"{claim.metadata.namespace}/{owner.name}") is not None
+        return has_pod and not await self._is_pod_active(claim, owner.name, owner.uid)
 
-    async def _patch_claim(
-        self, claim: ResourceClaim, patch: dict[str, Any], writes: Writes, subresource: str = ""
-    ) -> ResourceClaim:
-        meta = claim.metadata
-        assert meta is not None
-        # The patch replaces whole lists, so it must fail if the claim has changed since it was read.
-        patch["metadata"] = patch.get("metadata", {}) | {"uid": meta.uid, "resourceVersion": meta.resourceVersion}
-        return await writes.patch(
-            RESOURCECLAIMS, meta.name or "", patch, namespace=meta.namespace or "", subresource=subresource
-        )
+    async def _is_pod_active(self, claim: ResourceClaim, name: str, uid: str) -> bool:
+        """Whether a pod in the claim's namespace exists and is not done."""
+        namespace = (claim.metadata and claim.metadata.namespace) or ""
+        pod: Pod | None = self._pods.get(f"{namespace}/{name}")
+        if not _has_uid(pod, uid):  # The cache may not show the pod yet, or still show its predecessor.
+            pod = await read_live(self._client, PODS, name, namespace=namespace)
+        return pod is not None and _has_uid(pod, uid) and not is_pod_done(pod)
+
+
+def _has_uid(pod: Pod | None, uid: str) -> bool:
+    return pod is not None and pod.metadata is not None and pod.metadata.uid == uid

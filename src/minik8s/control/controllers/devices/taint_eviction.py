@@ -10,7 +10,7 @@ from typing import Any
 from minik8s.api.compute_resources import resource_claims
 from minik8s.api.core_v1 import PODS, Pod
 from minik8s.api.errors import StatusError
-from minik8s.api.meta_v1 import key_of
+from minik8s.api.meta_v1 import key_of, split_key
 from minik8s.api.nodes.taints import tolerates
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.api.resource_v1 import (
@@ -23,6 +23,7 @@ from minik8s.api.resource_v1 import (
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL
+from minik8s.client.victims import Victim, catch_up
 from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.kit.time.clock import timestamp
@@ -63,6 +64,7 @@ class DeviceTaintEviction:
     name = "devicetainteviction"
 
     def __init__(self, context: Context) -> None:
+        self._client = context.client
         self._clock = context.clock
         self._events = context.events
         self._pods = context.informer(COMPACT_PODS)
@@ -76,36 +78,50 @@ class DeviceTaintEviction:
         return (
             Watch(RESOURCECLAIMS, lambda claim: [key_of(claim)] if resource_claims.is_allocated(claim) else ()),
             Watch(RESOURCESLICES, self._claims_of_slice),
+            Watch(COMPACT_PODS, resource_claims.pod_claim_keys, lambda type_, _, pod: type_ == "ADDED"),
         )
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
-        claim = self._claims.get(key)
-        if claim is None or (at_s := eviction_time_s(claim, self._device_taints)) is None:
-            return None
-        if (left_s := at_s - self._clock.now_s()) > 0:
+        left_s = self._seconds_until_eviction(key)
+        if left_s is None or left_s > 0:
             return left_s
-        assert claim.metadata is not None
-        for user in (claim.status and claim.status.reservedFor) or ():
-            pod = self._pods.get(f"{claim.metadata.namespace}/{user.name}")
-            is_user = pod is not None and pod.metadata is not None and pod.metadata.uid == user.uid
-            if pod is not None and is_user and pod_rules.is_active(pod):
-                await self._evict_pod(pod, writes)
+        pods = self._active_users(key)
+
+        async def is_due() -> bool:
+            await catch_up(self._client, self._slices, self._claims)
+            left_s = self._seconds_until_eviction(key)
+            return left_s is not None and left_s <= 0 and self._active_users(key).keys() >= pods.keys()
+
+        for victim in await Victim.confirmed(PODS, pods.values(), is_due, may_change=True):
+            await self._evict_pod(victim, writes)
         return None
 
-    async def _evict_pod(self, pod: Pod, writes: Writes) -> None:
-        meta = pod.metadata
-        assert meta is not None and meta.name is not None
+    def _seconds_until_eviction(self, key: str) -> float | None:
+        claim = self._claims.get(key)
+        at_s = eviction_time_s(claim, self._device_taints) if claim else None
+        return None if at_s is None else at_s - self._clock.now_s()
+
+    def _active_users(self, key: str) -> dict[str, Pod]:
+        """Returns the active pods for which a claim is reserved, by their UIDs."""
+        claim, (namespace, _) = self._claims.get(key), split_key(key)
+        pods: dict[str, Pod] = {}
+        for user in (claim and claim.status and claim.status.reservedFor) or ():
+            pod = self._pods.get(f"{namespace}/{user.name}")
+            if pod and pod.metadata and pod.metadata.uid == user.uid and pod_rules.is_active(pod):
+                pods[user.uid] = pod
+        return pods
+
+    async def _evict_pod(self, victim: Victim[Pod], writes: Writes) -> None:
+        pod = victim.obj
+        assert pod.metadata is not None
         self._events.event(pod, NORMAL, "DeviceTaintManagerEviction", "Marking for deletion", component=_COMPONENT)
-        since = {"observedGeneration": meta.generation or 0, "lastTransitionTime": timestamp(self._clock)}
-        patch = {"metadata": {"uid": meta.uid}, "status": {"conditions": [_DISRUPTED | since]}}
-        namespace = meta.namespace or ""
+        since = {"observedGeneration": pod.metadata.generation or 0, "lastTransitionTime": timestamp(self._clock)}
+        patch = {"status": {"conditions": [_DISRUPTED | since]}}
         try:
-            await writes.patch(
-                PODS, meta.name, patch, namespace=namespace, patch_type=STRATEGIC_MERGE_PATCH, subresource="status"
-            )
-            await writes.delete(PODS, meta.name, namespace=namespace, uid=meta.uid)
+            if await victim.patch(writes, patch, patch_type=STRATEGIC_MERGE_PATCH, subresource="status"):
+                await victim.delete(writes)
         except StatusError as error:
-            if error.reason not in ("NotFound", "Conflict"):  # The pod is gone, or was replaced.
+            if error.reason != "Conflict":  # The pod was replaced.
                 raise
 
     def _device_taints(self, result: DeviceRequestAllocationResult) -> list[tuple[Any, float]]:

@@ -3,50 +3,51 @@
     pod on a node ─▶ VolumeAttachment ─▶ (the driver's attacher) ─▶ volumesAttached of the Node ─▶ (its kubelet mounts)
     no such pod, and not in volumesInUse ─▶ volumesAttached without it ─▶ no VolumeAttachment
 
-As upstream's attachdetach-controller. Each reconcile of a node makes at most one write, and changes volumesAttached
-only if the Node is unchanged since it was read. So a volume that a kubelet has begun to mount stays attached. If only
-one node may use a volume, other nodes wait for it.
+As upstream's attachdetach-controller, it compares the desired with the actual state (attachment_state.py). Each
+reconcile of a node makes at most one write, and changes volumesAttached only if the Node is unchanged since it was
+read. So a volume that a kubelet has begun to mount stays attached. If only one node may use a volume, others wait.
 
-A machine may keep writing to a volume although its Node is lost or deleted. Volumes are therefore detached from such a
-node only after six minutes, or at once if the node has the taint `out-of-service`.
+A machine may keep writing to a volume although its Node is lost or deleted. Each volume is therefore detached from such
+a node only after its own six minutes, or at once if the node has the taint `out-of-service`.
 """
 
 import math
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 import msgspec
 
-from minik8s.api.core_v1 import NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, Node, PersistentVolume, Pod
+from minik8s.api.core_v1 import (
+    NODES,
+    PERSISTENTVOLUMECLAIMS,
+    PERSISTENTVOLUMES,
+    Node,
+    PersistentVolume,
+    PersistentVolumeClaim,
+    Pod,
+)
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.storage_v1 import CSIDRIVERS, VOLUMEATTACHMENTS, VolumeAttachment
 from minik8s.api.volumes import volume_matching
-from minik8s.api.volumes.attachments import attachment_name, is_attachment_name, must_be_attached, unique_volume_name
+from minik8s.api.volumes.attachments import attachment_name, is_attachment_name, must_be_attached
 from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
-from minik8s.client.events import NORMAL, WARNING
-from minik8s.control.controllers.shared import pod_states as pod_rules
+from minik8s.client.victims import Victim, catch_up
+from minik8s.control.controllers.shared import pod_states
 from minik8s.control.controllers.shared.context import Context, Watch
+from minik8s.control.controllers.volumes.attachment_events import AttachmentEvents
+from minik8s.control.controllers.volumes.attachment_state import (
+    ActualStateOfWorld,
+    AttachedVolume,
+    DesiredStateOfWorld,
+    VolumeToAttach,
+)
 
-LOST_S = 360.0  # how long an unresponsive node keeps its mounted volumes
-ATTACH_TIMEOUT_S = 120.0  # how long a driver's attacher may take before an event reports it; upstream's CSI timeout
+LOST_S = 360.0  # how long an unresponsive node keeps a mounted volume that no pod needs
 _OTHER_WORKER_S = 1.0  # after this time, the attachment that another worker creates exists, or has failed
 _OUT_OF_SERVICE = "node.kubernetes.io/out-of-service"
 _ONE_NODE = {"ReadWriteOnce", "ReadWriteOncePod"}
-_COMPONENT = "attachdetach-controller"
-
-
-@dataclass(frozen=True, slots=True)
-class VolumeToAttach:
-    """A CSI volume that pods on a node use."""
-
-    volume: str  # the PersistentVolume
-    driver: str
-    handle: str
-    is_exclusive: bool  # only one node may use it at a time
-    pods: Sequence[Pod] = field(default=(), compare=False)
 
 
 class AttachmentAction(msgspec.Struct, frozen=True):
@@ -66,42 +67,26 @@ def plan_attachments(
     *,
     taken: Mapping[str, str],
     is_lost: bool = False,
+    given_up: Collection[str] = (),
 ) -> AttachmentAction:
-    """Returns the next step for the node `name`.
+    """Returns the next step for the node `name` with these VolumeAttachments. Volumes go by their unique names.
 
-    `attachments` has its VolumeAttachments by volume name (`unique_volume_name`).
-
-    `taken` maps PersistentVolumes to the other nodes that use them. `is_lost`: detach without waiting for the kubelet.
+    `taken` maps volumes to the nodes that have them. A volume stays while the Node reports it in use, or is missing.
+    That holds for none of the volumes of a node that `is_lost`, and not for those that are `given_up`.
     """
-    names = {unique_volume_name(volume.driver, volume.handle): volume for volume in needed}
-    status = node.status if node else None
-    in_use = set(attachments) if node is None else set((status and status.volumesInUse) or ())
-    in_use = set() if is_lost else in_use
-    kept = [key for key in attachments if key in names or key in in_use]
-    attached = sorted(key for key in kept if _is_attached(attachments[key]))
-    if node is not None and attached != sorted(volume.name for volume in (status and status.volumesAttached) or ()):
+    in_use = attachments if node is None else (node.status and node.status.volumesInUse) or ()
+    held = set() if is_lost else set(in_use).difference(given_up)
+    held.update(volume.unique_name for volume in needed)
+    kept = [volume for volume in attachments if volume in held]
+    attached = sorted(volume for volume in kept if _is_attached(attachments[volume]))
+    if node is not None and attached != sorted(_volumes_attached(node)):
         return AttachmentAction(attached=attached)
-    for each, attachment in attachments.items():
-        if each not in kept and not _is_terminating(attachment):
-            return AttachmentAction(detach=(attachment.metadata and attachment.metadata.name) or "")
-    missing = [volume for each, volume in names.items() if each not in attachments]
-    blocked = tuple(volume for volume in missing if volume.is_exclusive and taken.get(volume.volume, name) != name)
+    for unique_name, attachment in attachments.items():
+        if unique_name not in held and not _is_terminating(attachment):
+            return AttachmentAction(detach=key_of(attachment))
+    missing = [volume for volume in needed if volume.unique_name not in attachments]
+    blocked = tuple(each for each in missing if each.is_exclusive and taken.get(each.unique_name, name) != name)
     return AttachmentAction(attach=next((volume for volume in missing if volume not in blocked), None), blocked=blocked)
-
-
-def _is_terminating(attachment: VolumeAttachment) -> bool:
-    return attachment.metadata is not None and attachment.metadata.deletionTimestamp is not None
-
-
-def _is_attached(attachment: VolumeAttachment) -> bool:
-    return attachment.status is not None and bool(attachment.status.attached) and not _is_terminating(attachment)
-
-
-def _awaits_attacher(attachment: VolumeAttachment | None) -> bool:
-    """Returns whether the driver's attacher has yet to answer, be it with an error."""
-    if attachment is None or _is_terminating(attachment):
-        return False
-    return attachment.status is None or not (attachment.status.attached or attachment.status.attachError)
 
 
 class AttachDetachController:
@@ -113,8 +98,9 @@ class AttachDetachController:
     name = "attachdetach"
 
     def __init__(self, context: Context) -> None:
+        self._client = context.client
         self._clock = context.clock
-        self._events = context.events
+        self._events = AttachmentEvents(context.events, context.clock)
         self._nodes = context.informer(COMPACT_NODES)
         self._pods = context.informer(COMPACT_PODS)
         self._claims = context.informer(PERSISTENTVOLUMECLAIMS)
@@ -123,200 +109,181 @@ class AttachDetachController:
         self._attachments = context.informer(VOLUMEATTACHMENTS)
         self._pods.add_index("claims-on", _nodes_of_pod)
         self._pods.add_index("claimed", _claims_of_pod)
-        self._attachments.add_index("node", lambda attachment: [attachment.spec.nodeName])
-        self._attachments.add_index("volume", lambda attachment: [attachment.spec.source.persistentVolumeName or ""])
-        self._nodes.add_handler(self._record_volumes_in_use)
-        self._attaching: dict[str, str] = {}  # PersistentVolume → the node whose last reconcile has attached it
+        self._attachments.add_index("node", _nodes_of_own_attachment)
+        self._nodes.add_handler(self._on_node_changed)
+        self._attachments.add_handler(self._on_attachment_changed)
+        self._desired, self._actual = DesiredStateOfWorld(), ActualStateOfWorld()
+        self._unidentified: dict[str, VolumeAttachment] = {}  # those whose volume is not in the actual state yet
         self._in_use: dict[str, set[str]] = {}  # node → the last known volumesInUse, if not empty
-        self._unwanted_since_s: dict[
-            str, float
-        ] = {}  # VolumeAttachment on an unresponsive node → since when it is unneeded
-        self._reported_errors: dict[str, str] = {}  # VolumeAttachment → the last reported error
-        self._waiting_since_s: dict[str, float] = {}  # VolumeAttachment → since when its attacher has not answered
+        self._blocked: dict[str, set[str]] = {}  # node → the VolumeAttachments of other nodes that it waits for
 
     def watches(self) -> Iterable[Watch]:
         return (
             Watch(COMPACT_PODS, _nodes_of_pod),
-            Watch(COMPACT_NODES, _keys_of_node),
+            Watch(COMPACT_NODES, self._keys_of_node),
             Watch(VOLUMEATTACHMENTS, self._nodes_of_attachment),
             Watch(PERSISTENTVOLUMECLAIMS, self._nodes_of_claim),
+            Watch(PERSISTENTVOLUMES, self._nodes_of_volume),
         )
 
+    def on_elected(self) -> None:
+        """Starts all timers anew: under another leader, a node may have been back, or a pod may have had a volume."""
+        self._actual.reset_timers()
+
     async def reconcile(self, key: str, writes: Writes) -> float | None:
+        step, needed = self._plan(key)
+        timeout_in_s = self._events.report_failures(needed, self._attachments_by_volume(key))
+        holders = self._note_blocked_volumes(key, step.blocked)
+        if step.attached is not None:
+            await self._report_attached(key, step.attached, needed, writes)
+        elif step.detach:
+            await self._detach(key, step.detach, writes)
+        elif step.attach:
+            self._actual.add(step.attach.unique_name, key).is_pending = True
+            await writes.create(VOLUMEATTACHMENTS, _attachment_document(step.attach, key))
+        if any(holder.is_pending for holder in holders):
+            return _OTHER_WORKER_S
+        waits_s = [timeout_in_s, *map(self._seconds_until_force_detach, self._actual.on_node(key).values())]
+        return min((wait_s for wait_s in waits_s if 0 < wait_s < math.inf), default=None)
+
+    def _plan(self, key: str) -> tuple[AttachmentAction, list[VolumeToAttach]]:
+        """Updates both states from the caches. Returns the next step for a node, and the volumes that it needs."""
         node, needed = self._nodes.get(key), self._needed_volumes(key)
+        self._identify_attachments()
+        self._actual.update_node(key, self._attachments.store.indexed("node", key))
         attachments = self._attachments_by_volume(key)
-        self._report_attach_errors(needed, attachments)
-        timeout_in_s = self._report_attach_timeouts(needed, attachments)
-        taken = {
-            volume.volume: attachment.spec.nodeName
-            for volume in needed
-            for attachment in self._attachments.store.by_index("volume", volume.volume)
-            if attachment.spec.nodeName != key
-        }
-        # Other workers attach volumes at the same time, and the cache does not show their writes at once.
-        self._attaching = {volume: name for volume, name in self._attaching.items() if name != key}
-        taken = self._attaching | taken
         if node is None and not attachments:
             self._in_use.pop(key, None)
-        lost_in_s = self._seconds_until_force_detach(node, needed, attachments, self._in_use.get(key, ()))
-        step = plan_attachments(key, node, needed, attachments, taken=taken, is_lost=lost_in_s == 0)
-        for volume in step.blocked:
-            self._report_multi_attach(volume, taken[volume.volume])
-        if step.attached is not None and node is not None:
-            before = {attached.name for attached in (node.status and node.status.volumesAttached) or ()}
-            status = {"volumesAttached": [{"name": name, "devicePath": ""} for name in step.attached]}
-            await writes.patch(
-                NODES, key, volume_matching.patch_with_precondition(node, {"status": status}), subresource="status"
-            )
-            for volume in needed:
-                if unique_volume_name(volume.driver, volume.handle) in set(step.attached) - before:
-                    message = f'AttachVolume.Attach succeeded for volume "{volume.volume}" '
-                    self._emit_pod_events(volume, NORMAL, "SuccessfulAttachVolume", message)
-        elif step.detach:
-            await writes.delete(VOLUMEATTACHMENTS, step.detach)
-        elif step.attach:
-            self._attaching[step.attach.volume] = key
-            await writes.create(VOLUMEATTACHMENTS, _attachment_document(step.attach, key))
-        if any(volume.volume in self._attaching for volume in step.blocked):
-            return _OTHER_WORKER_S
-        return min((each for each in (lost_in_s, timeout_in_s) if 0 < each < math.inf), default=None)
+        given_up = attachments.keys() - self._update_timers(key, node, {volume.unique_name for volume in needed})
+        holders = filter(None, (self._other_holder(volume, key) for volume in needed))
+        taken = {holder.unique_name: holder.node for holder in holders}
+        is_lost = any(taint.key == _OUT_OF_SERVICE for taint in (node and node.spec and node.spec.taints) or ())
+        return plan_attachments(key, node, needed, attachments, taken=taken, is_lost=is_lost, given_up=given_up), needed
+
+    async def _report_attached(
+        self, key: str, attached: Sequence[str], needed: Iterable[VolumeToAttach], writes: Writes
+    ) -> None:
+        node = self._nodes.items[key]
+        status = {"volumesAttached": [{"name": name, "devicePath": ""} for name in attached]}
+        patch = volume_matching.patch_with_precondition(node, {"status": status})
+        await writes.patch(NODES, key, patch, subresource="status")
+        added = set(attached).difference(_volumes_attached(node))
+        for volume in needed:
+            if volume.unique_name in added:
+                self._events.report_success(volume)
+
+    async def _detach(self, key: str, name: str, writes: Writes) -> None:
+        async def is_unneeded() -> bool:
+            await catch_up(self._client, self._nodes, self._pods, self._claims, self._volumes)
+            step, _ = self._plan(key)
+            return step.detach == name
+
+        chosen = [self._attachments.items[name]]
+        for victim in await Victim.confirmed(VOLUMEATTACHMENTS, chosen, is_unneeded, may_change=True):
+            await victim.delete(writes)
 
     def _needed_volumes(self, node: str) -> list[VolumeToAttach]:
         """Returns the volumes that pods on a node use and that need to be attached."""
-        volumes: dict[str, VolumeToAttach] = {}
-        for pod in self._pods.store.by_index("claims-on", node):
-            if pod_rules.phase(pod) in ("Succeeded", "Failed"):
-                continue
-            for key in _claims_of_pod(pod):
-                claim = self._claims.get(key)
-                volume = self._volumes.get((claim and claim.spec and claim.spec.volumeName) or "")
-                if volume is None or claim is None or not volume_matching.is_reserved_for_claim(volume, claim):
-                    continue
-                if needed := self._attachable_volume(volume, (pod,)):
-                    pods = (*volumes[needed.volume].pods, pod) if needed.volume in volumes else (pod,)
-                    volumes[needed.volume] = VolumeToAttach(
-                        needed.volume, needed.driver, needed.handle, needed.is_exclusive, pods
-                    )
-        return list(volumes.values())
+        pods = [pod for pod in self._pods.by_index("claims-on", node) if not _is_pod_terminated(pod)]
+        volumes = self._desired.update_node(node, ((pod, self._claimed_volumes(pod)) for pod in pods))
+        return [volume for volume in volumes if must_be_attached(self._drivers.get(volume.driver))]
 
-    def _attachable_volume(self, volume: PersistentVolume, pods: Sequence[Pod] = ()) -> VolumeToAttach | None:
-        source = volume.spec.csi if volume.spec else None
-        if source is None or not must_be_attached(self._drivers.get(source.driver)):
-            return None
-        assert volume.spec is not None
-        is_exclusive = set(volume.spec.accessModes or ()) <= _ONE_NODE
-        return VolumeToAttach(key_of(volume), source.driver, source.volumeHandle, is_exclusive, pods)
+    def _claimed_volumes(self, pod: Pod) -> Iterator[VolumeToAttach]:
+        for claim in filter(None, map(self._claims.get, _claims_of_pod(pod))):
+            volume = self._volumes.get((claim.spec and claim.spec.volumeName) or "")
+            if volume and volume_matching.is_reserved_for_claim(volume, claim) and (source := _csi_volume(volume)):
+                yield source
+
+    def _identify_attachments(self) -> None:
+        """Finds the volumes of new VolumeAttachments. Without a PersistentVolume, the Node's lists still have them."""
+        for name, attachment in list(self._unidentified.items()):
+            key, volume = attachment.spec.nodeName, self._volumes.get(attachment.spec.source.persistentVolumeName or "")
+            named = [source.unique_name] if volume and (source := _csi_volume(volume)) else []
+            listed = [*self._in_use.get(key, ()), *_volumes_attached(self._nodes.get(key))]
+            if self._actual.identify(name, key, [*named, *listed]):
+                del self._unidentified[name]
 
     def _attachments_by_volume(self, node: str) -> dict[str, VolumeAttachment]:
-        """Returns a node's VolumeAttachments by volume name, without those that other controllers created.
+        """Returns a node's VolumeAttachments by the unique name of their volume; by their own if that is unknown."""
+        names = {volume.attachment: name for name, volume in self._actual.on_node(node).items()}
+        own = self._attachments.store.indexed("node", node)
+        return {names.get(name, name): attachment for name, attachment in own.items()}
 
-        If the volume is gone, its VolumeAttachment gets a name that no pod uses.
-        """
-        attachments = {}
-        for attachment in self._attachments.store.by_index("node", node):
-            volume = self._volumes.get(attachment.spec.source.persistentVolumeName or "")
-            source = volume.spec.csi if volume and volume.spec else None
-            if is_attachment_name(key_of(attachment)):
-                attachments[
-                    unique_volume_name(attachment.spec.attacher, source.volumeHandle if source else key_of(attachment))
-                ] = attachment
-        return attachments
+    def _update_timers(self, key: str, node: Node | None, needed: Collection[str]) -> set[str]:
+        """Starts and stops the timers of a node's volumes. Returns those in use whose time is not over."""
+        in_use, volumes = self._in_use.get(key, ()), self._actual.on_node(key)
+        is_ready = _is_node_ready(node)
+        for name, volume in volumes.items():
+            if is_ready or name in needed or name not in in_use:
+                volume.unneeded_since_s = None
+            elif volume.unneeded_since_s is None:
+                volume.unneeded_since_s = self._clock.monotonic_s()
+        return {name for name in in_use if name in volumes and self._seconds_until_force_detach(volumes[name]) > 0}
 
-    def _seconds_until_force_detach(
-        self,
-        node: Node | None,
-        needed: Sequence[VolumeToAttach],
-        attachments: Mapping[str, VolumeAttachment],
-        in_use: Collection[str],
-    ) -> float:
-        """Returns the seconds until the node counts as lost and unneeded volumes are detached anyway; 0 if it is lost.
+    def _seconds_until_force_detach(self, volume: AttachedVolume) -> float:
+        since_s = volume.unneeded_since_s
+        return math.inf if since_s is None else since_s + LOST_S - self._clock.monotonic_s()
 
-        `in_use` is the last known volumesInUse.
-        """
-        names = {unique_volume_name(volume.driver, volume.handle) for volume in needed}
-        left = {key_of(attachment) for name, attachment in attachments.items() if name not in names}
-        for name in [name for name in self._unwanted_since_s if name not in self._attachments.items]:
-            del self._unwanted_since_s[name]
-        if node is None and not (attachments.keys() - names) & set(in_use):
-            return 0
-        taints = (node and node.spec and node.spec.taints) or ()
-        if any(taint.key == _OUT_OF_SERVICE for taint in taints):
-            return 0
-        if not left or (node and _is_node_ready(node)):
-            for name in left:
-                self._unwanted_since_s.pop(name, None)
-            return math.inf
-        now_s = self._clock.monotonic_s()
-        since_s = min(self._unwanted_since_s.setdefault(name, now_s) for name in left)
-        return max(0.0, since_s + LOST_S - now_s)
+    def _other_holder(self, volume: VolumeToAttach, node: str) -> AttachedVolume | None:
+        """Returns the volume as another node has it, or is about to get it from another worker."""
+        for holder in self._actual.of_volume(volume.unique_name):
+            if holder.node != node and (holder.is_pending or holder.attachment in self._attachments.items):
+                return holder
+        return None
 
-    def _report_attach_errors(
-        self, needed: Sequence[VolumeToAttach], attachments: Mapping[str, VolumeAttachment]
-    ) -> None:
-        for volume in needed:
-            attachment = attachments.get(unique_volume_name(volume.driver, volume.handle))
-            failed = attachment.status.attachError if attachment and attachment.status else None
-            if failed is None or attachment is None:
-                continue
-            failure = f"{failed.time} {failed.message}"
-            if self._reported_errors.get(key_of(attachment)) != failure:
-                self._reported_errors[key_of(attachment)] = failure
-                message = f'AttachVolume.Attach failed for volume "{volume.volume}" : {failed.message}'
-                self._emit_pod_events(volume, WARNING, "FailedAttachVolume", message)
+    def _note_blocked_volumes(self, node: str, blocked: Iterable[VolumeToAttach]) -> list[AttachedVolume]:
+        """Reports the volumes that a node waits for, and returns them as the other nodes have them."""
+        holders = []
+        for volume in blocked:
+            if holder := self._other_holder(volume, node):
+                there = [each for each in self._needed_volumes(holder.node) if each.unique_name == volume.unique_name]
+                self._events.report_multi_attach(volume, there[0].pods if there else ())
+                holders.append(holder)
+        self._blocked.pop(node, None)
+        if holders:
+            self._blocked[node] = {holder.attachment for holder in holders}
+        return holders
 
-    def _report_attach_timeouts(
-        self, needed: Sequence[VolumeToAttach], attachments: Mapping[str, VolumeAttachment]
-    ) -> float:
-        """Reports volumes whose attacher does not answer, and returns the seconds until the next may be due."""
-        now_s, next_in_s = self._clock.monotonic_s(), math.inf
-        for name in [name for name in self._waiting_since_s if not _awaits_attacher(self._attachments.get(name))]:
-            del self._waiting_since_s[name]
-        for volume in needed:
-            attachment = attachments.get(unique_volume_name(volume.driver, volume.handle))
-            if attachment is None or not _awaits_attacher(attachment):
-                continue
-            since_s = self._waiting_since_s.setdefault(key_of(attachment), now_s)
-            if now_s - since_s >= ATTACH_TIMEOUT_S:
-                self._waiting_since_s[key_of(attachment)] = since_s = now_s
-                why = f"timed out waiting for external-attacher of {volume.driver} CSI driver"
-                message = (
-                    f'AttachVolume.Attach failed for volume "{volume.volume}" : {why} to attach volume {volume.handle}'
-                )
-                self._emit_pod_events(volume, WARNING, "FailedAttachVolume", message)
-            next_in_s = min(next_in_s, since_s + ATTACH_TIMEOUT_S - now_s)
-        return next_in_s
-
-    def _report_multi_attach(self, volume: VolumeToAttach, other_node: str) -> None:
-        users = [pod for each in self._needed_volumes(other_node) if each.volume == volume.volume for pod in each.pods]
-        self._emit_pod_events(volume, WARNING, "FailedAttachVolume", _multi_attach_error_message(volume, users))
-
-    def _emit_pod_events(self, volume: VolumeToAttach, type_: str, reason: str, message: str) -> None:
-        for pod in volume.pods:
-            self._events.event(pod, type_, reason, message, component=_COMPONENT)
-
-    def _record_volumes_in_use(self, _: str, old: Node | None, new: Node) -> None:
+    def _on_node_changed(self, _: str, old: Node | None, new: Node) -> None:
         if in_use := (new.status and new.status.volumesInUse) or ():
             self._in_use[key_of(new)] = set(in_use)
         else:
             self._in_use.pop(key_of(new), None)
 
-    def _nodes_of_attachment(self, attachment: VolumeAttachment) -> set[str]:
+    def _on_attachment_changed(self, type_: str, old: VolumeAttachment | None, new: VolumeAttachment) -> None:
+        if type_ == "DELETED":
+            self._unidentified.pop(key_of(new), None)
+            self._events.forget(key_of(new))
+        elif type_ == "ADDED" and _nodes_of_own_attachment(new):
+            self._unidentified[key_of(new)] = new
+
+    def _keys_of_node(self, node: Node) -> list[str]:
+        """Returns the Node's key if it has volumes; for most nodes, nothing."""
+        key, status = key_of(node), node.status
+        is_listing = status and (status.volumesAttached or status.volumesInUse)
+        return [key] if is_listing or self._actual.on_node(key) else []
+
+    def _nodes_of_attachment(self, attachment: VolumeAttachment) -> list[str]:
         """Returns the node of a VolumeAttachment, and the nodes that wait for its volume."""
-        volume = self._volumes.get(attachment.spec.source.persistentVolumeName or "")
-        held = volume.spec.claimRef if volume and volume.spec else None
-        waiting = self._pods.store.by_index("claimed", f"{held.namespace}/{held.name}") if held else ()
-        return {attachment.spec.nodeName, *(node for pod in waiting for node in _nodes_of_pod(pod))}
+        waiting = [node for node, names in self._blocked.items() if key_of(attachment) in names]
+        return [attachment.spec.nodeName, *waiting]
 
-    def _nodes_of_claim(self, claim: Any) -> set[str]:
-        return {node for pod in self._pods.store.by_index("claimed", key_of(claim)) for node in _nodes_of_pod(pod)}
+    def _nodes_of_claim(self, claim: PersistentVolumeClaim) -> set[str]:
+        return self._nodes_using(key_of(claim))
+
+    def _nodes_of_volume(self, volume: PersistentVolume) -> set[str]:
+        claim = volume.spec.claimRef if volume.spec else None
+        return self._nodes_using(f"{claim.namespace}/{claim.name}") if claim else set()
+
+    def _nodes_using(self, claim_key: str) -> set[str]:
+        return {node for pod in self._pods.by_index("claimed", claim_key) for node in _nodes_of_pod(pod)}
 
 
-def _multi_attach_error_message(volume: VolumeToAttach, users: Sequence[Pod] = ()) -> str:
-    """Returns upstream's message. `users` are the pods on the other node, which have the namespace of the claim."""
-    why = "Volume is already exclusively attached to one node and can't be attached to another"
-    if users:
-        why = f"Volume is already used by pod(s) {', '.join(pod.metadata.name for pod in users)}"
-    return f'Multi-Attach error for volume "{volume.volume}" {why}'
+def _csi_volume(volume: PersistentVolume) -> VolumeToAttach | None:
+    if volume.spec is None or (source := volume.spec.csi) is None:
+        return None
+    is_exclusive = set(volume.spec.accessModes or ()) <= _ONE_NODE
+    return VolumeToAttach(key_of(volume), source.driver, source.volumeHandle, is_exclusive)
 
 
 def _attachment_document(volume: VolumeToAttach, node: str) -> dict[str, Any]:
@@ -327,9 +294,39 @@ def _attachment_document(volume: VolumeToAttach, node: str) -> dict[str, Any]:
     }
 
 
-def _is_node_ready(node: Node) -> bool:
-    conditions = (node.status and node.status.conditions) or ()
+def _is_terminating(attachment: VolumeAttachment) -> bool:
+    return attachment.metadata is not None and attachment.metadata.deletionTimestamp is not None
+
+
+def _is_attached(attachment: VolumeAttachment) -> bool:
+    return attachment.status is not None and bool(attachment.status.attached) and not _is_terminating(attachment)
+
+
+def _is_pod_terminated(pod: Pod) -> bool:
+    """Whether a pod has finished, or is being deleted and has no running container, as upstream's IsPodTerminated."""
+    if pod_states.phase(pod) in ("Succeeded", "Failed"):
+        return True
+    if not (pod.metadata and pod.metadata.deletionTimestamp):
+        return False
+    status = pod.status
+    groups = (
+        (status.initContainerStatuses, status.containerStatuses, status.ephemeralContainerStatuses) if status else ()
+    )
+    return not any(container.state and container.state.running for group in groups for container in group or ())
+
+
+def _is_node_ready(node: Node | None) -> bool:
+    conditions = (node and node.status and node.status.conditions) or ()
     return any(condition.type == "Ready" and condition.status == "True" for condition in conditions)
+
+
+def _volumes_attached(node: Node | None) -> list[str]:
+    return [volume.name for volume in (node and node.status and node.status.volumesAttached) or ()]
+
+
+def _nodes_of_own_attachment(attachment: VolumeAttachment) -> list[str]:
+    """Returns the node of a VolumeAttachment, unless another controller has created that."""
+    return [attachment.spec.nodeName] if is_attachment_name(key_of(attachment)) else []
 
 
 def _nodes_of_pod(pod: Pod) -> list[str]:
@@ -340,9 +337,3 @@ def _nodes_of_pod(pod: Pod) -> list[str]:
 def _claims_of_pod(pod: Pod) -> list[str]:
     assert pod.metadata is not None
     return [f"{pod.metadata.namespace}/{claim.name}" for claim in volume_matching.pod_volume_claims(pod)]
-
-
-def _keys_of_node(node: Node) -> list[str]:
-    """Returns the Node's key if volumes are attached to it or in use; for most nodes, nothing."""
-    status = node.status
-    return [key_of(node)] if status and (status.volumesAttached or status.volumesInUse) else []

@@ -19,13 +19,14 @@ from minik8s.api.core_v1 import (
     PersistentVolume,
     PersistentVolumeClaim,
 )
-from minik8s.api.errors import StatusError, internal
+from minik8s.api.errors import internal
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.storage_v1 import STORAGECLASSES, StorageClass
 from minik8s.api.volumes import provisioning, volume_matching
 from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
+from minik8s.client.victims import Victim, read_again, read_live
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.volumes.claim_binder import patch_claim_or_volume
 
@@ -110,8 +111,11 @@ class LocalVolumeProvisioner:
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         if "/" not in key:
-            if (volume := self._volumes.get(key)) and should_delete_volume(volume):
+            volume = self._volumes.get(key)
+            if volume and should_delete_volume(volume):
                 await self._delete_volume(volume, writes)
+            elif volume and (patch := provisioning.missing_finalizer_patch(volume, PROVISIONER, FINALIZER)):
+                await writes.patch(PERSISTENTVOLUMES, key, patch)
             return None
         claim, begun = self._claims.get(key), self._begun.get(key)
         if begun and (claim is None or provisioning.volume_name_for_claim(claim) != begun):
@@ -168,11 +172,7 @@ class LocalVolumeProvisioner:
         Keeps it if the PersistentVolume exists on the server after all.
         """
         assert self._directories is not None
-        try:
-            await self._client.get(PERSISTENTVOLUMES, name)
-        except StatusError as error:
-            if error.reason != "NotFound":
-                raise
+        if await read_live(self._client, PERSISTENTVOLUMES, name) is None:
             await self._directories.remove(name)
         del self._begun[key]
 
@@ -193,9 +193,8 @@ class LocalVolumeProvisioner:
         assert volume.metadata is not None and volume.metadata.name is not None and self._directories is not None
         name = volume.metadata.name
         # Deleted data cannot be restored, and the cache may be stale: read the volume from the server.
-        live = await self._client.get(PERSISTENTVOLUMES, name)
-        assert live.metadata is not None
-        if not should_delete_volume(live):
+        live = await read_again(self._client, PERSISTENTVOLUMES, volume)
+        if live is None or not should_delete_volume(live):
             return
         if provisioning.is_deleted_with_claim(live):
             try:
@@ -203,11 +202,11 @@ class LocalVolumeProvisioner:
             except OSError as error:
                 self._emit_event(live, WARNING, "VolumeFailedDelete", str(error))
                 raise internal(str(error)) from error
-        if live.metadata.deletionTimestamp is None:
-            await writes.delete(PERSISTENTVOLUMES, name, uid=live.metadata.uid or "")
+        victim = Victim.unchanged(PERSISTENTVOLUMES, live)
+        if live.metadata and live.metadata.deletionTimestamp:
+            await victim.remove_finalizer(writes, FINALIZER)
         else:
-            left = [finalizer for finalizer in live.metadata.finalizers or () if finalizer != FINALIZER]
-            await patch_claim_or_volume(writes, live, {"metadata": {"finalizers": left or None}})
+            await victim.delete(writes)
 
     def _report_failure(self, claim: PersistentVolumeClaim, storageclass: StorageClass, why: str) -> None:
         assert storageclass.metadata is not None

@@ -19,6 +19,7 @@ from minik8s.api.volumes import volume_matching
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
+from minik8s.client.victims import Victim, read_live
 from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.volumes.claim_binder import patch_claim_or_volume
@@ -107,22 +108,38 @@ class VolumeRecycler:
         pod, volume = self._pods.get(f"{_NAMESPACE}/{name}"), self._volumes.get(key)
         if pod is not None and not volume_matching.get_annotation(pod, _CLAIM):
             return None  # The pod has the name of a recycler pod, but was not created by this controller.
-        step = plan_recycling(volume, pod) if volume else RecyclingAction(is_pod_done=pod is not None)
+        step = _plan_for_any(volume, pod)
         if step.pod:
             # Deleted data cannot be restored, and the cache may be stale: read the volume from the server.
-            if recycler := plan_recycling(await self._client.get(PERSISTENTVOLUMES, key), pod).pod:
+            if recycler := (await self._plan_with_live_volume(key, pod)).pod:
                 await writes.create(PODS, recycler, namespace=_NAMESPACE)
-        elif step.is_pod_done and pod and pod.metadata:
-            await writes.delete(PODS, name, namespace=_NAMESPACE, uid=pod.metadata.uid or "")
+        elif pod and step.is_pod_done:
+            await self._delete_pod(key, pod, writes)
         elif volume and step.is_free:
             notes = {"annotations": {volume_matching.BOUND_BY_CONTROLLER: None}}
-            await patch_claim_or_volume(writes, volume, {"metadata": notes, "spec": {"claimRef": None}})
+            victim = Victim.unchanged(PERSISTENTVOLUMES, volume)
+            await victim.patch(writes, {"metadata": notes, "spec": {"claimRef": None}})
             self._events.event(volume, NORMAL, "VolumeRecycled", "Volume recycled")
         elif volume and step.failure:
             status = {"phase": "Failed", "reason": "VolumeFailedRecycle", "message": step.failure}
             await patch_claim_or_volume(writes, volume, {"status": status}, subresource="status")
             self._events.event(volume, WARNING, "VolumeFailedRecycle", step.failure)
         return None
+
+    async def _delete_pod(self, key: str, pod: Pod, writes: Writes) -> None:
+        async def is_done() -> bool:
+            return (await self._plan_with_live_volume(key, pod)).is_pod_done
+
+        for victim in await Victim.confirmed(PODS, [pod], is_done, may_change=True):
+            await victim.delete(writes)
+
+    async def _plan_with_live_volume(self, key: str, pod: Pod | None) -> RecyclingAction:
+        return _plan_for_any(await read_live(self._client, PERSISTENTVOLUMES, key), pod)
+
+
+def _plan_for_any(volume: PersistentVolume | None, pod: Pod | None) -> RecyclingAction:
+    """As `plan_recycling`, also for a volume that is gone."""
+    return plan_recycling(volume, pod) if volume else RecyclingAction(is_pod_done=pod is not None)
 
 
 def _volumes_of_pod(pod: Pod) -> list[str]:

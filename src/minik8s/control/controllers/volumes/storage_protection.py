@@ -6,7 +6,7 @@ while a scheduled pod names it, even a finished one; a volume while it is bound;
 requests it. Objects without the finalizer get it again, unless they are being deleted.
 """
 
-from collections.abc import Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from typing import Any
 
 from minik8s.api.core_v1 import (
@@ -23,6 +23,7 @@ from minik8s.api.storage_v1 import VOLUMEATTRIBUTESCLASSES
 from minik8s.api.volumes import volume_matching
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
+from minik8s.client.victims import Victim, catch_up
 from minik8s.control.controllers.shared.context import Context, Watch
 
 CLAIM_FINALIZER = "kubernetes.io/pvc-protection"
@@ -74,17 +75,15 @@ class ClaimProtectionController:
         claim = self._claims.get(key)
         if claim is None:
             return None
-        namespace, _ = split_key(key)
+
+        async def is_unused() -> bool:
+            live = (await self._client.list(PODS, namespace=split_key(key)[0])).items
+            return not any(pod_uses_claim(pod, claim) for pod in live)
+
         is_used = any(pod_uses_claim(pod, claim) for pod in self._pods.by_index("claim", key))
-        patch = updated_finalizers(claim, CLAIM_FINALIZER, is_used=is_used)
-        if patch is None:
-            return None
-        if claim.metadata.deletionTimestamp is not None:
-            # A running pod would lose its data, and the cache may be stale: list the pods from the server.
-            live = (await self._client.list(PODS, namespace=namespace)).items
-            if any(pod_uses_claim(pod, claim) for pod in live):
-                return None
-        await _patch_finalizers(writes, PERSISTENTVOLUMECLAIMS, claim, patch)
+        await _sync_finalizer(
+            writes, PERSISTENTVOLUMECLAIMS, claim, CLAIM_FINALIZER, is_used=is_used, confirm=is_unused
+        )
         return None
 
 
@@ -104,9 +103,7 @@ class VolumeProtectionController:
         if volume is None:
             return None
         is_used = volume.status is not None and volume.status.phase == "Bound"
-        patch = updated_finalizers(volume, VOLUME_FINALIZER, is_used=is_used)
-        if patch is not None:
-            await _patch_finalizers(writes, PERSISTENTVOLUMES, volume, patch)
+        await _sync_finalizer(writes, PERSISTENTVOLUMES, volume, VOLUME_FINALIZER, is_used=is_used)
         return None
 
 
@@ -116,6 +113,7 @@ class AttributesClassProtectionController:
     name = "vacprotection"
 
     def __init__(self, context: Context) -> None:
+        self._client = context.client
         self._classes = context.informer(VOLUMEATTRIBUTESCLASSES)
         self._users = (context.informer(PERSISTENTVOLUMECLAIMS), context.informer(PERSISTENTVOLUMES))
         for users in self._users:
@@ -133,12 +131,18 @@ class AttributesClassProtectionController:
         attributes = self._classes.get(key)
         if attributes is None:
             return None
-        patch = updated_finalizers(
-            attributes, CLASS_FINALIZER, is_used=any(users.by_index("attributes", key) for users in self._users)
+
+        async def is_unused() -> bool:
+            await catch_up(self._client, *self._users)
+            return not self._is_used(key)
+
+        await _sync_finalizer(
+            writes, VOLUMEATTRIBUTESCLASSES, attributes, CLASS_FINALIZER, is_used=self._is_used(key), confirm=is_unused
         )
-        if patch is not None:
-            await _patch_finalizers(writes, VOLUMEATTRIBUTESCLASSES, attributes, patch)
         return None
+
+    def _is_used(self, name: str) -> bool:
+        return any(users.by_index("attributes", name) for users in self._users)
 
     def _terminating_class_keys(self, user: Any) -> list[str]:
         return [key_of(each) for each in self._classes.items.values() if each.metadata.deletionTimestamp is not None]
@@ -161,7 +165,24 @@ def _claim_keys(pod: Pod) -> list[str]:
     return [f"{pod.metadata.namespace}/{claim.name}" for claim in volume_matching.pod_volume_claims(pod)]
 
 
-async def _patch_finalizers(writes: Writes, kind: Kind[Any], obj: Any, finalizers: list[str]) -> None:
-    meta = {"uid": obj.metadata.uid, "resourceVersion": obj.metadata.resourceVersion}
-    patch = {"metadata": meta | {"finalizers": finalizers or None}}
-    await writes.patch(kind, obj.metadata.name, patch, namespace=obj.metadata.namespace or "")
+async def _sync_finalizer(
+    writes: Writes,
+    kind: Kind[Any],
+    obj: Any,
+    finalizer: str,
+    *,
+    is_used: bool,
+    confirm: Callable[[], Awaitable[bool]] | None = None,
+) -> None:
+    """Adds or removes a finalizer. If other objects can use `obj`, `confirm` asks the server whether none does."""
+    finalizers = updated_finalizers(obj, finalizer, is_used=is_used)
+    if finalizers is None:
+        return
+    if finalizer in finalizers:
+        patch = volume_matching.patch_with_precondition(obj, {"metadata": {"finalizers": finalizers}})
+        await writes.patch(kind, obj.metadata.name, patch, namespace=obj.metadata.namespace or "")
+    elif confirm is None:
+        await Victim.unchanged(kind, obj).remove_finalizer(writes, finalizer)
+    else:
+        for victim in await Victim.confirmed(kind, [obj], confirm):
+            await victim.remove_finalizer(writes, finalizer)

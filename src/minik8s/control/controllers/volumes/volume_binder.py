@@ -10,11 +10,11 @@ from typing import Any
 import msgspec
 
 from minik8s.api.core_v1 import PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PersistentVolume, PersistentVolumeClaim
-from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.volumes import volume_matching
 from minik8s.client.controller import Writes
 from minik8s.client.events import WARNING
+from minik8s.client.victims import Victim, read_live
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.volumes.claim_binder import patch_claim_or_volume
 from minik8s.kit.time.clock import timestamp
@@ -111,7 +111,7 @@ class VolumeBinder:
             return None
         step = plan_volume(volume, await self._referenced_claim(volume))
         if step.change:
-            await patch_claim_or_volume(writes, volume, step.change)
+            await Victim.unchanged(PERSISTENTVOLUMES, volume).patch(writes, step.change)
         if step.phase:
             if step.reason:
                 self._events.event(volume, WARNING, step.reason, step.message, component="persistentvolume-controller")
@@ -132,15 +132,9 @@ class VolumeBinder:
         if volume.status is not None and volume.status.phase in _LEFT_BEHIND:
             return None
         # A released volume may be deleted with its data, and the cache may be stale: read the claim from the server.
-        try:
-            claim = await self._client.get(
-                PERSISTENTVOLUMECLAIMS, reference.name or "", namespace=reference.namespace or ""
-            )
-        except StatusError as error:
-            if error.reason != "NotFound":
-                raise
-            return None
-        return claim if volume_matching.is_reserved_for_claim(volume, claim) else None
+        name, namespace = reference.name or "", reference.namespace or ""
+        claim = await read_live(self._client, PERSISTENTVOLUMECLAIMS, name, namespace=namespace)
+        return claim if claim and volume_matching.is_reserved_for_claim(volume, claim) else None
 
     def _keys_of_claim(self, claim: PersistentVolumeClaim) -> set[str]:
         assert claim.spec is not None
