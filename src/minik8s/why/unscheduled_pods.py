@@ -175,6 +175,9 @@ def _diagnose_no_fitting_node(
     subject = display_name(pod)
     scheduled = find_condition(pod, "PodScheduled")
     if any(not result.plugin for result in results):
+        # The scheduler nominates the node of a pod while it waits for the pod's volumes.
+        if (pod.get("status") or {}).get("nominatedNodeName") and (volume := diagnose_claims_of(pod, objects)):
+            return volume.with_subject(f"{subject} is pending")
         if scheduled.get("reason") == "SchedulerError":
             return Diagnosis(
                 f"{subject} is pending: {scheduled.get('message')}", advice="The scheduler tries it again."

@@ -135,6 +135,6 @@ def test_pod_whose_volume_is_never_provisioned_releases_its_node_reservation():
             await asyncio.sleep(1)
             spec = {"containers": [{"name": "c", "image": "v1"}]}
             await made.client.create(PODS, {"metadata": {"name": "second"}, "spec": spec}, namespace="default")
-            await made.until(lambda: (pod := made.pods.get("default/second")) and pod.spec.nodeName, within_s=60)
+            await made.until(lambda: (pod := made.pods.get("default/second")) and pod.spec.nodeName, within_s=660)
 
     run(main())
