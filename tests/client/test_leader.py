@@ -197,6 +197,17 @@ async def test_a_leader_stops_at_its_renew_deadline_if_its_requests_hang():
 
 
 @in_virtual_time
+async def test_a_candidate_takes_a_lease_as_soon_as_it_has_expired():
+    async with local_api(clock=LoopClock()) as api:
+        client, leading = Client(api.as_user(ADMIN), field_manager="test"), set()
+        spec = {"holderIdentity": "dead", "leaseDurationSeconds": 5}
+        await client.create(LEASES, {"metadata": {"name": "x"}, "spec": spec}, namespace="kube-system")
+        candidate = Candidate(api, "a", random.Random(3), leading)
+        assert 5 <= await leader(leading) < 5.2  # in virtual time
+        await candidate.stop()
+
+
+@in_virtual_time
 async def test_a_leader_with_stale_watches_hands_over_to_another_candidate():
     async with local_api(clock=LoopClock()) as api:
         leading = set()

@@ -29,6 +29,7 @@ from minik8s.kit.time.clock import Clock, clock_without_offset, micro_timestamp
 
 log = get_logger(__name__)
 
+_JUST_AFTER_S = 0.01  # A candidate tries when a Lease has just expired, however long its retry period is.
 _OFFER_EVERY_S = 60.0  # how often a leader with stale watches offers its Lease to the others
 _OFFER_RETRY_PERIODS = 3  # how long; a candidate tries at least every 1.2 periods
 
@@ -253,4 +254,6 @@ class LeaderElection:
 
     async def _sleep_retry_period(self) -> None:
         # Jitter, so that candidates that were started together do not always collide.
-        await sleep(self._timing.retry_period_s * (1 + 0.2 * self._rng.random()))
+        pause_s = self._timing.retry_period_s * (1 + 0.2 * self._rng.random())
+        expires_in_s = self._seen.changed_s + math.ceil(self._timing.lease_duration_s) - self._timer.monotonic_s()
+        await sleep(min(pause_s, expires_in_s + _JUST_AFTER_S) if expires_in_s > 0 else pause_s)

@@ -25,7 +25,7 @@ from minik8s.kit.time.aligned_ticks import seconds_until_next_tick
 log = get_logger(__name__)
 
 _PROBE_EVERY_S = 2.0
-_EAGER_PROBE_EVERY_S = 0.5  # while a client that knows another server waits for hints
+_EAGER_PROBE_EVERY_S = 1.0  # while a client that knows another server waits for hints
 _BEHIND_S = 3.0  # as long as a read waits for the cache
 # A probe is timed in looks, so that a pause of our own event loop counts as only one.
 _LOOK_EVERY_S = 0.1
