@@ -1,5 +1,8 @@
 """What clients of the API see when one server fails: the longest wait, errors, lost and doubled writes.
 
+This is `scripts/bench failover` with --kills, --kinds, --target or --pause. Without them, it measures the whole cluster
+(`failover_deployments`).
+
 Four writers each create, update, patch and delete one ConfigMap after the other, and a watch follows them. After an
 error, a writer goes on with its next ConfigMap. The store has three members, and there are two API servers.
 
@@ -38,6 +41,7 @@ from threading import Barrier, BrokenBarrierError
 from minik8s.api.errors import StatusError
 from minik8s.api.request import JSON, MERGE_PATCH, Request
 from minik8s.client.transport_rest import RestTransport
+from tests.bench import failover_deployments
 from tests.bench.failover_sides import KINDS, original, ours
 from tests.ports import use_share_of_ports
 from tests.waiting import until
@@ -46,6 +50,7 @@ WRITERS = 4
 KILLED_S = 1.0  # how long a killed server stays down
 REST_S = 0.25
 FULL_SPEED_S = 0.15  # before a fault, and after it has begun
+_FLAGS_OF_WRITES = {"--kills", "--kinds", "--target", "--pause"}
 STEPS = ("create", "update", "patch", "delete")
 Write = tuple[str, str]  # the name of a ConfigMap, and the step
 Figures = dict[str, dict[str, object]]
@@ -283,4 +288,5 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    flags = {argument.partition("=")[0] for argument in sys.argv[1:]}
+    sys.exit(main() if flags & _FLAGS_OF_WRITES else failover_deployments.main(sys.argv[1:]))

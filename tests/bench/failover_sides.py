@@ -110,7 +110,7 @@ async def original(programs: Path, kinds: Collection[str], directory: Path) -> A
             await stack.enter_async_context(server.running(programs, members, has_relays="apiserver-cut" in kinds))
         for server in servers:
             await asyncio.to_thread(reference.wait_until_started, server.url)
-        balanced = stack.enter_context(_load_balancer(servers, directory))
+        balanced = stack.enter_context(load_balancer(servers, directory))
         tls, turns = reference.tls(), Counter[str]()
 
         def connect(kind: str, number: int) -> RestTransport:
@@ -118,16 +118,15 @@ async def original(programs: Path, kinds: Collection[str], directory: Path) -> A
             return RestTransport(url, tls=tls, bearer_token=reference.TOKEN, timeout_s=CLIENT_TIMEOUT_S)
 
         async def fault(kind: str, lasts_s: float, on_begin: Callable[[], None]) -> None:
-            async def last() -> None:
-                on_begin()
-                await asyncio.sleep(lasts_s)
-
             turns[kind] += 1
             victim, _, how = kind.partition("-")
             if victim == "leader":
-                await _fail_leader_of_etcd(members, links, how, _direction(turns[kind]), last)
+                failing = fail_member_of_etcd(members, links, await members.leader(), how, _direction(turns[kind]))
             else:
-                await servers[turns[kind] % 2].fail(how, last)
+                failing = servers[turns[kind] % 2].failing(how)
+            async with failing:
+                on_begin()
+                await asyncio.sleep(lasts_s)
 
         timeouts = {
             "heartbeat": "100 ms",
@@ -143,34 +142,35 @@ def _direction(turn: int) -> str:
     return "incoming" if turn % 2 else "outgoing"
 
 
-async def _fail_leader_of_etcd(
-    members: Members, links: Links, how: str, direction: str, last: Callable[[], Awaitable[None]]
-) -> None:
-    leader = await members.leader()
+@contextlib.asynccontextmanager
+async def fail_member_of_etcd(
+    members: Members, links: Links, name: str, how: str, direction: str
+) -> AsyncIterator[None]:
+    """Keep up a fault of a member within the block, and wait until it has a leader again."""
     with contextlib.ExitStack() as undo:
         match how:
             case "killed":
-                await members.end(leader)
+                await members.end(name)
             case "frozen":
-                members.signal(leader, signal.SIGSTOP)
-                undo.callback(members.signal, leader, signal.SIGCONT)
+                members.signal(name, signal.SIGSTOP)
+                undo.callback(members.signal, name, signal.SIGCONT)
             case "slow-disk":
                 delay = f"inject=fdatasync:delay_exit={int(DISK_DELAY_S * 1e6)}"
-                line = ["strace", "-f", "-e", "trace=fdatasync", "-e", delay, "-p", str(members.processes[leader].pid)]
+                line = ["strace", "-f", "-e", "trace=fdatasync", "-e", delay, "-p", str(members.processes[name].pid)]
                 undo.enter_context(reference.running(line))
             case _:
                 undo.callback(links.mend)
                 if how == "cut" or direction == "outgoing":
-                    links.cut([leader], members.names)
+                    links.cut([name], members.names)
                 if how == "cut" or direction == "incoming":
-                    links.cut(members.names, [leader])
-        await last()
+                    links.cut(members.names, [name])
+        yield
     if how == "killed":
         await members.leader()
-        await members.start(leader)
+        await members.start(name)
 
     async def has_leader() -> bool:
-        status = await members.status(leader)
+        status = await members.status(name)
         return bool(status and status.leader)
 
     await until(has_leader)
@@ -203,14 +203,15 @@ class KubeApiServer:
             for relay in relays:
                 relay.close()
 
-    async def fail(self, how: str, last: Callable[[], Awaitable[None]]) -> None:
-        """Kill it, freeze it or cut it off until `last` returns, and wait until it is ready again."""
+    @contextlib.asynccontextmanager
+    async def failing(self, how: str) -> AsyncIterator[None]:
+        """Keep it killed, frozen or cut off within the block, and wait until it is ready again."""
         if how == "cut":
             self._is_connected.clear()
         else:
             self._process.send_signal(signal.SIGKILL if how == "killed" else signal.SIGSTOP)
         try:
-            await last()
+            yield
         finally:
             self._is_connected.set()
             self._process.send_signal(signal.SIGCONT)
@@ -234,7 +235,7 @@ class KubeApiServer:
 
 
 @contextlib.contextmanager
-def _load_balancer(servers: list[KubeApiServer], directory: Path) -> Iterator[str]:
+def load_balancer(servers: list[KubeApiServer], directory: Path) -> Iterator[str]:
     """Run the load balancer of minik8s in front of the servers. Yields its URL."""
     address, authorities = f"127.0.0.1:{free_port()}", directory / "api-servers.crt"
     authorities.write_text("".join((server.directory / "pki/apiserver.crt").read_text() for server in servers))

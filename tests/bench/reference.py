@@ -71,6 +71,19 @@ def controllers(programs: Path, directory: Path, url: str) -> Iterator[Processes
     The former exits if the API server is not healthy within ten seconds, so wait for that first.
     """
     wait_until_started(url)
+    kubeconfig = write_kubeconfig(directory, url)
+    flags = {"kubeconfig": kubeconfig, "kube-api-qps": 5000, "kube-api-burst": 5000, "secure-port": 0}
+    line = ["--leader-elect=false", *_arguments(flags)]
+    accounts = f"--service-account-private-key-file={directory / 'accounts.key'}"
+    with (
+        running([str(programs / "kube-controller-manager"), accounts, *line]) as manager,
+        running([str(programs / "kube-scheduler"), *line]) as scheduler,
+    ):
+        yield {"kube-controller-manager": manager, "kube-scheduler": scheduler}
+
+
+def write_kubeconfig(directory: Path, url: str) -> Path:
+    """Write the kubeconfig of an administrator of the API at `url`."""
     cluster = {"server": url, "insecure-skip-tls-verify": True}
     document = {
         "apiVersion": "v1",
@@ -82,14 +95,7 @@ def controllers(programs: Path, directory: Path, url: str) -> Iterator[Processes
     }
     kubeconfig = directory / "kubeconfig"
     kubeconfig.write_text(json.dumps(document))
-    flags = {"kubeconfig": kubeconfig, "kube-api-qps": 5000, "kube-api-burst": 5000, "secure-port": 0}
-    line = ["--leader-elect=false", *_arguments(flags)]
-    accounts = f"--service-account-private-key-file={directory / 'accounts.key'}"
-    with (
-        running([str(programs / "kube-controller-manager"), accounts, *line]) as manager,
-        running([str(programs / "kube-scheduler"), *line]) as scheduler,
-    ):
-        yield {"kube-controller-manager": manager, "kube-scheduler": scheduler}
+    return kubeconfig
 
 
 @contextlib.contextmanager
