@@ -14,7 +14,7 @@ from minik8s.kit.process.listener import close_servers
 from minik8s.kit.process.run import StartError
 from minik8s.kit.rpc.limits import RpcLimits
 from minik8s.kit.rpc.methods import Resolve
-from minik8s.kit.rpc.server_connection import ServerConnection
+from minik8s.kit.rpc.server_connection import ReconnectPause, ServerConnection
 
 _HANDSHAKE_TIMEOUT_S = 10.0
 
@@ -41,6 +41,7 @@ class RpcServer:
         self._paths: list[tuple[Path, int]] = []
         """The paths of unix sockets, and their inodes."""
         self._connections: set[ServerConnection] = set()
+        self._pause = ReconnectPause()
         if context:
             # gRPC clients only offer h2. Clients that offer both, such as curl, want HTTP/1.1.
             context.set_alpn_protocols(["http/1.1", "h2"] if fallback else ["h2"])
@@ -98,4 +99,4 @@ class RpcServer:
             connection.abort()
 
     def _new_connection(self) -> asyncio.Protocol:
-        return ServerConnection(self._resolve, self._limits, self._connections, self._fallback)
+        return ServerConnection(self._resolve, self._limits, self._connections, self._fallback, self._pause)

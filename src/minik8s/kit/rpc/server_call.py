@@ -34,6 +34,9 @@ class _ServerConnectionInterface(Protocol):
     def remove_call(self, call: "ServerCall") -> None:
         """Removes a call that has ended."""
 
+    def hand_back(self, call: "ServerCall", why: str) -> None:
+        """Tells the client that a call was not processed."""
+
 
 class ServerCall:
     """A call that a gRPC server is processing: the HTTP/2 stream `stream_id` of a connection."""
@@ -117,6 +120,11 @@ class ServerCall:
             self._write_buffer.suspend_call(self)
             self._drained = asyncio.get_running_loop().create_future()
             await self._drained
+
+    def hand_back(self, why: str) -> None:
+        """Ends a call that has had no effect and no response, so that the client repeats it on another connection."""
+        assert not self._has_begun
+        self._connection.hand_back(self, why)
 
     # Methods for the connection.
 

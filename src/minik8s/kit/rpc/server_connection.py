@@ -6,6 +6,7 @@ or does not read responses is disconnected with a reason. `RpcLimits` limits the
 
 import asyncio
 from collections.abc import Callable, Coroutine
+from dataclasses import dataclass
 from functools import partial
 from typing import Any, cast
 
@@ -23,9 +24,18 @@ from minik8s.kit.rpc.write_buffer import BufferedConnection, WriteBuffer
 
 log = get_logger(__name__)
 
+RECONNECT_PAUSE_S = 0.25
+_CLOSE_AFTER_HAND_BACK_S = 1.0  # The client closes first. A reset could make it miss the GOAWAY.
 _CREDIT_BYTES = 1 << 30
 _SIGN_OF_LIFE_S = 0.5
 _CALL_BYTES = 16 << 10  # about the memory of a call in progress, besides its request
+
+
+@dataclass(slots=True)
+class ReconnectPause:
+    """Delays the new connections of a server that has handed back a call, so that the client prefers other servers."""
+
+    until_s: float = 0.0
 
 
 class ServerConnection(BufferedConnection):
@@ -40,6 +50,7 @@ class ServerConnection(BufferedConnection):
         limits: RpcLimits,
         connections: "set[ServerConnection]",
         fallback: Callable[[], asyncio.Protocol] | None = None,
+        pause: ReconnectPause | None = None,
     ) -> None:
         self.calls: dict[int, ServerCall] = {}
         self.closed = asyncio.Event()
@@ -62,6 +73,9 @@ class ServerConnection(BufferedConnection):
         self._is_sign_of_life_due = False
         self._running: set[asyncio.Task[None]] = set()
         self._is_going_away = False
+        self._pause = pause or ReconnectPause()
+        self._paused_until_s = self._pause.until_s
+        self._handed_back: set[int] = set()
 
     # Callbacks of the transport.
 
@@ -86,6 +100,10 @@ class ServerConnection(BufferedConnection):
         self._keepalive.heard_s = self._loop.time()
         try:
             if not self._frame_reader.has_preface:
+                if self._paused_until_s > self._loop.time():
+                    self._transport.pause_reading()
+                    self._loop.call_at(self._paused_until_s, self._end_pause, data)
+                    return
                 rest = self._frame_reader.take_preface(data)
                 if rest is None:
                     return
@@ -105,6 +123,12 @@ class ServerConnection(BufferedConnection):
                 self._close_with_error(Http2ConnectionError(ErrorCode.PROTOCOL_ERROR, str(error)))
         except Http2ConnectionError as problem:
             self._close_with_error(problem)
+
+    def _end_pause(self, data: bytes) -> None:
+        self._paused_until_s = 0.0
+        if not self._transport.is_closing():
+            self._transport.resume_reading()
+            self.data_received(data)
 
     def _send_initial_settings(self) -> None:
         limits = self.limits
@@ -141,6 +165,9 @@ class ServerConnection(BufferedConnection):
             return
         head = self._decoder.decode(block)
         self._last_stream_id = stream_id
+        if self._handed_back:
+            self._handed_back.add(stream_id)
+            return
         # Cancelled calls count until their methods have ended, which prevents rapid-reset attacks.
         if self._is_going_away or max(len(self.calls), len(self._running)) >= self.limits.calls_max:
             self.write_buffer.send(frames.encode_rst_stream(stream_id, ErrorCode.REFUSED_STREAM))
@@ -285,6 +312,29 @@ class ServerConnection(BufferedConnection):
             self.write_buffer.remove_stream(call.stream_id)
             if self._is_going_away and not self.calls:
                 self._loop.call_soon(self._flush_and_close)
+
+    def hand_back(self, call: ServerCall, why: str) -> None:
+        """Tells the client that a call was not processed, together with the others of this pass of the event loop."""
+        if not self._handed_back:
+            self._loop.call_soon(self._refuse_handed_back, why)
+        self._handed_back.add(call.stream_id)
+        call.close()
+
+    def _refuse_handed_back(self, why: str) -> None:
+        """Clients repeat the calls after the last one that a GOAWAY names. Only some repeat a refused stream."""
+        stream_ids, self._handed_back = self._handed_back, set()
+        last_id = self._last_stream_id
+        if not self._is_going_away:
+            self._is_going_away = True
+            self._pause.until_s = self._loop.time() + RECONNECT_PAUSE_S
+            while last_id in stream_ids:
+                last_id -= 2
+            self.write_buffer.send(frames.encode_goaway(max(last_id, 0), ErrorCode.NO_ERROR, why))
+        for stream_id in sorted(stream_ids):
+            if stream_id <= last_id:
+                self.write_buffer.send(frames.encode_rst_stream(stream_id, ErrorCode.REFUSED_STREAM))
+        if not self.calls:
+            self._loop.call_later(_CLOSE_AFTER_HAND_BACK_S, self._flush_and_close)
 
     # Methods for the server.
 
