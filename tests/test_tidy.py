@@ -143,8 +143,8 @@ ORDER = {
     "node/runtime/engines/oci": "cni plugins *",
     "rehearsal": "errors observation setup verdict runs events reports rehearsal",
     "store": """
-        errors steps protobuf_encoding initial_cluster state raft consensus backups services in_process_store servers
-        member
+        errors steps protobuf_encoding initial_cluster state raft cluster_record consensus backups services
+        in_process_store servers member
         client embedded verify
     """,
     "store/raft": """

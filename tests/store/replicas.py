@@ -1,6 +1,7 @@
 """A cluster of real `minik8s store` processes with TLS, which tests may kill and start again."""
 
 import asyncio
+import os
 import signal
 import sys
 from asyncio.subprocess import Process
@@ -28,6 +29,8 @@ class Replicas:
         self._peer_authority = CertificateAuthority(directory / "peer-pki")
         self._identities = {name: self._identity(name) for name in self.names}
         self.client_identity: Identity = self._authority.issue("client", user="client")
+        self.environment: dict[str, str] = {}
+        """Further variables for the members that are started."""
         self._joining: set[str] = set()
         self._processes: dict[str, Process] = {}
         self._channels: dict[str, grpc.aio.Channel] = {}
@@ -64,8 +67,8 @@ class Replicas:
         host, _, port = self._peer_url[name].removeprefix("https://").partition(":")
         return host, int(port)
 
-    async def start(self, name: str) -> None:
-        """Start a member, with the data it has."""
+    async def start(self, name: str, *, without: tuple[str, ...] = ()) -> None:
+        """Start a member, with the data it has, and `without` some of its flags."""
         (identity, peer_identity), url = self._identities[name], f"https://{self.address[name]}"
         flags = {
             "name": name,
@@ -82,7 +85,7 @@ class Replicas:
             "peer-key-file": peer_identity.key_file,
             "peer-trusted-ca-file": peer_identity.ca_file,
         }
-        args = [f"--{flag}={value}" for flag, value in flags.items()]
+        args = [f"--{flag}={value}" for flag, value in flags.items() if flag not in without]
         with (self.directory / f"{name}.log").open("ab") as log:
             self._processes[name] = await asyncio.create_subprocess_exec(
                 sys.executable,
@@ -92,6 +95,7 @@ class Replicas:
                 *args,
                 stdout=log,
                 stderr=log,
+                env=os.environ | self.environment,
             )
 
     async def end(self, name: str, number: signal.Signals = signal.SIGKILL) -> int:

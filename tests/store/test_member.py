@@ -9,12 +9,15 @@ import pytest
 
 from minik8s.kit.time.clock import SystemClock
 from minik8s.store import member
+from minik8s.store.errors import EtcdError
 from minik8s.store.initial_cluster import parse_cluster
 from minik8s.store.raft.life import CallKind
+from minik8s.store.services.membership import ClusterMembershipService
 from minik8s.store.state import commands
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.factories import scenario
 from tests.ports import free_port
+from tests.store.whole_members import WholeMembers
 from tests.waiting import until
 
 PUTS = 396  # The member pauses just before the last put, whose commit is not in its log.
@@ -82,3 +85,37 @@ async def test_member_without_a_quorum_remembers_that_its_last_write_enabled_aut
     assert end == "killed" or a.machine.auth.is_enabled
     assert not a.consensus.life.answers(CallKind.LOCAL_READ)
     await stop_all()
+
+
+@scenario
+async def test_member_has_published_its_name_when_it_becomes_ready(tmp_path):
+    async with WholeMembers(tmp_path) as members:
+        service, names = members.start("a", "a").service, []
+        service.life.listeners.append(lambda: names.append(service.member_by_name("a").name))
+        await members.ready("a")
+        assert names[-1] == "a"
+
+
+@pytest.mark.parametrize("host", ["127.0.0..1", "a" * 64, "a\0b"], ids=["two dots", "long label", "zero byte"])
+@scenario
+async def test_malformed_address_in_the_log_stops_no_member(tmp_path, host):
+    async with WholeMembers(tmp_path) as members:
+        await members.found("a")
+        await members["a"].service.consensus.add_member("b", (host, 2380), learner=True)
+        await members.stop("a")
+        members.start("a", "a")
+        await members.ready("a")
+        await members["a"].service.consensus.remove_member("b")
+        await members.ready("a")
+
+
+@pytest.mark.parametrize("url", ["b@127.0.0..1:1", "b@a b:1", "b,c@h:1", "b=@h:1", "b:c@h:1", "b" * 254 + "@h:1"])
+@scenario
+async def test_malformed_name_or_address_is_refused_before_it_is_logged(tmp_path, url):
+    async with WholeMembers(tmp_path) as members:
+        await members.found("a")
+        service = members["a"].service
+        service.consensus.add_member = None  # Nothing must be dialled.
+        with pytest.raises(EtcdError, match="member URLs are invalid"):
+            await ClusterMembershipService(service).add(rpc.MemberAddRequest(peerURLs=[f"http://{url}"]))
+        assert len(service.machine.members) == 1

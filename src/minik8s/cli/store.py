@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING
 import click
 
 from minik8s.cli.options.component import as_component_command, current_faults
-from minik8s.cli.options.option_types import DURATION, POSITIVE_DURATION
+from minik8s.cli.options.option_types import DURATION, POSITIVE_DURATION, exit_with_message_on_error
 from minik8s.kit.crypto import tls
 from minik8s.kit.data import ids
-from minik8s.kit.process.run import Component
+from minik8s.kit.process.run import Component, StartError
 from minik8s.kit.time.clock import SystemClock
 
 if TYPE_CHECKING:
@@ -103,14 +103,14 @@ Example, a cluster of one without certificates:
 @click.option(
     "--initial-advertise-peer-urls",
     metavar="URL",
-    help="URL at which the other members reach this one. Ignored with --initial-cluster.  [default: the URL in "
-    "--listen-peer-urls]",
+    help="URL at which the other members reach this one. Ignored with --initial-cluster, and when the member "
+    "starts again with its data.  [default: the URL in --listen-peer-urls]",
 )
 @click.option(
     "--initial-cluster",
     metavar="NAME=URL,…",
-    help="All members of the cluster with their peer URLs, including this one: NAME=URL, separated by commas. Pass "
-    "the same value whenever you start the member again.  [default: this member only]",
+    help="All members of the cluster with their peer URLs, including this one: NAME=URL, separated by commas. Ignored "
+    "when the member starts again with its data.  [default: this member only]",
 )
 @click.option(
     "--initial-cluster-state",
@@ -125,8 +125,8 @@ Example, a cluster of one without certificates:
     "--initial-cluster-token",
     default="etcd-cluster",
     show_default=True,
-    help="Token of the cluster, the same for all members and whenever they start again. Members with different tokens "
-    "do not connect, even if their URLs are equal.",
+    help="Token of a new cluster, the same for all its members. Members with different tokens do not connect, even if "
+    "their URLs are equal. Ignored when the member joins a running cluster, or starts again with its data.",
 )
 @click.option(
     "--cert-file",
@@ -372,9 +372,10 @@ def command(
         corrupt_check_interval_s=corrupt_check_time,
     )
     faults = current_faults()
-    member = Member(
-        config, clock=SystemClock(), rng=ids.system_random(), slow_disk=faults.wait_for_disk if faults else None
-    )
+    with exit_with_message_on_error(StartError):
+        member = Member(
+            config, clock=SystemClock(), rng=ids.system_random(), slow_disk=faults.wait_for_disk if faults else None
+        )
     if faults:
         faults.on_damage = member.damage_state
     # Keys never form cycles, but the garbage collector would visit all of them, and block the process meanwhile.

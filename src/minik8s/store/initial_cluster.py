@@ -6,6 +6,9 @@ from urllib.parse import urlsplit
 
 import msgspec
 
+NAME_LENGTH_MAX = 253
+"""Of hosts, as in DNS, and of the members that are added."""
+
 
 class InitialCluster(msgspec.Struct, frozen=True):
     """The members by name, with their peer URLs. `token` distinguishes the ids of clusters with the same URLs."""
@@ -40,10 +43,16 @@ def parse_cluster(text: str, token: str) -> InitialCluster:
 
 def parse_url(url: str) -> tuple[str, int, bool]:
     """Parse an http or https URL to (host, port, whether it uses TLS). Raises ValueError."""
-    parts = urlsplit(url)
-    if parts.scheme not in ("http", "https") or not parts.hostname or parts.port is None or parts.path not in ("", "/"):
+    try:
+        parts = urlsplit(url)
+        port = parts.port
+    except ValueError as error:
+        raise ValueError(f"{url!r} is not http(s)://HOST:PORT: {error}") from error
+    if parts.scheme not in ("http", "https") or not parts.hostname or port is None or parts.path not in ("", "/"):
         raise ValueError(f"{url!r} is not http(s)://HOST:PORT")
-    return parts.hostname, parts.port, parts.scheme == "https"
+    if not _is_host(parts.hostname):
+        raise ValueError(f"{url!r} has no valid host name or IP address")
+    return parts.hostname, port, parts.scheme == "https"
 
 
 def parse_urls(text: str) -> tuple[str, ...]:
@@ -52,6 +61,14 @@ def parse_urls(text: str) -> tuple[str, ...]:
     for url in urls:
         parse_url(url)
     return urls
+
+
+def _is_host(text: str) -> bool:
+    try:
+        text.encode("idna")  # as the resolver does
+    except UnicodeError:
+        return False
+    return len(text) <= NAME_LENGTH_MAX and text.isprintable() and " " not in text and "," not in text
 
 
 def _numeric_id(*texts: str) -> int:

@@ -2,8 +2,9 @@
 
 import math
 import random
-from asyncio import TaskGroup
-from collections.abc import Mapping, Sequence
+from asyncio import TaskGroup, get_running_loop
+from collections.abc import Collection, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -14,9 +15,11 @@ from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process import health
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
+from minik8s.store import cluster_record
 from minik8s.store.initial_cluster import InitialCluster, parse_url
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.disk import FileRaftStorage, SlowDisk
+from minik8s.store.raft.identity import StoreIdentity
 from minik8s.store.raft.node import RaftNode
 from minik8s.store.servers import http_endpoints, json_gateway
 from minik8s.store.servers.grpc_server import Server, ServerConfig
@@ -42,7 +45,7 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
 
     name: str
     data_dir: Path
-    cluster: InitialCluster
+    cluster: InitialCluster  # only for the first start: see `cluster_record`
     listen_client_urls: Sequence[str]
     advertise_client_urls: Sequence[str]
     listen_peer_url: str
@@ -64,12 +67,20 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     corrupt_check_interval_s: float = 300.0  # 0: members compare their states only when one starts
 
 
-class Member:
-    """A member of the store as a component. It stops its server before its log, so that open requests can finish."""
+class Member(StoreIdentity):
+    """A member of the store as a component. It stops its server before its log, so that open requests can finish.
+
+    Creating it reads the data directory, and raises StartError if a later release has written that.
+    """
 
     name = "store"
 
     def __init__(self, config: Config, *, clock: Clock, rng: random.Random, slow_disk: SlowDisk | None = None) -> None:
+        if (recorded := cluster_record.read_cluster(config.data_dir)) and config.name in recorded.peer_urls:
+            if recorded != config.cluster:
+                log.info("the data decides the members and the token, so the flags for them are ignored")
+            config = msgspec.structs.replace(config, cluster=recorded)
+        self.is_recorded = config.cluster is recorded
         self._config = config
         self.registry = CollectorRegistry()
         machine, raft_config = StoreStateMachine(), _raft_config(config)
@@ -84,14 +95,16 @@ class Member:
             oldest_protocol=lambda: _PROTOCOL_OF_FORMAT_2 if snapshot.needs_format_2(machine) else 0,
             may_need_auth=self._may_need_auth,
             is_damaged=lambda name: any(peer.name == name and peer.isCorrupt for peer in machine.members.values()),
+            identity=self,
         )
         self.service = KvWatchLeaseService(_service_config(config), machine, self._raft, clock=clock, rng=rng)
         self._upkeep = PeriodicTasks(_periodic_tasks_config(config), self.service, clock=clock)
         self._corruption_check = CorruptionCheck(self.service, interval_s=config.corrupt_check_interval_s)
         addresses = [parse_url(url)[:2] for url in config.listen_client_urls]
-        self._server = Server(
-            ServerConfig(addresses, config.client_identity, config.client_certificate_required), self.service
+        server_config = ServerConfig(
+            addresses, config.client_identity, config.client_certificate_required, 3 * config.election_timeout_s
         )
+        self._server = Server(server_config, self.service)
         self.registry.register(StoreMetricsCollector(self.service))
         ProcessCollector(registry=self.registry)
 
@@ -144,6 +157,45 @@ class Member:
             group.create_task(self._corruption_check.run())
             await self._server.run(over_http)
 
+    # Called by Raft: see StoreIdentity.
+
+    def cluster_id(self, *, is_alone: bool) -> int:
+        return self.service.cluster_id if is_alone else self.service.machine.cluster_id
+
+    def started_members(self) -> Collection[str]:
+        return [member.name for member in self.service.machine.members.values() if member.clientURLs]
+
+    def take_token(self, token: str) -> bool:
+        cluster = msgspec.structs.replace(self._config.cluster, token=token)
+        self._config = msgspec.structs.replace(self._config, cluster=cluster)
+        self.service.config = _service_config(self._config)
+        self._upkeep.published = _published(self._config)
+        return True
+
+    async def before_first_term(self) -> None:
+        # A member that is alone elects itself at once. If it then cannot listen, its next start may name another port.
+        if len(self._config.cluster.peer_urls) > 1 or self._raft.config.joins:
+            await self._record_cluster()
+
+    async def before_serving(self, *, has_changed_members: bool) -> None:
+        machine = self.service.machine
+        is_due = not self.is_recorded and cluster_record.is_confirmed(
+            self._config.cluster,
+            self._config.name,
+            cluster_id=machine.cluster_id,
+            member_ids={member.name: member.ID for member in machine.members.values()},
+            has_changed_members=has_changed_members,
+        )
+        await self._upkeep.publish()
+        if is_due:
+            await self._record_cluster()
+
+    async def _record_cluster(self) -> None:
+        config = self._config
+        write = partial(cluster_record.write_cluster, is_synced=not config.unsafe_no_fsync)
+        await get_running_loop().run_in_executor(None, write, config.data_dir, config.cluster)
+        self.is_recorded = True
+
 
 def _enables_auth(command: bytes) -> bool:
     if command.startswith(commands.AS_USER):
@@ -189,17 +241,20 @@ def _service_config(config: Config) -> ServiceConfig:
     )
 
 
-def _periodic_tasks_config(config: Config) -> PeriodicTasksConfig:
-    published = rpc_pb2.Member(
+def _published(config: Config) -> rpc_pb2.Member:
+    return rpc_pb2.Member(
         ID=config.cluster.member_id(config.name),
         name=config.name,
         peerURLs=config.cluster.peer_urls[config.name],
         clientURLs=config.advertise_client_urls,
         stateFormat=snapshot.FORMAT,
     )
+
+
+def _periodic_tasks_config(config: Config) -> PeriodicTasksConfig:
     return PeriodicTasksConfig(
         progress_interval_s=config.progress_interval_s,
         leaderless_max_s=3 * config.election_timeout_s,
-        published=published,
+        published=_published(config),
         retention=config.retention,
     )

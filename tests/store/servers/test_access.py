@@ -108,6 +108,19 @@ async def test_member_without_a_usable_state_only_tells_its_status(facts):
 
 
 @scenario
+async def test_damaged_member_refuses_a_watch_only_when_its_request_has_arrived():
+    async with serving() as (service, address), grpc.aio.insecure_channel(address) as channel:
+        service.consensus.life.update(damage="it differs")
+        watch = channel.stream_stream("/etcdserverpb.Watch/Watch")()
+        for _ in range(5):  # The member has got the headers of the watch, and has had time to refuse it.
+            await channel.unary_unary("/etcdserverpb.Maintenance/Status")(b"")
+        with pytest.raises(grpc.aio.AioRpcError, match="this member is damaged"):
+            assert not watch.done()
+            await watch.write(REQUESTS["Watch"].SerializeToString())
+            await watch.read()
+
+
+@scenario
 async def test_member_that_is_catching_up_answers_local_reads_without_authentication():
     async with serving() as (service, address), open_channel(address, None) as channel:
         service.consensus.life.update(is_current=False)

@@ -15,6 +15,7 @@ from minik8s.store.client.transport import CallFailure, MessageStream, Metadata,
 _OPTIONS = (
     ("grpc.enable_http_proxy", 0),  # Members are reached directly.
     ("grpc.max_receive_message_length", -1),
+    ("grpc.primary_user_agent", "minik8s"),  # A member hands no call back to a client that changes members itself.
     ("grpc.initial_reconnect_backoff_ms", 100),
     ("grpc.max_reconnect_backoff_ms", 500),
     ("grpc.use_local_subchannel_pool", 1),  # A new client must not inherit the back-off of another.

@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 
 from minik8s.kit.time.clock import Clock
 from minik8s.store.raft.config import RaftConfig
-from minik8s.store.raft.errors import ReadTimeout, TooManyProposals
+from minik8s.store.raft.errors import NoLeader, ProposalTimeout, ReadTimeout, TooManyProposals
 from minik8s.store.raft.life import CATCH_UP, MemberLife
 
 
@@ -24,14 +24,14 @@ class CatchUpTracker:
         self._stalled: tuple[int, float] | None = None
         """The applied index at which the member lacks committed entries, and since when."""
 
-    async def run(self, read_index: Callable[[], Awaitable[None]], has_leader: Callable[[], bool]) -> None:
-        """Read whenever the member is not known to be current, until cancelled."""
+    async def run(self, catch_up: Callable[[], Awaitable[None]], has_leader: Callable[[], bool]) -> None:
+        """Call `catch_up`, which reads and may write, whenever the member is not known to be current."""
         while True:
             try:
-                await read_index()
-            except ReadTimeout:
+                await catch_up()
+            except (ReadTimeout, ProposalTimeout):
                 continue
-            except TooManyProposals:
+            except (TooManyProposals, NoLeader):
                 await asyncio.sleep(self._config.read_retry_s)
                 continue
             if has_leader():

@@ -10,6 +10,7 @@ from typing import Any, Protocol
 from minik8s.kit.process.run import StartError
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.errors import LogWriteFailed, MemberDataDamaged
+from minik8s.store.raft.frames import sync_directory
 from minik8s.store.raft.journal import RecoveredLogState
 from minik8s.store.raft.log_thread import LogIoThread
 from minik8s.store.raft.snapshots import (
@@ -184,6 +185,7 @@ class FileRaftStorage:
             file.write("existing" if self._joins else "new")
             file.flush()
             os.fsync(file.fileno())
+        sync_directory(self._config.data_dir)
         return self._joins
 
     async def _run_in_thread(self, work: Callable[..., Any], *arguments: Any) -> Any:

@@ -4,6 +4,7 @@ The store maps them to etcd's errors (store/errors.py). Only `ProposalTimeout` l
 class means that the command was not applied, and never will be.
 """
 
+from collections.abc import Collection
 from pathlib import Path
 
 from minik8s.kit.process.run import StartError
@@ -99,6 +100,16 @@ class MemberDataLost(StartError):
         super().__init__(
             f"{name} has been part of this cluster, according to {witness}, but {data_dir} has no data of it: its log "
             f"and votes are lost. {_REMEDY.format(name=name)}"
+        )
+
+
+class MembersNotInFlags(StartError):
+    """The log has no list of the members, and the flags lack some. This member would count a wrong majority."""
+
+    def __init__(self, data_dir: Path, names: Collection[str]) -> None:
+        super().__init__(
+            f"{data_dir} belongs to a store that also has {', '.join(sorted(names))}: start this member with the "
+            "--initial-cluster of its first start"
         )
 
 

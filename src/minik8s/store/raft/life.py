@@ -167,6 +167,10 @@ class MemberLife:
         except TimeoutError:
             raise MemberUnavailable(self.why_not_ready()) from None
 
+    async def wait_for_change(self) -> None:
+        """Wait until the member enters another state."""
+        await self._changed.wait()
+
     def _admission(self, kind: CallKind) -> Admission:
         if kind is CallKind.STATUS:
             return _YES

@@ -63,7 +63,8 @@ class RaftMembership:
     _replies: dict[int, asyncio.Future[MembershipChangeReply]] = field(default_factory=dict)
 
     async def change_members(self, kind: str, name: str, address: tuple[str, int] = ("", 0)) -> None:
-        """Ask the leader to change the members. Returns when the change is committed, and applied on this member.
+        """Ask the leader to change the members. Returns when the change is committed, and applied on this member. A
+        sole voter needs its second one to commit that addition, so it returns once nothing can take the entry back.
         Raises subclasses of MembershipRefused, NoLeader, ProposalTimeout.
         """
         deadline_s = self.clock.monotonic_s() + self.config.propose_timeout_s
@@ -97,7 +98,7 @@ class RaftMembership:
                         await self._catch_up()
                     return
                 raise refusal(reply.why)
-            await self._wait_until(partial(self._has_applied, reply.index), deadline_s, unknown)
+            await self._wait_until(partial(self._is_decided, reply), deadline_s, unknown)
             journal = self.core().journal
             if reply.index < journal.first_index:
                 # A snapshot hides whether another leader has replaced the entry.
@@ -256,8 +257,17 @@ class RaftMembership:
         except RaftError as error:
             raise ProposalTimeout("request timed out") from error
 
-    def _has_applied(self, index: int) -> bool:
-        return self.core().applied_index() >= index
+    def _is_decided(self, reply: MembershipChangeReply) -> bool:
+        core = self.core()
+        if core.applied_index() >= reply.index:
+            return True
+        journal = core.journal
+        if journal.durable_index < reply.index or not journal.contains_entry(reply.index, reply.term):
+            return False
+        # Each later leader needs the vote of the sole voter, and so has what is on its disk.
+        before = journal.configuration_at(reply.index - 1) or self.config.initial_configuration
+        after = journal.configuration
+        return before.voters == {self.config.name} and bool(after.voters - before.members.keys())
 
     async def _wait_until(self, condition: Callable[[], bool], deadline_s: float, error: Exception) -> None:
         while not condition():

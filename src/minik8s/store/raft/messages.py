@@ -170,7 +170,11 @@ class MembershipChange(Message, tag=18):
 
 
 class MembershipChangeReply(Message, tag=19):
-    """The response to Change: its entry is in the log at `index` and `term`, or it was refused, with the reason."""
+    """The response to Change: its entry is in the log at `index` and `term`, or it was refused, with the reason.
+
+    With the number CLUSTER_ID_NUMBER, it answers nothing, but follows the handshake, and `index` is the id of the
+    sender's cluster. Earlier releases ignore that, while they would refuse another field or kind of message.
+    """
 
     number: int
     index: int
@@ -178,6 +182,8 @@ class MembershipChangeReply(Message, tag=19):
     refusal: str = ""
     why: str = ""
 
+
+CLUSTER_ID_NUMBER = -1
 
 AnyMessage: TypeAlias = (
     PeerHandshake

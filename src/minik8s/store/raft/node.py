@@ -25,8 +25,9 @@ from minik8s.store.raft.core import RaftCore, make_core
 from minik8s.store.raft.disk import FileRaftStorage, RaftStorage
 from minik8s.store.raft.durability_gate import DurabilityGate
 from minik8s.store.raft.election import ElectionState
-from minik8s.store.raft.errors import MemberDataDamaged, MemberDataLost, MemberRemoved, NotStarted
+from minik8s.store.raft.errors import MemberDataDamaged, MemberDataLost, MemberRemoved, MembersNotInFlags, NotStarted
 from minik8s.store.raft.event_loop_driver import EventLoopDriver
+from minik8s.store.raft.identity import StoreIdentity, first_authors
 from minik8s.store.raft.journal import Journal, RecoveredLogState
 from minik8s.store.raft.leadership import LeadershipNotifier
 from minik8s.store.raft.life import MemberLife
@@ -80,6 +81,7 @@ class RaftNode:
         oldest_protocol: Callable[[], int] = lambda: 0,
         may_need_auth: Callable[[], bool] = lambda: False,
         is_damaged: Callable[[str], bool] = lambda name: False,
+        identity: StoreIdentity | None = None,
     ) -> None:
         """`has_run` returns whether a member was part of the cluster before, according to the state machine.
         `state_bytes` returns the size of its state, and `oldest_protocol` the version that a peer needs to read it.
@@ -100,7 +102,10 @@ class RaftNode:
         self._state_bytes = state_bytes
         self._clock = clock
         self._disk: RaftStorage = disk or FileRaftStorage(config)
-        self._network: MessageNetwork = network or SocketNetwork(config, rng, oldest_protocol)
+        self._identity = identity or StoreIdentity()
+        self._network: MessageNetwork = network or SocketNetwork(
+            config, rng, oldest_protocol, cluster_id=self._cluster_id, take_token=self._take_token
+        )
         self._elections = ElectionState(config, clock, rng)
         incarnation = rng.getrandbits(63)
         # Each process numbers its requests from another start, so that a reply to an earlier process answers none.
@@ -177,14 +182,19 @@ class RaftNode:
             self.opened.set()
             async with asyncio.TaskGroup() as group:
                 self._group = group
-                group.create_task(self._writer.run())
+                group.create_task(self._writer.run(self._identity.before_first_term))
                 group.create_task(self._run_network())
                 group.create_task(self._start_snapshots(group))
-                group.create_task(self._catch_up.run(self.read_index, lambda: self.leader is not None))
+                group.create_task(self._catch_up.run(self._prepare_to_serve, lambda: self.leader is not None))
                 self._turns.schedule_soon()
                 await error
         finally:
             self._stop()
+
+    async def _prepare_to_serve(self) -> None:
+        await self.read_index()
+        has_changed_members = self._journal.configuration_at(self.applied_index) is not None
+        await self._identity.before_serving(has_changed_members=has_changed_members)
 
     async def _run_network(self) -> None:
         # Until its log is applied, this member does not know which peers should have data.
@@ -210,6 +220,8 @@ class RaftNode:
         snapshot_index = state.snapshot.index if state.snapshot else 0
         if state.snapshot:
             self._restore_snapshot()
+        if not self._identity.is_recorded:
+            self._check_peers()
         gate = DurabilityGate(self._journal, self._network.send)
         self._writer = JournalWriter(self._journal, self._disk, gate, self._on_log_written)
         self._keeper = RaftSnapshotter(
@@ -236,6 +248,14 @@ class RaftNode:
             life=self.life,
         )
         self.life.update(is_joining=self._core.is_joining())
+
+    def _check_peers(self) -> None:
+        """Check that the settings name each member that the data knows, if they decide who votes. Raises StartError."""
+        journal = self._journal
+        if self.config.joins or journal.configuration_at(journal.getRaftCommitIndex()):
+            return
+        if missing := {*self._identity.started_members(), *first_authors(journal)} - self.config.peers.keys():
+            raise MembersNotInFlags(self.config.data_dir, missing)
 
     def _restore_snapshot(self) -> None:
         try:
@@ -383,6 +403,12 @@ class RaftNode:
         if self._core_or_none is None:
             raise NotStarted("the member is not running")
         return self._core_or_none
+
+    def _cluster_id(self) -> int:
+        return self._identity.cluster_id(is_alone=self.members == (self.name,) and not self.config.joins)
+
+    def _take_token(self, token: str) -> bool:
+        return self.config.joins and self.has_empty_raft_state() and self._identity.take_token(token)
 
     def _dispatch_message(self, peer: str, message: Message) -> None:
         match message:

@@ -6,6 +6,9 @@ belong to the cluster. Both sides show a certificate of the peer CA with the mem
 PeerHandshake; only then are other messages accepted. The length of a frame is checked before its bytes are stored. If a
 connection cannot take a message, it is closed, and Raft sends the message again.
 
+The id of the sender's cluster follows its handshake, and keeps stores apart that have the same token and names. A
+member that joins needs no token: it takes that of a member with data which it dials.
+
 Members of neighbouring releases work together: TLS (ALPN) selects the newest protocol that both support. Members of the
 first release, and those without TLS, offer none. They use the protocol UNNAMED.
 """
@@ -27,7 +30,14 @@ from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.life import CATCH_UP
-from minik8s.store.raft.messages import Message, PeerHandshake, decode_message, encode
+from minik8s.store.raft.messages import (
+    CLUSTER_ID_NUMBER,
+    MembershipChangeReply,
+    Message,
+    PeerHandshake,
+    decode_message,
+    encode,
+)
 from minik8s.store.raft.network import MessageReceiver
 
 log = get_logger(__name__)
@@ -41,9 +51,21 @@ _TRIES_BEFORE_WARNING = 20
 class SocketNetwork:
     """Connects a Raft member with its peers, checks their identity, and sends and receives messages."""
 
-    def __init__(self, config: RaftConfig, rng: random.Random, oldest_protocol: Callable[[], int] = lambda: 0) -> None:
-        """`oldest_protocol` returns the version below which a peer could not apply the log."""
+    def __init__(
+        self,
+        config: RaftConfig,
+        rng: random.Random,
+        oldest_protocol: Callable[[], int] = lambda: 0,
+        *,
+        cluster_id: Callable[[], int] = lambda: 0,
+        take_token: Callable[[str], bool] = lambda token: False,
+    ) -> None:
+        """`oldest_protocol` returns the version below which a peer could not apply the log. `cluster_id` returns 0
+        while the id is unknown. `take_token` returns whether the member has made a peer's token its own."""
         self.config = config
+        self.cluster_id = cluster_id
+        self._token = config.cluster_token
+        self._take_token = take_token
         self.oldest_protocol = oldest_protocol
         self._rng = rng
         self._peers = {name: address for name, address in config.peers.items() if name != config.name}
@@ -84,6 +106,7 @@ class SocketNetwork:
         for name in sorted(moved):
             if self._receiver:
                 self._receiver.set_problem(f"origin of {name}", None)
+                self._receiver.set_problem(f"store of {name}", None)
             if task := self._dialling.pop(name, None):
                 task.cancel()
             if link := self._links.get(name):
@@ -136,7 +159,7 @@ class SocketNetwork:
                     _, link = await loop.create_connection(
                         lambda: PeerLink(self, peer), host, port, ssl=context, server_hostname=peer if context else None
                     )
-            except (OSError, TimeoutError) as error:
+            except Exception as error:  # Name and address come from a client, and stay in the log of every member.
                 if backoff.attempts == _TRIES_BEFORE_WARNING:
                     log.warning(
                         "cannot reach a peer; still trying", peer=peer, address=f"{host}:{port}", why=str(error)
@@ -161,6 +184,7 @@ class SocketNetwork:
             old.abort()
             self._require_receiver().on_disconnected(peer)
         self._links[peer] = link
+        self._require_receiver().set_problem(f"store of {peer}", None)
         self._require_receiver().on_connected(peer)
 
     def on_link_closed(self, link: "PeerLink") -> None:
@@ -180,7 +204,7 @@ class SocketNetwork:
         node = self._require_receiver()
         return PeerHandshake(
             protocol,
-            f"{self.config.cluster_token}\0{origin}" if origin else self.config.cluster_token,
+            f"{self._token}\0{origin}" if origin else self._token,
             self.config.name,
             receiver,
             is_blank=node.has_empty_raft_state(),
@@ -191,6 +215,30 @@ class SocketNetwork:
 
     def origin(self) -> str | None:
         return self._require_receiver().origin()
+
+    def check_token(self, hello: PeerHandshake, *, is_dialled: bool) -> bool:
+        """Return whether both sides have the same token. Raises PeerHandshakeRefused unless they have, or the peer is
+        a new member, which may be told the token."""
+        token, node = hello.token.partition("\0")[0], self._require_receiver()
+        if token != self._token and is_dialled and not hello.is_blank and self._take_token(token):
+            self._token = token
+            return False  # The peer has seen the other token, so the next connection counts.
+        is_new = hello.is_blank and self.is_known_peer(hello.sender) and not node.was_in_cluster(hello.sender)
+        if token != self._token and (is_dialled or not is_new):
+            raise PeerHandshakeRefused("it belongs to another cluster (cluster token)")
+        return token == self._token
+
+    def check_cluster_id(self, peer: str, cluster_id: int) -> None:
+        """Raises PeerHandshakeRefused if a peer has the data of another store."""
+        if self.cluster_id() in (0, cluster_id):
+            return
+        problem = (
+            f"{peer} and {self.config.name} have the data of different stores. Check their --data-dir, or repair one: "
+            "minik8s store member repair NAME"
+        )
+        if self.is_known_peer(peer):
+            self._require_receiver().set_problem(f"store of {peer}", problem)
+        raise PeerHandshakeRefused(problem)
 
     def has_same_origin(self, hello: PeerHandshake) -> bool:
         """Check that the logs of both sides began with the same state, unless one of them is empty."""
@@ -299,12 +347,13 @@ class PeerLink(asyncio.Protocol):
             return
         if start:
             del buffer[:start]
+        if not self.is_established:
+            self._establish()
 
-    def write(self, message: Message) -> None:
+    def write(self, message: Message, following: bytes = b"") -> None:
         if self._transport is None or self._transport.is_closing():
             return
-        data = encode(message)
-        self._transport.write(len(data).to_bytes(_LENGTH_BYTES, "little") + data)
+        self._transport.write(_frame(message) + following)
         if self._transport.get_write_buffer_size() > self._config.max_unsent_bytes:
             log.warning("closing a peer connection", peer=self.peer, why="it does not accept data")
             self.abort()
@@ -317,6 +366,11 @@ class PeerLink(asyncio.Protocol):
         if self.peer is not None:
             if isinstance(message, PeerHandshake):
                 raise PeerHandshakeRefused("a second Hello")
+            if isinstance(message, MembershipChangeReply) and message.number == CLUSTER_ID_NUMBER:
+                self._network.check_cluster_id(self.peer, message.index)
+                return
+            if not self.is_established:
+                self._establish()
             if self.is_established and self._network.origin() in (None, self._origin):
                 self._network.deliver_message(self.peer, message)
             else:
@@ -325,6 +379,7 @@ class PeerLink(asyncio.Protocol):
         if not isinstance(message, PeerHandshake):
             raise PeerHandshakeRefused("the first frame is not Hello")
         peer = self._check_handshake(message)
+        has_same_token = self._network.check_token(message, is_dialled=bool(self._expected))
         if self._hello_timer:
             self._hello_timer.cancel()
         self.peer = peer
@@ -332,12 +387,17 @@ class PeerLink(asyncio.Protocol):
         self._origin = _origin_of(message) if own_origin is None else own_origin
         if not self._expected:
             self._send_handshake(peer)
-        if not (self._network.has_same_origin(message) and self._network.neither_lost_data(message)):
+        network = self._network
+        if not (has_same_token and network.has_same_origin(message) and network.neither_lost_data(message)):
             assert self._transport
             self._transport.close()  # Not abort(): the peer must still receive our handshake.
-            return
-        self.is_established = True
-        self._network.on_link_established(self, peer)
+
+    def _establish(self) -> None:
+        """Use the connection if its handshake was accepted. This waits for an id that has arrived with the handshake,
+        so that a member of another store does not displace the peer of its name."""
+        if self.peer and self._transport and not self._transport.is_closing():
+            self.is_established = True
+            self._network.on_link_established(self, self.peer)
 
     def _check_handshake(self, hello: PeerHandshake) -> str:
         own = self._config.name
@@ -351,8 +411,6 @@ class PeerLink(asyncio.Protocol):
                 f"{hello.sender!r} uses protocol {hello.version}, but this release supports "
                 f"{' and '.join(map(str, supported))}: upgrade in steps, through a release between the two"
             )
-        if hello.token.partition("\0")[0] != self._config.cluster_token:
-            raise PeerHandshakeRefused("it belongs to another cluster (cluster token)")
         if hello.receiver != own or hello.sender == own or not hello.sender:
             raise PeerHandshakeRefused(f"{hello.sender!r} expected the member {hello.receiver!r}, but this is {own!r}")
         if self._expected and hello.sender != self._expected:
@@ -363,10 +421,17 @@ class PeerLink(asyncio.Protocol):
         return hello.sender
 
     def _send_handshake(self, receiver: str) -> None:
-        self.write(self._network.build_hello(receiver, self.protocol, self._origin or ""))
+        cluster_id = self._network.cluster_id()
+        following = _frame(MembershipChangeReply(CLUSTER_ID_NUMBER, cluster_id, 0)) if cluster_id else b""
+        self.write(self._network.build_hello(receiver, self.protocol, self._origin or ""), following)
 
     def _remote_address(self) -> str:
         return str(self._transport.get_extra_info("peername") if self._transport else None)
+
+
+def _frame(message: Message) -> bytes:
+    data = encode(message)
+    return len(data).to_bytes(_LENGTH_BYTES, "little") + data
 
 
 def _origin_of(hello: PeerHandshake) -> str:

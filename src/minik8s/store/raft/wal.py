@@ -108,6 +108,15 @@ def scan_segment(
     return frames, offset
 
 
+def read_owner(directory: Path) -> str | None:
+    """Return the name of the member that has written a log; None if no segment says it. Takes no lock."""
+    for path in sorted(directory.glob("*.wal"), reverse=True):
+        with contextlib.suppress(FileNotFoundError), path.open("rb") as file:  # Its member may just have dropped it.
+            if first := decode_frame_at(file.read(len(_ZEROS)), 0):
+                return first[1].partition(b"\0")[0].decode(errors="replace")
+    return None
+
+
 class LogSegments:
     """The log files of one member, protected by a lock file.
 

@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 
 from minik8s.store.raft.disk import RaftStorage
 from minik8s.store.raft.durability_gate import DurabilityGate
@@ -41,14 +41,17 @@ class JournalWriter:
             self._has_written.clear()
             await self._has_written.wait()
 
-    async def run(self) -> None:
+    async def run(self, before_first_term: Callable[[], Awaitable[None]] | None = None) -> None:
         """Write until cancelled. Raises the errors of the disk."""
         journal = self._journal
         while True:
             await self._due.wait()
             self._due.clear()
             while group := journal.take_new_records():
-                await self._disk.append(group, journal.segment_start_records(), journal.last_index)
+                preamble, last_index = journal.segment_start_records(), journal.last_index
+                if not journal.durable_term and journal.getCurrentTerm() and before_first_term:
+                    await before_first_term()
+                await self._disk.append(group, preamble, last_index)
                 journal.mark_durable()
                 self._gate.release_messages()
                 self._has_written.set()

@@ -34,7 +34,8 @@ from minik8s.store.errors import (
     EtcdErrorKind,
     unimplemented,
 )
-from minik8s.store.raft.life import CallKind, LifeState
+from minik8s.store.raft.life import Admission, CallKind, LifeState, MemberLife
+from minik8s.store.servers.hand_back import HandBack
 from minik8s.store.services.auth import AuthService
 from minik8s.store.services.callers import Caller
 from minik8s.store.services.concurrency import ElectionService, LockService
@@ -65,6 +66,8 @@ class ServerConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     addresses: Sequence[tuple[str, int]]
     identity: tls.Identity | None = None  # None serves plain text
     require_client_certificate: bool = True
+    patience_s: float | None = None
+    """A member that has not served for this time sends calls to the others (`hand_back`); with None, never."""
 
 
 class Server:
@@ -74,6 +77,9 @@ class Server:
         self._config = config
         self._service = service
         self._calls = _MethodTable(service)
+        self._hand_back: HandBack | None = None
+        if config.patience_s is not None:
+            self._hand_back = HandBack(service.life, service.clock, patience_s=config.patience_s)
         self.started = Event()
 
     @property
@@ -85,7 +91,7 @@ class Server:
         """Serve until cancelled. `over_http` serves HTTP/1 clients. Raises StartError for a used address or a bad
         certificate."""
         limits = RpcLimits(message_bytes_max=self._service.config.request_bytes_max + _RECEIVE_SLACK_BYTES)
-        server = RpcServer(self.method_resolver, limits, context=self._tls_context(), fallback=over_http)
+        server = RpcServer(self._find_method, limits, context=self._tls_context(), fallback=over_http)
         try:
             for host, port in self._config.addresses:
                 try:
@@ -100,6 +106,15 @@ class Server:
             for stream in self._service.streams:
                 stream.fail(EtcdError(STOPPED))
             await server.stop(_STOP_GRACE_S)
+
+    def _find_method(self, head: GrpcRequestHeaders) -> Method:
+        method, life = self._calls.find_method(head), self._service.life
+        if life.abilities.is_ready or not self._hand_back:
+            return method
+        is_refusal = _HAS_LEADER in head.metadata and not self._service.consensus.leader
+        if is_refusal and self._hand_back.has_served and not life.facts.damage:
+            return method  # As in etcd, the client learns at once that this member has lost its leader.
+        return self._hand_back.guard(head, method, is_refusal=is_refusal)
 
     def _tls_context(self) -> ssl.SSLContext | None:
         identity = self._config.identity
@@ -118,7 +133,7 @@ class _MethodTable:
     def __init__(self, service: KvWatchLeaseService) -> None:
         streams, lock, election = _BidiStreamHandlers(service), LockService(service), ElectionService(service)
         membership, maintenance = ClusterMembershipService(service), MaintenanceService(service)
-        auth, guard = AuthService(service), _AccessGuard(service)
+        auth, guard, health = AuthService(service), _AccessGuard(service), _HealthService(service.life)
         hot = {"Range": service.range, "Put": service.put, "DeleteRange": service.delete_range, "Txn": service.txn}
         # Each handler either takes the caller and checks its permissions, or has a guard.
         cold: dict[str, tuple[type[Message], _Handler]] = {
@@ -170,10 +185,8 @@ class _MethodTable:
                 rpc_pb2.SnapshotRequest, guard.backup(maintenance.snapshot)
             ),
             "/v3electionpb.Election/Observe": _server_streaming_method(election_pb2.LeaderRequest, election.observe),
-            "/grpc.health.v1.Health/Check": _unary_method(_serve_health_check),
-            "/grpc.health.v1.Health/Watch": _server_streaming_method(
-                health_pb2.HealthCheckRequest, _serve_health_watch
-            ),
+            "/grpc.health.v1.Health/Check": _unary_method(health.check),
+            "/grpc.health.v1.Health/Watch": _server_streaming_method(health_pb2.HealthCheckRequest, health.watch),
             **dict.fromkeys(REFLECTION_METHODS, _streaming_method(streams.reflection)),
         }
         for name, call in hot.items():
@@ -252,6 +265,10 @@ class _BidiStreamHandlers:
         self._service = service
 
     async def watch(self, call: ServerCall) -> None:
+        if self._service.life.abilities.local_read is Admission.NO:
+            # If a call ends while grpc.aio writes its request, that library reports its own error instead of ours.
+            await anext(call.requests, None)
+            raise self._service.refusal()
         stream = self._service.open_watch_stream()
         stream.requires_leader = _HAS_LEADER in call.metadata
         permissions = WatchPermissions(self._service, call)
@@ -385,26 +402,31 @@ def _with_unknown_code_for_denials(handler: _Handler) -> _Handler:
     return convert
 
 
-def _health_response(request: health_pb2.HealthCheckRequest) -> health_pb2.HealthCheckResponse:
-    """Return SERVING for known services. Clients check for a leader with `hasleader` and /health."""
-    is_known = not request.service or request.service in _REFLECTION.services
-    return health_pb2.HealthCheckResponse(status="SERVING" if is_known else "SERVICE_UNKNOWN")
+class _HealthService:
+    """Implements grpc.health.v1. Each known service is SERVING while the member is ready."""
 
+    def __init__(self, life: MemberLife) -> None:
+        self._life = life
 
-async def _serve_health_check(data: bytes, caller: Caller) -> bytes:
-    request = protobuf_encoding.decode(health_pb2.HealthCheckRequest, data)
-    response = _health_response(request)
-    if response.status == health_pb2.HealthCheckResponse.SERVICE_UNKNOWN:
-        raise EtcdError(EtcdErrorKind("NOT_FOUND", f"unknown service {request.service}"))
-    return response.SerializeToString()
+    async def check(self, data: bytes, caller: Caller) -> bytes:
+        request = protobuf_encoding.decode(health_pb2.HealthCheckRequest, data)
+        response = self._response(request)
+        if response.status == health_pb2.HealthCheckResponse.SERVICE_UNKNOWN:
+            raise EtcdError(EtcdErrorKind("NOT_FOUND", f"unknown service {request.service}"))
+        return response.SerializeToString()
 
+    async def watch(
+        self, request: health_pb2.HealthCheckRequest, caller: Caller
+    ) -> AsyncGenerator[health_pb2.HealthCheckResponse, None]:
+        while True:
+            yield (response := self._response(request))
+            while self._response(request) == response:
+                await self._life.wait_for_change()
 
-async def _serve_health_watch(
-    request: health_pb2.HealthCheckRequest, caller: Caller
-) -> AsyncGenerator[health_pb2.HealthCheckResponse, None]:
-    """Return the state once, as it does not change while the server runs."""
-    yield _health_response(request)
-    await Event().wait()
+    def _response(self, request: health_pb2.HealthCheckRequest) -> health_pb2.HealthCheckResponse:
+        if request.service and request.service not in _REFLECTION.services:
+            return health_pb2.HealthCheckResponse(status="SERVICE_UNKNOWN")
+        return health_pb2.HealthCheckResponse(status="SERVING" if self._life.abilities.is_ready else "NOT_SERVING")
 
 
 def _to_rpc_error(error: EtcdError) -> RpcError:

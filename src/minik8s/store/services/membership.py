@@ -6,16 +6,24 @@ it must match the member's certificate. So it is part of the request, as the use
 https://NAME@HOST:PORT.
 """
 
+import re
 from urllib.parse import urlsplit
 
 from minik8s.store.errors import BAD_PEER_URLS, MEMBER_NOT_FOUND, PEER_URLS_EXIST, EtcdError, EtcdErrorKind
-from minik8s.store.initial_cluster import member_id, parse_url
+from minik8s.store.initial_cluster import NAME_LENGTH_MAX, member_id, parse_url
 from minik8s.store.services.service import KvWatchLeaseService, convert_consensus_errors
 from minik8s.store.state import commands
 from minik8s.wire.etcd import rpc_pb2
 
 _NAMELESS = EtcdErrorKind(
     BAD_PEER_URLS.code, f"{BAD_PEER_URLS.text}: give one URL that names the member, https://NAME@HOST:PORT"
+)
+_BAD_NAME = EtcdErrorKind(
+    BAD_PEER_URLS.code,
+    f"{BAD_PEER_URLS.text}: a member's name has up to {NAME_LENGTH_MAX} characters, and no space, comma, : or =",
+)
+_NOT_SOLE_VOTER = EtcdErrorKind(
+    "FAILED_PRECONDITION", "minik8s store: ask the only voter to add a second one, or add it with --learner"
 )
 _FIXED_ADDRESS = EtcdErrorKind(
     "UNIMPLEMENTED",
@@ -43,6 +51,9 @@ class ClusterMembershipService:
         host, port, _ = parse_url(url)
         if name in configuration or (host, port) in {address for address, _ in configuration.values()}:
             raise EtcdError(PEER_URLS_EXIST)
+        voters = [voter for voter, (_, is_learner) in configuration.items() if not is_learner]
+        if len(voters) == 1 and service.is_learner and not request.isLearner:
+            raise EtcdError(_NOT_SOLE_VOTER)  # Only that voter knows when the change is safe.
         member = rpc_pb2.Member(ID=member_id([url], service.config.token), name=name, peerURLs=[url])
         await service.propose(commands.PUBLISH + member.SerializeToString())
         with convert_consensus_errors():
@@ -105,4 +116,8 @@ def _split_name_and_url(urls) -> tuple[str, str]:  # type: ignore[no-untyped-def
         raise EtcdError(BAD_PEER_URLS) from error
     if len(urls) != 1 or not (name := urlsplit(urls[0]).username):
         raise EtcdError(_NAMELESS)
-    return name, urls[0].replace(f"{name}@", "", 1)
+    scheme, _, rest = urls[0].partition("://")
+    user, _, address = rest.partition("@")
+    if user != name or len(name) > NAME_LENGTH_MAX or re.search(r"[\s,=]", name) or not name.isprintable():
+        raise EtcdError(_BAD_NAME)
+    return name, f"{scheme}://{address}"

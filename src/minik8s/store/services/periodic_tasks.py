@@ -15,7 +15,7 @@ from minik8s.kit.time.clock import Clock
 from minik8s.store.errors import NO_LEADER, EtcdError
 from minik8s.store.services.autocompaction import AutoCompaction, Retention
 from minik8s.store.services.pending_expiries import PendingExpiries
-from minik8s.store.services.service import KvWatchLeaseService
+from minik8s.store.services.service import KvWatchLeaseService, convert_consensus_errors
 from minik8s.store.state import commands
 from minik8s.store.state.lease import CHECKPOINT_INTERVAL_S
 from minik8s.wire.etcd import rpc_pb2
@@ -45,6 +45,7 @@ class PeriodicTasks:
 
     def __init__(self, config: PeriodicTasksConfig, service: KvWatchLeaseService, *, clock: Clock) -> None:
         self._config = config
+        self.published = config.published
         self._service = service
         self._clock = clock
         self._led_at_s = 0.0
@@ -76,13 +77,27 @@ class PeriodicTasks:
             self._service.life.set_problem("periodic tasks", problem)
             await sleep(self._config.beat_s)
 
+    async def publish(self) -> None:
+        """Put this member's name and URLs into the state, which must be current. Raises the errors of raft.errors."""
+        service, member = self._service, self.published
+        if not member:
+            return
+        self._note_older_releases()  # before this member replaces what its older release has published
+        if service.consensus.is_leader and not service.machine.cluster_id:
+            await service.consensus.propose(commands.set_cluster_id_command(service.config.cluster_id))
+        is_damaged = service.life.facts.damage or service.member_by_name(member.name).isCorrupt
+        if service.machine.members.get(member.ID) != member and not is_damaged:
+            await service.consensus.propose(commands.PUBLISH + member.SerializeToString())
+
     async def _run_due_tasks(self) -> None:
         self._notify_progress()
         self._end_leaderless_streams()
         self._delay_expiries_if_behind()
-        self._note_older_releases()  # before this member replaces what its older release has published
+        self._note_older_releases()
         if self._service.consensus.leader and not self._service.life.facts.damage:
-            await self._publish_client_urls()
+            if self._service.life.abilities.is_ready:
+                with convert_consensus_errors():
+                    await self.publish()
             await self._auto_compact()
             await self._expire_leases()
             await self._checkpoint_leases()
@@ -115,15 +130,6 @@ class PeriodicTasks:
         service = self._service
         if not service.machine.space.leases.checkpoints and service.members_of_older_releases(with_this_one=True):
             self._rollback_possible_until_s = self._clock.monotonic_s() + _ROLLBACK_WINDOW_S
-
-    async def _publish_client_urls(self) -> None:
-        service, member = self._service, self._config.published
-        if not member:
-            return
-        if service.consensus.is_leader and not service.machine.cluster_id:
-            await service.propose(commands.set_cluster_id_command(service.config.cluster_id))
-        if service.machine.members.get(member.ID) != member:
-            await service.propose(commands.PUBLISH + member.SerializeToString())
 
     async def _auto_compact(self) -> None:
         if not self._compaction:

@@ -277,7 +277,7 @@ class KvWatchLeaseService:
     def _end_refused_streams(self) -> None:
         if self.life.abilities.local_read is Admission.NO:
             for stream in self.streams:
-                stream.fail(self._refusal())
+                stream.fail(self.refusal())
 
     # Lease
 
@@ -406,9 +406,9 @@ class KvWatchLeaseService:
             try:
                 await self.life.admit(kind)
             except raft.MemberUnavailable as error:
-                raise self._refusal() from error
+                raise self.refusal() from error
 
-    def _refusal(self) -> EtcdError:
+    def refusal(self) -> EtcdError:
         """Return the error for a call that this member may not answer. Its code makes clients try another member."""
         if self.consensus.leader or self.life.facts.damage:
             return EtcdError(EtcdErrorKind("UNAVAILABLE", f"minik8s store: {self.life.why_not_ready()}"))

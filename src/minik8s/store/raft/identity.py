@@ -1,0 +1,43 @@
+"""What ties a member's log to one store. Raft asks for it, and the store keeps it: in its state, and in a file."""
+
+from collections.abc import Collection
+
+from minik8s.store.raft.cluster_configuration import decode_entry
+from minik8s.store.raft.journal import Journal
+from minik8s.store.raft.messages import decode_batch
+
+
+class StoreIdentity:
+    """The identity of a member's store. This base class has none, and relies on RaftConfig alone."""
+
+    is_recorded = True
+    """Whether RaftConfig.peers are known to be those of the member's first start."""
+
+    def cluster_id(self, *, is_alone: bool) -> int:
+        """Return the id of the cluster; 0 while it is unknown. A member that `is_alone` decides it."""
+        return 0
+
+    def started_members(self) -> Collection[str]:
+        """Return the names of the members that have run, according to the state."""
+        return ()
+
+    def take_token(self, token: str) -> bool:
+        """Make the token of the cluster that this member joins its own. Returns whether it did."""
+        return False
+
+    async def before_first_term(self) -> None:
+        """Is awaited before the member first votes or acknowledges anything. Raises StartError."""
+
+    async def before_serving(self, *, has_changed_members: bool) -> None:
+        """Is awaited when the member has caught up, before it serves. Raises StartError, and what `propose` does."""
+
+
+def first_authors(journal: Journal) -> set[str]:
+    """Return the members that have proposed an entry of the log before the first change of the members."""
+    names = set()
+    for entry, _, _ in journal.read_entries(journal.first_index, len(journal)):
+        if decode_entry(entry):
+            break
+        if batch := decode_batch(entry):
+            names.add(batch.member)
+    return names

@@ -1,0 +1,125 @@
+"""Sends the calls that a member cannot answer to another member, by handing them back to the client's gRPC library.
+
+etcd's clients use all connected members in turn, and repeat no write after an error. But their libraries repeat a call
+once, on any connection, if HTTP/2 says that it was not processed. So a member that cannot serve costs them no failed
+call, and its port stays open for Status, backups and serializable reads.
+
+A call that comes back has no other member to go to. It is treated like that of any other client: it waits for the
+member, or gets the reason for the refusal.
+"""
+
+import asyncio
+from collections import deque
+from contextlib import suppress
+from typing import NamedTuple
+
+from google.protobuf.message import DecodeError
+
+from minik8s.kit.rpc.headers import GrpcRequestHeaders
+from minik8s.kit.rpc.methods import Method, StreamingMethod, UnaryMethod
+from minik8s.kit.rpc.server_call import ServerCall
+from minik8s.kit.rpc.server_connection import RECONNECT_PAUSE_S
+from minik8s.kit.rpc.status import RpcError, StatusCode
+from minik8s.kit.time.clock import Clock
+from minik8s.store.raft.errors import MemberUnavailable
+from minik8s.store.raft.life import CallKind, MemberLife
+from minik8s.store.state import txn
+from minik8s.wire.etcd import rpc_pb2
+
+_REPEATING_LIBRARIES = ("grpc-go/", "grpc-c/", "grpc-java")
+_FOR_THIS_MEMBER = ("/etcdserverpb.Maintenance/", "/grpc.")
+_COMES_BACK_WITHIN_S = 2.0
+_REMEMBERED_MAX = 1000  # An older call is handed back again, which its client reports as UNAVAILABLE.
+_EXACT_TIMEOUT_MAX_S = 100.0  # Some libraries round longer ones to seconds.
+
+
+class _Attempt(NamedTuple):
+    """A call as this member sees it. gRPC does not mark the one that repeats it."""
+
+    content: int  # a hash of the client's host, the method and the request
+    timeout_s: float | None
+    at_s: float
+
+    def repeats(self, first: "_Attempt") -> bool:
+        """Whether this is `first` again, and not a further call with the same request, which has its whole timeout."""
+        if self.content != first.content or self.at_s - first.at_s > _COMES_BACK_WITHIN_S:
+            return False
+        if self.timeout_s is None or first.timeout_s is None or self.timeout_s > _EXACT_TIMEOUT_MAX_S:
+            return True
+        return self.timeout_s < first.timeout_s - RECONNECT_PAUSE_S / 2
+
+
+class HandBack:
+    """Hands back calls once the member has not served for `patience_s`, which outlasts an election, or is damaged."""
+
+    def __init__(self, life: MemberLife, clock: Clock, *, patience_s: float) -> None:
+        self._life, self._clock, self._patience_s = life, clock, patience_s
+        self.has_served = self._was_ready = life.abilities.is_ready
+        self._patient_until_s = clock.monotonic_s() + patience_s
+        self._handed_back: deque[_Attempt] = deque(maxlen=_REMEMBERED_MAX)
+        life.listeners.append(self._on_state_changed)
+
+    def guard(self, head: GrpcRequestHeaders, method: Method, *, is_refusal: bool = False) -> Method:
+        """Return `method` for a member that is not ready. If it `is_refusal`, the call is handed back at once."""
+        if head.path.startswith(_FOR_THIS_MEMBER) or not _relies_on_library(dict(head.metadata).get("user-agent", "")):
+            return method
+
+        async def check(call: ServerCall, request: bytes) -> None:
+            attempt = _Attempt(hash((call.peer_host, head.path, request)), head.timeout_s, self._clock.monotonic_s())
+            if self._has_come_back(attempt) or (not is_refusal and await self._admits(_kind_of(head.path, request))):
+                return
+            self._handed_back.append(attempt._replace(at_s=self._clock.monotonic_s()))
+            why = f"minik8s store: {self._life.why_not_ready()}"
+            call.hand_back(why)
+            raise RpcError(StatusCode.UNAVAILABLE, why)
+
+        if isinstance(method, UnaryMethod):
+
+            async def serve_unary(request: bytes, call: ServerCall) -> bytes:
+                await check(call, request)
+                return await method.call(request, call)
+
+            return UnaryMethod(serve_unary)
+
+        async def serve_stream(call: ServerCall) -> None:
+            await check(call, b"")
+            await method.call(call)
+
+        return StreamingMethod(serve_stream)
+
+    def _on_state_changed(self) -> None:
+        if self._was_ready:
+            self._patient_until_s = self._clock.monotonic_s() + self._patience_s
+        self._was_ready = self._life.abilities.is_ready
+        self.has_served |= self._was_ready
+
+    def _has_come_back(self, attempt: _Attempt) -> bool:
+        first = next(filter(attempt.repeats, self._handed_back), None)
+        if first:
+            self._handed_back.remove(first)
+        return first is not None
+
+    async def _admits(self, kind: CallKind) -> bool:
+        if (left_s := self._patient_until_s - self._clock.monotonic_s()) > 0:
+            with suppress(TimeoutError, MemberUnavailable):
+                async with asyncio.timeout(left_s):
+                    await self._life.admit(kind)
+        return self._life.answers(kind)
+
+
+def _relies_on_library(user_agent: str) -> bool:
+    """Whether a client's library repeats calls. Our own clients change members themselves, by the error."""
+    return not user_agent.startswith("minik8s") and any(library in user_agent for library in _REPEATING_LIBRARIES)
+
+
+def _kind_of(path: str, request: bytes) -> CallKind:
+    is_local = path == "/etcdserverpb.Watch/Watch"
+    with suppress(DecodeError):
+        if path == "/etcdserverpb.KV/Range":
+            is_local = rpc_pb2.RangeRequest.FromString(request).serializable
+        elif path == "/etcdserverpb.KV/Txn":
+            parsed = rpc_pb2.TxnRequest.FromString(request)
+            is_local = txn.is_read_only(parsed) and txn.is_serializable(parsed)
+        elif path == "/etcdserverpb.Cluster/MemberList":
+            is_local = not rpc_pb2.MemberListRequest.FromString(request).linearizable
+    return CallKind.LOCAL_READ if is_local else CallKind.CURRENT

@@ -1,0 +1,105 @@
+"""The data of a member decides which store it belongs to. Its flags count only at its first start."""
+
+import shutil
+import socket
+
+import pytest
+
+from minik8s.kit.process.run import StartError
+from minik8s.store.services.membership import ClusterMembershipService
+from minik8s.wire.etcd import rpc_pb2 as rpc
+from tests.factories import scenario
+from tests.store.whole_members import PUT, WholeMembers
+from tests.waiting import until
+
+
+def drop_record(members: WholeMembers, name: str) -> None:
+    """Leave the data as release 0.3.0 does."""
+    (members.directory / name / "wal/CLUSTER").unlink(missing_ok=True)
+
+
+@pytest.mark.parametrize(("names", "token"), [("b", "token"), ("abcde", "token"), ("ab", "other")])
+@scenario
+async def test_member_stays_in_its_store_whatever_its_flags_say(tmp_path, names, token):
+    async with WholeMembers(tmp_path) as members:
+        await members.found("ab")
+        member_id = members["b"].service.config.member_id
+        await members.stop("b")
+        service = members.start("b", names, token=token).service
+        await service.consensus.opened.wait()
+        assert (service.consensus.members, service.config.member_id) == (("a", "b"), member_id)
+        await members.ready("ab")
+
+
+@pytest.mark.parametrize("has_snapshot", [False, True])
+@scenario
+async def test_old_data_refuses_flags_that_lack_a_member_and_learns_the_right_ones(tmp_path, has_snapshot):
+    async with WholeMembers(tmp_path) as members:
+        await members.found("ab", snapshot_entries=10 if has_snapshot else 1000)
+        while has_snapshot and not any(tmp_path.glob("b/snap/*.snap")):
+            await members["b"].service.put(PUT)
+        await members.stop("b")
+        drop_record(members, "b")
+        members.start("b", "b")
+        with pytest.raises(ExceptionGroup) as refusal:
+            await members.ready("b")
+        assert refusal.group_contains(StartError, match="also has a: start this member with the --initial-cluster")
+        for names in ("ab", "b"):
+            await members.stop("b")
+            members.start("b", names)
+            await members.ready("b")
+            assert members["b"].service.consensus.members == ("a", "b")
+
+
+@scenario
+async def test_old_data_does_not_learn_flags_that_its_store_contradicts(tmp_path):
+    async with WholeMembers(tmp_path) as members:
+        await members.found("ab")
+        await members.stop("b")
+        drop_record(members, "b")
+        for names in ("abc", "ab"):
+            members.start("b", names)
+            await members.ready("b")
+            assert members["b"].service.consensus.members == tuple(names)
+            await members.stop("b")
+
+
+@scenario
+async def test_first_start_that_cannot_listen_does_not_fix_the_address(tmp_path):
+    async with WholeMembers(tmp_path) as members:
+        with socket.create_server(("127.0.0.1", 0)) as taken:
+            members.peer_urls["a"] = f"http://127.0.0.1:{taken.getsockname()[1]}"
+            members.start("a", "a")
+            with pytest.raises(ExceptionGroup):
+                await members.tasks["a"]
+        del members.peer_urls["a"]
+        await members.found("a")
+        assert members["a"].service.member_by_name("a").peerURLs == [members.peer_urls["a"]]
+
+
+@scenario
+async def test_directory_of_another_store_with_the_same_name_and_token_is_kept_apart(tmp_path):
+    async with WholeMembers(tmp_path / "other") as other:
+        await other.found("b")
+        await other["b"].service.put(PUT)
+    async with WholeMembers(tmp_path) as members:
+        await members.found("ab")
+        await members.stop("b")
+        shutil.copytree(tmp_path / "other/b", tmp_path / "wrong")
+        drop_record(members, "wrong")
+        life = members.start("b", "ab", folder="wrong").service.life
+        await until(lambda: life.problems or life.abilities.is_ready or members.tasks["b"].done())
+        assert "have the data of different stores" in life.why_not_ready()
+
+
+@scenario
+async def test_second_voter_is_added_at_once_and_joins_without_the_token(tmp_path):
+    async with WholeMembers(tmp_path) as members:
+        await members.found("b", token="production")
+        request = rpc.MemberAddRequest(peerURLs=[members.peer_urls["a"].replace("//", "//a@")])
+        added = await ClusterMembershipService(members["b"].service).add(request)
+        for names in ("ab", "a"):
+            service = members.start("a", names, joins=True).service
+            await members.ready("ab")
+            assert (service.config.member_id, service.is_learner) == (added.member.ID, False)
+            await members.stop("a")
