@@ -1,11 +1,15 @@
 """`minik8s store member`: which store a command changes."""
 
+import asyncio
 from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.store_member import command
+from minik8s.store.initial_cluster import parse_cluster
+from tests.factories import scenario
+from tests.store.whole_members import WholeMembers
 
 
 @pytest.mark.parametrize("flag", [["--learner"], ["--endpoints", "http://127.0.0.1:1"]])
@@ -13,6 +17,18 @@ def test_member_add_with_learner_or_endpoints_flag_requires_name_and_peer_url(fl
     done = CliRunner().invoke(command, ["add", *flag])
     assert done.exit_code == 2
     assert f"{flag[0]} needs the NAME and PEER_URL of the new member" in done.output
+
+
+@pytest.mark.slow
+@scenario
+async def test_printed_flags_start_the_member_although_another_one_has_not_started(tmp_path: Path) -> None:
+    async with WholeMembers(tmp_path) as members:
+        await members.found("a")
+        for name in "bc":
+            arguments = ["add", name, members.peer_urls[name], "--learner", "--endpoints", members.addresses["a"]]
+            done = await asyncio.to_thread(CliRunner().invoke, command, arguments)
+    flags = done.stdout.split()
+    assert parse_cluster(flags[flags.index("--initial-cluster") + 1], "").peer_urls.keys() == {"a", "c"}
 
 
 @pytest.mark.parametrize("arguments", [["add", "s4", "https://127.0.0.1:2680"], ["list"]], ids=["add", "list"])

@@ -18,6 +18,8 @@ from tests.e2e.harness import MINIK8S, run
 from tests.factories import scenario
 from tests.ports import free_port
 from tests.store.replicas import Replicas
+from tests.store.users import enable_auth
+from tests.store.whole_members import WholeMembers
 from tests.waiting import until, wait_until
 
 
@@ -80,6 +82,42 @@ async def test_member_started_by_hand_is_repaired_only_by_a_majority_and_also_af
         assert await repair.wait() == 0
         assert (await store.call("s0", "KV/Range", rpc.RangeRequest(key=b"key"), rpc.RangeResponse)).count == 1
         assert [member.isLearner for member in await members()] == [False] * 3
+
+
+async def repair(members: WholeMembers, folder: str, *flags: str) -> str:
+    """Try to repair the member a. Returns the output."""
+    arguments = ["a", "--member-dir", str(members.directory / folder), "--endpoints", members.addresses["c"], *flags]
+    return (await asyncio.to_thread(CliRunner().invoke, store_member.repair, [*arguments, "--wait", "0"])).output
+
+
+@pytest.mark.slow
+@scenario
+async def test_repair_with_a_wrong_directory_changes_nothing(tmp_path):
+    async with WholeMembers(tmp_path) as other:
+        await other.found("a", folder="foreign")
+    async with WholeMembers(tmp_path) as members:
+        await members.found("abc")
+        (tmp_path / "empty").mkdir()
+        assert "has the data of b, not of a" in await repair(members, "b")
+        assert "has the data of another store's a" in await repair(members, "foreign")
+        assert "a is running, but does not use" in await repair(members, "empty")
+        assert members["c"].service.consensus.members == ("a", "b", "c")
+        assert not any(tmp_path.glob("*.repair"))
+
+
+@pytest.mark.slow
+@scenario
+async def test_repair_takes_a_password_and_the_member_then_needs_no_flags(tmp_path):
+    async with WholeMembers(tmp_path) as members:
+        await members.found("abc")
+        await enable_auth(members["c"].service)
+        await members.stop("a")
+        for flags in ((), ("--user", "root:wrong"), ("--user", "alice:secret")):
+            assert "It needs a user with the role root" in await repair(members, "a", *flags)
+        assert "Start a again" in await repair(members, "a", "--user", "root:secret")
+        members.start("a", "a", token="other")
+        await members.ready("a")
+        assert members["a"].service.auth.is_enabled
 
 
 def test_directory_of_something_else_is_refused(tmp_path):

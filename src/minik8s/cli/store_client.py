@@ -11,6 +11,7 @@ from typing import Any
 import click
 
 from minik8s.cli.options.option_types import exit_with_message_on_error, option_group
+from minik8s.cluster.clients.store_login import StoreAccess, StoreLogin
 from minik8s.kit.crypto.tls import Identity
 
 _FILE = click.Path(path_type=Path, dir_okay=False)
@@ -36,7 +37,7 @@ def _etcdctl_flags(endpoints: str, tls_note: str) -> Callable[[Callable[..., Non
             "--cacert",
             type=_FILE,
             help="CA certificate that signed the members' serving certificates. Must be used together with --cert and "
-            f"--key.{more}  {_NO_TLS}",
+            f"--key, or with --user.{more}  {_NO_TLS}",
         ),
         click.option(
             "--cert",
@@ -50,6 +51,12 @@ def _etcdctl_flags(endpoints: str, tls_note: str) -> Callable[[Callable[..., Non
             help="Private key of the certificate in --cert. Must be used together with --cacert and --cert."
             f"{more}  {_NO_TLS}",
         ),
+        click.option(
+            "--user",
+            metavar="NAME[:PASSWORD]",
+            help="User of a store that has authentication enabled. Without PASSWORD, the command asks for it."
+            f"{more}  [default: the user that --cert names, if any]",
+        ),
     )
 
 
@@ -59,7 +66,7 @@ class StoreClient:
     `silence_s`: see `store_members.open_channel`.
     """
 
-    def __init__(self, endpoints: str, identity: Identity | None, *, silence_s: float = 10.0) -> None:
+    def __init__(self, endpoints: str, identity: StoreAccess, *, silence_s: float = 10.0) -> None:
         self.urls = ["https://" + endpoint.strip().rpartition("//")[2] for endpoint in endpoints.split(",")]
         self.identity = identity
         self._silence_s = silence_s
@@ -108,16 +115,27 @@ def make_store_client_decorator(
     """
 
     def add(function: Callable[..., None]) -> Callable[..., None]:
-        def command(endpoints: str, cacert: Path | None, cert: Path | None, key: Path | None, **arguments: Any) -> None:
+        def command(
+            endpoints: str, cacert: Path | None, cert: Path | None, key: Path | None, user: str | None, **arguments: Any
+        ) -> None:
             # Disables gRPC's own log messages. gRPC reads the variable when it is imported.
             os.environ.setdefault("GRPC_VERBOSITY", "NONE")
-            files = (cert, key, cacert)
-            if any(files) and not all(files):
-                raise click.UsageError("--cacert, --cert and --key must be used together")
-            identity = Identity(cert, key, cacert) if cert and key and cacert else None
-            function(client=StoreClient(endpoints, identity), **arguments)
+            access = _access_from_flags(cacert=cacert, cert=cert, key=key, user=user)
+            function(client=StoreClient(endpoints, access), **arguments)
 
         command.__name__, command.__doc__ = function.__name__, function.__doc__
         return _etcdctl_flags(endpoints, tls_note)(command)
 
     return add
+
+
+def _access_from_flags(*, cacert: Path | None, cert: Path | None, key: Path | None, user: str | None) -> StoreAccess:
+    identity = Identity(cert, key, cacert) if cert and key and cacert else None
+    if not identity and (cert or key or (cacert and not user)):
+        raise click.UsageError("--cacert, --cert and --key must be used together")
+    if not user:
+        return identity
+    name, colon, password = user.partition(":")
+    if not colon:
+        password = click.prompt("Password", hide_input=True, err=True)
+    return StoreLogin(name, password, identity, cacert)

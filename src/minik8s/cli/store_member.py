@@ -15,11 +15,13 @@ from minik8s.cli.options.option_types import exit_with_message_on_error, option_
 from minik8s.cli.store_client import ENDPOINTS, StoreClient, make_store_client_decorator, with_store_client
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
-from minik8s.cluster.member_repair import MemberRepair
+from minik8s.cluster.member_repair import DirectoryOwner, MemberRepair
 from minik8s.cluster.processes.supervisor_state import is_running
 from minik8s.cluster.replicas import StoreReplicas
 from minik8s.cluster.startup.progress import StartupProgress
 from minik8s.cluster.startup.wait_until_ready import StartupError
+from minik8s.kit.process.errors import StartError
+from minik8s.store.initial_cluster import parse_url
 
 _EXIT_WAIT_S = 15.0  # for a member that was removed
 _REFUSED = "Refused without the arguments NAME and PEER_URL."
@@ -54,8 +56,8 @@ _listed_cluster = option_group(
         "cluster",
         shell_complete=complete_cluster_name,
         help="Cluster of `minik8s up` on this machine whose members are listed. --endpoints is then ignored.  "
-        "[default: the store at --endpoints if you pass that flag or --cert; otherwise the cluster that `minik8s "
-        "status` shows without --name, if it runs, or else the store at 127.0.0.1:2379]",
+        "[default: the store at --endpoints if you pass that flag, --cert or --user; otherwise the cluster that "
+        "`minik8s status` shows without --name, if it runs, or else the store at 127.0.0.1:2379]",
     ),
     _CLUSTER_DATA_DIR,
 )
@@ -139,7 +141,7 @@ def add(
     """
     if not name:
         context = click.get_current_context()
-        for option in ("learner", "endpoints", "cacert", "cert", "key"):
+        for option in ("learner", "endpoints", "cacert", "cert", "key", "user"):
             if context.get_parameter_source(option) is ParameterSource.COMMANDLINE:
                 raise click.UsageError(f"--{option} needs the NAME and PEER_URL of the new member")
         _apply_membership_change(_selected_cluster_directory(cluster, data_dir), StoreReplicas.add, wait_s)
@@ -150,14 +152,19 @@ def add(
         )
     from minik8s.wire.etcd import rpc_pb2
 
-    scheme, separator, address = peer_url.partition("://")
-    if not separator:
-        raise click.UsageError(f"{peer_url!r} is not http(s)://HOST:PORT")
+    try:
+        parse_url(peer_url)
+    except ValueError as error:
+        raise click.UsageError(str(error)) from error
+    scheme, _, address = peer_url.partition("://")
     request = rpc_pb2.MemberAddRequest(peerURLs=[f"{scheme}://{name}@{address}"], isLearner=learner)
     added = client.call("Cluster/MemberAdd", request, rpc_pb2.MemberAddResponse)
+    if not learner and sum(not each.isLearner for each in added.members) == 2:
+        click.echo(f"Both voters make the majority, so the store answers nothing until {name} runs.", err=True)
     click.echo(f"Member {added.member.ID:x} added. Start it with:")
     names = {each.ID: each.name for each in added.members} | {added.member.ID: name}
-    members = ",".join(f"{names[each.ID]}={url}" for each in added.members for url in each.peerURLs)
+    named = [each for each in added.members if names[each.ID]]  # The log tells the new member of unstarted ones.
+    members = ",".join(f"{names[each.ID]}={url}" for each in named for url in each.peerURLs)
     click.echo(f"  --name {name} --initial-cluster {members} --initial-cluster-state existing")
 
 
@@ -238,15 +245,16 @@ def repair(
 ) -> None:
     """Replace the data of the damaged member NAME by that of the others, while the store serves requests.
 
-    The old data directory is kept beside the new one. Nothing is changed unless the others are a healthy majority. If
-    you started the member yourself, run this on its machine, and start the member again when the command says so.
+    The old data directory is kept beside the new one. Nothing is changed unless it is that of NAME, and the others are
+    a healthy majority. If you started the member yourself, run this on its machine, and start the member again when the
+    command says so.
 
     \b
     minik8s store member repair store-1
     minik8s store member repair s1 --member-dir s1 --endpoints 127.0.0.1:2479
     """
     if member_dir is None:
-        for option in ("endpoints", "cacert", "cert", "key"):
+        for option in ("endpoints", "cacert", "cert", "key", "user"):
             if click.get_current_context().get_parameter_source(option) is ParameterSource.COMMANDLINE:
                 raise click.UsageError(f"--{option} needs --member-dir, the data directory of {name}")
         _apply_membership_change(
@@ -258,14 +266,24 @@ def repair(
     if not member_dir.exists():
         raise click.UsageError(f"{member_dir} does not exist. If {name} has lost this directory, create it first")
     last_resort = "If --endpoints is right, and the others do not return, use a backup: minik8s store snapshot restore"
-    with exit_with_message_on_error(ClusterError):
-        steps = MemberRepair(name, member_dir, client.urls, client.identity, last_resort=last_resort)
+    with exit_with_message_on_error(ClusterError, StartError):
+        owner = _read_owner(member_dir, name)
+        steps = MemberRepair(name, member_dir, client.urls, client.identity, last_resort=last_resort, owner=owner)
         steps.remove()
         if kept := steps.add_without_data(min(wait_s, _EXIT_WAIT_S)):
             click.echo(f"The old data of {name} is in {kept}.")
         click.echo(f"Start {name} again now, with its usual flags. Waiting for it to catch up.")
         steps.finish(wait_s)
     click.echo(f"{name} is repaired.")
+
+
+def _read_owner(member_dir: Path, name: str) -> DirectoryOwner:
+    from minik8s.store.cluster_record import read_cluster
+    from minik8s.store.raft.wal import read_owner
+
+    cluster = read_cluster(member_dir)
+    member_id = cluster.member_id(name) if cluster and name in cluster.peer_urls else None
+    return DirectoryOwner(read_owner(member_dir / "wal"), member_id)
 
 
 def _apply_membership_change(directory: Path, change: Callable[[StoreReplicas], object], wait_s: float = 60.0) -> None:
@@ -284,7 +302,7 @@ def _load_cluster_record(directory: Path) -> Cluster:
 def _running_cluster() -> Path | None:
     """Returns the cluster that `minik8s status` shows, if it runs and no flag refers to another store."""
     context = click.get_current_context()
-    if any(context.get_parameter_source(flag) is not ParameterSource.DEFAULT for flag in ("endpoints", "cert")):
+    if any(context.get_parameter_source(flag) is not ParameterSource.DEFAULT for flag in ("endpoints", "cert", "user")):
         return None
     try:
         directory = select_cluster_directory(None, None)

@@ -1,6 +1,6 @@
 """Replaces the data of a damaged store member by that of the healthy majority, for `minik8s store member repair`.
 
-    check the majority ─▶ remove the member ─▶ set its directory aside ─▶ add it as a learner ─▶ it starts ─▶ a vote
+    check directory and majority ─▶ remove the member ─▶ set its data aside ─▶ add a learner ─▶ it starts ─▶ a vote
 
 The member keeps its name and address. It is removed first, as it must not vote without its log. A file beside its
 directory keeps its entry meanwhile, so that an interrupted repair can be repeated.
@@ -8,22 +8,28 @@ directory keeps its entry meanwhile, so that an interrupted repair can be repeat
 
 import itertools
 import os
+import shutil
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 
 import msgspec
 
 from minik8s.cluster.clients.membership import StoreMembership
-from minik8s.cluster.clients.store_members import StoreCallError, call_any_member
+from minik8s.cluster.clients.store_login import StoreAccess
+from minik8s.cluster.clients.store_members import StoreAccessDenied, StoreCallError, call_any_member
 from minik8s.cluster.directory.cluster import ClusterError
-from minik8s.kit.crypto.tls import Identity
 from minik8s.kit.process.file_locks import is_locked
 from minik8s.wire.etcd import rpc_pb2
 
 _FIRST_STATE = "initial-cluster-state"  # With `existing` in this file, a member joins whatever its flags say.
+_CLUSTER_RECORD = "wal/CLUSTER"
 _POLL_S = 0.1
+_PROBES = {
+    "KV/Range": (rpc_pb2.RangeRequest(key=b"\0"), rpc_pb2.RangeResponse),
+    "Maintenance/Status": (rpc_pb2.StatusRequest(), rpc_pb2.StatusResponse),
+}
 
 
 class _RepairedMember(msgspec.Struct, frozen=True):
@@ -34,15 +40,31 @@ class _RepairedMember(msgspec.Struct, frozen=True):
     is_learner: bool
 
 
+class DirectoryOwner(msgspec.Struct, frozen=True):
+    """Whose data a directory has, according to its files. A field is None if they do not say it."""
+
+    name: str | None
+    member_id: int | None
+
+
 class MemberRepair:
     """The repair of the member `name`, whose data is in `data_dir`. Raises ClusterError and OSError.
 
-    Creating it changes nothing, and fails without a healthy majority. The error then ends with `last_resort`.
+    Creating it changes nothing, and fails without a healthy majority. The error then ends with `last_resort`. If a user
+    has named the directory, pass its `owner`: creating the repair then also fails unless that is the member.
     """
 
     def __init__(
-        self, name: str, data_dir: Path, urls: Sequence[str], identity: Identity | None, *, last_resort: str
+        self,
+        name: str,
+        data_dir: Path,
+        urls: Sequence[str],
+        identity: StoreAccess,
+        *,
+        last_resort: str,
+        owner: DirectoryOwner | None = None,
     ) -> None:
+        self._owner = owner
         self._data_dir = data_dir.resolve()
         self._record = self._data_dir.parent / f"{self._data_dir.name}.repair"
         contents = {path.name for path in self._data_dir.glob("*")}
@@ -56,18 +78,52 @@ class MemberRepair:
                 f"{data_dir} is a mount point, so it cannot be renamed. Stop {name}, move its data into a "
                 "subdirectory, and use that as its data directory"
             )
+        if owner and owner.name not in (None, name):
+            raise ClusterError(f"{data_dir} has the data of {owner.name}, not of {name}, and nothing was changed")
+        self._urls, self._identity = urls, identity
+        try:
+            members = self._check_majority(name, last_resort)
+            if owner:
+                self._check_directory(owner, members)
+        except StoreAccessDenied as error:
+            raise ClusterError(
+                f"the store refuses the repair ({error}), and nothing was changed. It needs a user with the role root: "
+                "pass --user, or the certificate of such a user"
+            ) from error
+
+    def _check_majority(self, name: str, last_resort: str) -> list[rpc_pb2.Member]:
+        """Find the member, and the healthy others. Returns all members."""
         refusal = f"{name} cannot be repaired without a healthy majority, and nothing was changed"
         try:
-            members = StoreMembership(urls, identity).list_members()
+            members = StoreMembership(self._urls, self._identity).list_members()
+        except StoreAccessDenied:
+            raise
         except StoreCallError as error:
             raise ClusterError(f"{refusal} ({error}). {last_resort}") from error
         self._member = self._identify(name, members)
         voters = [member for member in members if not member.isLearner]
-        self._urls, self._identity = urls, identity
         healthy = self._serving_urls([voter for voter in voters if self._member.peer_url not in voter.peerURLs])
         if 2 * len(healthy) <= len(voters):
             raise ClusterError(f"{refusal} (healthy others: {len(healthy)} of {len(voters)} voters). {last_resort}")
-        self._membership = StoreMembership(healthy, identity)
+        self._membership = StoreMembership(healthy, self._identity)
+        return members
+
+    def _check_directory(self, owner: DirectoryOwner, members: Sequence[rpc_pb2.Member]) -> None:
+        """Refuse the data of another store, and a directory that the running member does not use."""
+        name = self._member.name
+        entry = next((member for member in members if self._member.peer_url in member.peerURLs), None)
+        if entry is None:
+            return
+        if owner.member_id not in (None, entry.ID):
+            raise ClusterError(
+                f"{self._data_dir} has the data of another store's {name}, and nothing was changed. Check --endpoints "
+                "and --member-dir. If both are right, move that data away"
+            )
+        if not is_locked(self._data_dir / "wal" / "LOCK") and self._responding_urls([entry], "Maintenance/Status"):
+            raise ClusterError(
+                f"{name} is running, but does not use {self._data_dir}, and nothing was changed. If that is its "
+                f"directory on this machine, stop {name} first"
+            )
 
     def remove(self) -> None:
         """Remove the member from the store. Its process exits when it learns of that."""
@@ -89,8 +145,11 @@ class MemberRepair:
             kept = self._data_dir.rename(next(place for place in places if not place.exists()))
         self._data_dir.mkdir(mode=0o700)
         (self._data_dir / _FIRST_STATE).write_text("existing")
+        if kept and self._owner and self._owner.member_id:  # The member's flags may have stopped naming its store.
+            (self._data_dir / "wal").mkdir(mode=0o700)
+            shutil.copy(kept / _CLUSTER_RECORD, self._data_dir / _CLUSTER_RECORD)
         if kept and os.geteuid() == 0:  # The member may run as another user.
-            for path in (self._data_dir / _FIRST_STATE, self._data_dir):
+            for path in (*self._data_dir.rglob("*"), self._data_dir):
                 os.chown(path, kept.stat().st_uid, kept.stat().st_gid)
         with self._store_errors():
             self._membership.add_learner(self._member.name, self._member.peer_url)
@@ -119,14 +178,21 @@ class MemberRepair:
     def _serving_urls(self, members: Sequence[rpc_pb2.Member]) -> list[str]:
         """Return a URL for each of the members that serves linearizable reads. The URL that a member advertises may
         lead elsewhere from here, so the response decides whose it is."""
+        return self._responding_urls(members, "KV/Range")
+
+    def _responding_urls(self, members: Sequence[rpc_pb2.Member], method: str) -> list[str]:
         urls: dict[int, str] = {}
-        read = rpc_pb2.RangeRequest(key=b"\0")
+        request, kind = _PROBES[method]
         for url in dict.fromkeys(itertools.chain(self._urls, *(member.clientURLs for member in members))):
             if all(member.ID in urls for member in members):
                 break
-            with suppress(StoreCallError):
-                response = call_any_member([url], self._identity, "KV/Range", read, rpc_pb2.RangeResponse)
-                urls[response.header.member_id] = url
+            try:
+                urls[call_any_member([url], self._identity, method, request, kind).header.member_id] = url
+            except StoreAccessDenied:
+                if url in self._urls:  # Another URL may lead to another store.
+                    raise
+            except StoreCallError:
+                continue
         return [urls[member.ID] for member in members if member.ID in urls]
 
     def _identify(self, name: str, members: Sequence[rpc_pb2.Member]) -> _RepairedMember:

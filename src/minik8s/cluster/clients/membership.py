@@ -6,6 +6,7 @@ All functions raise StoreCallError. The change may have been made even then.
 from collections.abc import Sequence
 from contextlib import suppress
 
+from minik8s.cluster.clients.store_login import StoreAccess
 from minik8s.cluster.clients.store_members import StoreCallError, call_any_member
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.kit.crypto.tls import Identity
@@ -26,7 +27,7 @@ def member_urls(cluster: Cluster, identity: Identity | None) -> dict[str, str]:
 class StoreMembership:
     """Lists and changes the members of the store that is served at `urls`."""
 
-    def __init__(self, urls: Sequence[str], identity: Identity | None) -> None:
+    def __init__(self, urls: Sequence[str], identity: StoreAccess) -> None:
         self._urls, self._identity = urls, identity
 
     def list_members(self) -> list[rpc_pb2.Member]:

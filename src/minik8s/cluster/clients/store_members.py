@@ -9,6 +9,7 @@ from typing import Any
 import grpc
 import msgspec
 
+from minik8s.cluster.clients.store_login import StoreAccess, StoreLogin
 from minik8s.kit.crypto.tls import Identity
 from minik8s.wire.etcd import rpc_pb2
 
@@ -54,7 +55,7 @@ def no_stable_leader_reason(members: Sequence[StoreMemberStatus]) -> str:
     return f"{min(members, key=lambda member: member.index).name} is far behind the leader"
 
 
-def open_channel(url: str, identity: Identity | None, *, silence_s: float = 10.0) -> grpc.Channel:
+def open_channel(url: str, identity: StoreAccess, *, silence_s: float = 10.0) -> grpc.Channel:
     """Open a blocking gRPC channel to one member. During a call, a member that sends nothing for `silence_s` gets a
     ping, and the same time to respond to it. Then the call fails.
     """
@@ -62,12 +63,17 @@ def open_channel(url: str, identity: Identity | None, *, silence_s: float = 10.0
     silence_ms = int(silence_s * 1000)
     options = [
         ("grpc.enable_http_proxy", 0),  # Members are reached directly, as by the API servers.
+        ("grpc.primary_user_agent", "minik8s"),  # A member hands no call back to a client that changes members itself.
         ("grpc.keepalive_time_ms", silence_ms),
         ("grpc.keepalive_timeout_ms", silence_ms),
         ("grpc.http2.ping_timeout_ms", silence_ms),  # for bandwidth probes, which replace keep-alive pings
         ("grpc.http2.max_pings_without_data", 0),  # no limit, as reading a long response sends no data
         ("grpc.max_receive_message_length", -1),  # no limit, as with etcd's clients: a page may have large objects
     ]
+    if isinstance(identity, StoreLogin):
+        if identity.ca_file and not identity.identity:
+            return grpc.secure_channel(target, grpc.ssl_channel_credentials(identity.ca_file.read_bytes()), options)
+        identity = identity.identity
     if identity is None:
         return grpc.insecure_channel(target, options)
     certificate, key, authority = identity.read()
@@ -81,9 +87,33 @@ class StoreCallError(Exception):
     """Raised when a gRPC call to the store fails. The message contains the errors of its members."""
 
 
+class StoreAccessDenied(StoreCallError):
+    """The store has authentication enabled, and does not accept the user, or does not permit the call."""
+
+
+_DENIALS = ("user name is empty", "authentication failed", "permission denied")
+
+
+def _log_in(opened: grpc.Channel, identity: StoreAccess, timeout_s: float) -> tuple[tuple[str, str], ...]:
+    """Return the metadata with a token for the password, if the store wants one. Raises grpc.RpcError."""
+    if not isinstance(identity, StoreLogin):
+        return ()
+    if identity.token:
+        return (("token", identity.token),)
+    request = rpc_pb2.AuthenticateRequest(name=identity.user, password=identity.password)
+    try:
+        response = opened.unary_unary("/etcdserverpb.Auth/Authenticate")(request.SerializeToString(), timeout=timeout_s)
+    except grpc.RpcError as error:
+        if error.code() is grpc.StatusCode.FAILED_PRECONDITION:  # Authentication is not enabled.
+            return ()
+        raise
+    identity.token = rpc_pb2.AuthenticateResponse.FromString(response).token
+    return (("token", identity.token),)
+
+
 def call_any_member(
     urls: Sequence[str],
-    identity: Identity | None,
+    identity: StoreAccess,
     method: str,
     request: Any,
     kind: Any,
@@ -101,7 +131,7 @@ def call_any_member(
 
 def send_requests_sequentially(
     urls: Sequence[str],
-    identity: Identity | None,
+    identity: StoreAccess,
     method: str,
     requests: Sequence[Any],
     kind: Any,
@@ -122,18 +152,23 @@ def send_requests_sequentially(
                 response_deserializer=kind.FromString,
             )
             try:
+                metadata = _log_in(opened, identity, timeout_s)
                 while len(answers) < len(requests):
-                    answers.append(call(requests[len(answers)], timeout=timeout_s))
+                    answers.append(call(requests[len(answers)], timeout=timeout_s, metadata=metadata))
                 return answers
             except grpc.RpcError as error:
-                if error.code() not in passing:
+                if any(denial in (error.details() or "") for denial in _DENIALS):
+                    raise StoreAccessDenied(error.details()) from error
+                if error.code() is grpc.StatusCode.UNAUTHENTICATED and isinstance(identity, StoreLogin):
+                    identity.token = ""  # A member that has started from a snapshot does not know it.
+                elif error.code() not in passing:
                     raise StoreCallError(error.details()) from error
                 reasons.append(f"{url.partition('://')[2]}: {error.details()}")
     raise StoreCallError("; ".join(reasons))
 
 
 def stream_from_member(
-    url: str, identity: Identity | None, method: str, request: Any, kind: Any, *, silence_s: float = 10.0
+    url: str, identity: StoreAccess, method: str, request: Any, kind: Any, *, silence_s: float = 10.0
 ) -> Iterator[Any]:
     """Yield the responses of one member, messages of `kind`. Another member cannot continue a stream. Raises
     StoreCallError."""
@@ -144,7 +179,7 @@ def stream_from_member(
             response_deserializer=kind.FromString,
         )
         try:
-            yield from call(request)
+            yield from call(request, metadata=_log_in(opened, identity, silence_s))
         except grpc.RpcError as error:
             raise StoreCallError(f"{url.partition('://')[2]}: {error.details()}") from error
 
@@ -196,7 +231,7 @@ def _responses_until_cancelled(responses: Any, url: str) -> Iterator[Any]:
             raise StoreCallError(f"{url.partition('://')[2]}: {error.details()}") from error
 
 
-def stream_snapshot(url: str, identity: Identity | None, *, silence_s: float = 10.0) -> Iterator[bytes]:
+def stream_snapshot(url: str, identity: StoreAccess, *, silence_s: float = 10.0) -> Iterator[bytes]:
     """Yield a backup of the store from one member. Raises StoreCallError, also if it is incomplete."""
     digest, tail = hashlib.sha256(), b""
     answers = stream_from_member(
