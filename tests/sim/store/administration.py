@@ -25,7 +25,7 @@ async def add_member(actor: Client, machine: Machine) -> None:
 
 async def remove_member(actor: Client, machine: Machine) -> None:
     if are_all_sound(actor.world):
-        await _change(actor, "MemberRemove", machine.name, ID=_id_of(machine.name))
+        await _change(actor, "MemberRemove", machine.name, ID=id_of(machine.name))
 
 
 async def replace_member(actor: Client, machine: Machine) -> None:
@@ -62,23 +62,10 @@ async def move_leader(actor: Client, machine: Machine) -> None:
     actor.world.scheduler.tell(f"an administrator makes {machine.name} the leader")
     at = actor.world.leader() if actor.rng.random() < 0.9 else None
     term = max(leaders := actor.world.rules.leaders, default=0)
-    call = await actor.call("MoveLeader", at=at, targetID=_id_of(machine.name))
+    call = await actor.call("MoveLeader", at=at, targetID=id_of(machine.name))
     names = [process.name for led, process in leaders.items() if led >= term]
     if call.response and machine.name not in (call.process.name, *names):
         actor.world.scheduler.fail("an acknowledged write is committed", f"{call} succeeds, but {names} have led")
-
-
-async def mistype(actor: Client, machine: Machine) -> None:
-    for method, fields in (
-        ("MemberAdd", {"peerURLs": [actor.rng.choice(("m9", peer_url("m9")))]}),
-        ("MemberRemove", {"ID": 7}),
-        ("MemberUpdate", {"ID": _id_of(machine.name), "peerURLs": [peer_url("m9")]}),
-        ("LeaseGrant", {"TTL": 1 << 40}),
-    ):
-        if (call := await actor.call(method, **fields)).response:
-            actor.world.scheduler.fail("an invalid request is refused", f"{call} succeeds")
-    await actor.call("MemberUpdate", ID=_id_of(machine.name), peerURLs=[peer_url(machine.name)])
-    await actor.call("Alarm", action=rpc.AlarmRequest.ACTIVATE, alarm=actor.rng.randint(0, 2), memberID=7)
 
 
 async def disarm_alarms(actor: Client) -> None:
@@ -161,7 +148,7 @@ async def take_backup(actor: Client, *, is_slow: bool = True) -> io.BytesIO | No
 async def repair(actor: Client, machine: Machine) -> None:
     """Do what `minik8s store member repair` does. It asks the other members."""
     others = [process for process in actor.world.processes() if process.machine is not machine] or [None]
-    await _change(actor, "MemberRemove", machine.name, at=actor.rng.choice(others), ID=_id_of(machine.name))
+    await _change(actor, "MemberRemove", machine.name, at=actor.rng.choice(others), ID=id_of(machine.name))
     if machine.was_removed:
         actor.world.scheduler.reach("a repair")
         await _add(actor, machine.name, is_learner=True)
@@ -177,7 +164,7 @@ async def _add(actor: Client, name: str, *, is_learner: bool) -> None:
     await _change(actor, "MemberAdd", name, peerURLs=[peer_url(f"{name}@{name}")], isLearner=is_learner)
     for _ in range(actor.rng.choice((0, 8, 8, 8, 8)) if is_learner else 0):
         await actor.pause()
-        if not are_all_sound(world) or (await _change(actor, "MemberPromote", name, ID=_id_of(name))).response:
+        if not are_all_sound(world) or (await _change(actor, "MemberPromote", name, ID=id_of(name))).response:
             return
 
 
@@ -191,12 +178,17 @@ async def _change(actor: Client, method: str, name: str, **fields: Any) -> Call:
     applied = math.inf if name == call.process.name else call.process.applied_index
     changes = [change for change in world.rules.configurations[first:] if change.index <= applied]
     lists = [change.voters if method == "MemberPromote" else change.members for change in changes]
+    # A sole voter answers when its disk has the second one.
+    on_disk = [
+        new for new in world.rules.proposed.values() if call.process.machine.log.terms.get(new.index) == new.term
+    ]
+    lists += [new.voters for new in on_disk if method == "MemberAdd" and new.voters == {call.process.name, name}]
     if call.response and not any((name in names) == (method != "MemberRemove") for names in lists):
         world.scheduler.fail("an acknowledged write is committed", f"{call} succeeds, but that change is not applied")
     return call
 
 
-def _id_of(name: str) -> int:
+def id_of(name: str) -> int:
     return member_id([peer_url(name)], TOKEN)
 
 
@@ -245,7 +237,7 @@ def _spoil(actor: Client, file: Any, size_bytes: int) -> None:
 ADMINISTRATION = {
     action.__name__: action
     for action in (
-        *(add_member, remove_member, replace_member, change_twice, change_while_away, move_leader, mistype),
+        *(add_member, remove_member, replace_member, change_twice, change_while_away, move_leader),
         *(lose_files, flip_bit, damage_state, restore_one_member),
     )
 }

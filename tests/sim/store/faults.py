@@ -138,7 +138,7 @@ async def stall_disk(actor: Client, machine: Machine) -> None:
 
 
 async def isolate(actor: Client, machine: Machine) -> None:
-    await _partition(actor, [machine.name])
+    await partition(actor, [machine.name])
 
 
 async def leave_behind(actor: Client, machine: Machine) -> None:
@@ -149,12 +149,12 @@ async def leave_behind(actor: Client, machine: Machine) -> None:
     if actor.rng.random() < 0.4:
         world.loop.spawn(WatchSession(actor).run(machine.process))
     async with asyncio.TaskGroup() as group:
-        partition = group.create_task(_partition(actor, [machine.name], at_least_s=1))
+        cut = group.create_task(partition(actor, [machine.name], at_least_s=1))
         for _ in range(actor.rng.choice((0, 15)) if machine.process and machine.process.raft.is_leader else 0):
             await actor.start("Put", machine.process, key=b"d")  # Only its own log gets these.
         for number in range(actor.rng.choice((12, 20, 20))):
             await asyncio.sleep(0.05)
-            if (leader := world.leader()) and leader is not machine.process and not partition.done():
+            if (leader := world.leader()) and leader is not machine.process and not cut.done():
                 if number % 8 == 7 and actor.rng.random() < 0.5:
                     await actor.start("Compact", leader, revision=world.history.state.kv.revision)
                 for _ in range(1 + number % 3 if world.settings.large_values > 0.5 else 1):
@@ -169,7 +169,7 @@ async def isolate_all(actor: Client, machine: Machine) -> None:
 
 
 async def split(actor: Client, machine: Machine) -> None:
-    await _partition(actor, sorted({machine.name, actor.rng.choice(list(actor.world.machines))}))
+    await partition(actor, sorted({machine.name, actor.rng.choice(list(actor.world.machines))}))
 
 
 async def depose_leaders(actor: Client, machine: Machine) -> None:
@@ -184,7 +184,7 @@ async def depose_leaders(actor: Client, machine: Machine) -> None:
             await world.next_moment("acknowledges entries")
         for number in range(rng.choice((0, 3, 12, 12))):
             await actor.start("Put", machine.process, key=b"d", value=b"%d" % number)
-        partition = world.loop.spawn(_partition(actor, [machine.name], at_least_s=2))
+        cut = world.loop.spawn(partition(actor, [machine.name], at_least_s=2))
         try:
             deposed, machine = machine, await world.next_moment("becomes leader")
             if rng.random() < 0.4:  # Its followers have its first entry before its own disk does.
@@ -196,7 +196,7 @@ async def depose_leaders(actor: Client, machine: Machine) -> None:
             for asked in (deposed, machine):
                 await actor.start("Range", asked.process, key=b"c")
         finally:
-            partition.cancel()
+            cut.cancel()
         world.scheduler.tell("that cut ends")
 
 
@@ -257,12 +257,13 @@ def _lasting(actor: Client, what: str, at_least_s: float = 0) -> float:
     return duration_s
 
 
-async def _partition(actor: Client, side: list[str], at_least_s: float = 0.4) -> None:
+async def partition(actor: Client, side: list[str], at_least_s: float = 0.4, *, is_noticed: bool = False) -> None:
+    """Cut off some members from the others."""
     world = actor.world
     outgoing = [(one, other) for one in side for other in world.machines if other not in side]
     directions = [*outgoing, *(pair[::-1] for pair in outgoing)]
     # These ends notice it at once. Without that, a short partition only delays the messages.
-    noticing = actor.rng.choice(([], outgoing, directions, directions))
+    noticing = directions if is_noticed else actor.rng.choice(([], outgoing, directions, directions))
     for process in world.processes():
         for socket in process.sockets:
             if (socket.peer.loop.name, process.name) in noticing:

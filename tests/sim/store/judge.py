@@ -7,6 +7,7 @@ from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.store.verify import history as h
 from tests.sim.store import member_state, store_model
 from tests.sim.store.committed_history import CHECKED_BEFORE_THE_LOG, CommittedHistory
+from tests.sim.store.machines import MISTYPED
 from tests.sim.store.messages import KEY_METHODS, operation_of
 from tests.sim.store.plan import Settings
 from tests.sim.store.processes import Scheduler
@@ -129,9 +130,10 @@ class Judge:
         if not rules.has_read_index(call.process, call.start):
             self._fail("no stale read", call, "no response before a read index")
         if call.method == "MemberList":
-            listed = {url: not member.isLearner for member in response.members for url in member.peerURLs}
+            urls = [(url, not member.isLearner) for member in response.members for url in member.peerURLs]
+            listed = {url: is_voter for url, is_voter in urls if url.endswith(":2380")}
             expected = [
-                {f"http://{name}:2380": name in possible.voters for name in possible.members}
+                {f"http://{name}:2380": name in possible.voters for name in possible.members if MISTYPED not in name}
                 for possible in rules.configurations_since(call.start.commit_index)
             ]
             # A leader lists a change before any disk or socket has it.

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
 
 from msgspec.msgpack import decode
+from msgspec.structs import replace
 
 from minik8s.kit.process.run import StartError
 from minik8s.store.initial_cluster import InitialCluster
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
     from tests.sim.store.world import World
 
 TOKEN = "simulated"
+MISTYPED = "typo"  # in the name of a member that has no machine
 _MOMENTS = {
     raft_rules.APPEND_REPLY: "acknowledges entries",
     raft_rules.REQUEST_VOTE: "asks for votes",
@@ -63,8 +65,12 @@ class Machine:
         """Whether it has lost votes or entries."""
         self.known_index = self.created_at_index
         """No older state than this may permit a call."""
-        self.was_full = False
+        self.was_full = self.lacks_record = False
         self.last_exit = ""
+        self.mistakes: dict[str, Any] = {}
+        """Fields of Config that only the next start gets."""
+        self.excuse = ""
+        """A part of the message with which the next start may be refused."""
         self._rng = random.Random(f"{world.seed} {name} {self.created_at_index}")
 
     @property
@@ -122,10 +128,13 @@ class MemberProcess(NetworkedLoop):
         self.started_at_index = machine.log.last_index
         self._claims: tuple[Any, ...] = (0, False, 0, 0, 0)
         self._voters: frozenset[str] = frozenset()
+        self._matches: dict[Any, int] = {}
         cluster = InitialCluster(TOKEN, {name: (peer_url(name),) for name in machine.peers})
         urls = [f"http://{self.name}:2379"]
         flags = {"joins": machine.joins, **self.world.settings.flags}
         config = Config(self.name, machine.data_dir, cluster, urls, urls, peer_url(self.name), **flags)
+        config, self._excuse = replace(config, **machine.mistakes), machine.excuse
+        machine.mistakes, machine.excuse = {}, ""
         self.member = Member(config, clock=TickingClock(self, rng.uniform(0, 1000)), rng=random.Random(rng.random()))
         self.raft = self.member.service.consensus
         self.main = self.create_task(self.member.run())
@@ -174,9 +183,15 @@ class MemberProcess(NetworkedLoop):
     def after_step(self) -> None:
         raft, world, before = self.raft, self.world, self._claims
         claims = self._claims = (raft.term, raft.is_leader, raft.commit_index, raft.applied_index, raft.last_index)
-        if claims == before or self.machine.has_forgotten or not world.checks_rules:
+        if self.machine.has_forgotten or not world.checks_rules:
             return
-        term, is_leader, commit_index, applied_index, _ = claims
+        term, is_leader, commit_index, applied_index, last_index = claims
+        if is_leader and raft._core._match_indexes != self._matches:
+            self._check_matches()
+        if claims == before:
+            return
+        if not is_leader and raft.opened.is_set():
+            world.rules.on_configuration_used(self, last_index, raft._journal.term_at(last_index))
         if is_leader:
             world.rules.on_leading(self, term)
             old, self._voters = self._voters, self.voters()
@@ -194,6 +209,13 @@ class MemberProcess(NetworkedLoop):
             if is_on and not was_on:
                 world.on_moment("enables authentication", self.machine)
             self.applied_index = applied_index
+
+    def _check_matches(self) -> None:
+        journal, before = self.raft._journal, self._matches
+        self._matches = dict(self.raft._core._match_indexes)
+        for node, index in self._matches.items():
+            if index != before.get(node) and index > journal.first_index:
+                self.world.rules.on_match_index(self, node.id, index, journal.term_at(index))
 
     def _on_exit(self, main: asyncio.Task[None]) -> None:
         if self.scheduler.is_over:
@@ -213,6 +235,8 @@ class MemberProcess(NetworkedLoop):
         machine = self.machine
         if isinstance(error, MemberRemoved):
             return machine.was_removed
+        if self._excuse and self._excuse in str(error):
+            return True
         # Peers that are behind take a new member for the earlier one of its name.
         is_mistaken = isinstance(error, MemberDataLost) and machine.joins and not machine.log.term
         return machine.is_damaged or self.had_disk_error or machine.was_full or is_mistaken

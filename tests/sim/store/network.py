@@ -59,6 +59,7 @@ class NetworkedLoop(ProcessLoop):
 
     async def create_connection(self, factory: Callable[[], Any], host: str, port: int, **tls: None) -> Any:
         network = self.network
+        host.encode("idna")  # As in the resolver, this raises no OSError.
         await asyncio.sleep(network.latency_s(self, host))
         while not (network.is_open(self.name, host) and network.is_open(host, self.name)):
             await asyncio.sleep(3 * _RETRANSMISSION_S)

@@ -50,6 +50,7 @@ class RaftRules:
         self.proposed: dict[tuple[int, int], Configuration] = {}  # all, by index and term
         self._entries: dict[tuple[int, int], tuple[int, bytes]] = {}  # the previous term and the command
         self._holders: dict[tuple[int, int], set[str]] = defaultdict(set)
+        self._installed: dict[str, int] = defaultdict(int)  # the index of the last snapshot that replaced a log
         self._votes: dict[tuple[int, str], set[str]] = defaultdict(set)  # by term and candidate
         self._ballots: dict[tuple[int, durable_log.DurableLog], str] = {}
         self._candidates: dict[tuple[int, str], tuple[int, int]] = {}  # the position of the log
@@ -100,6 +101,7 @@ class RaftRules:
             elif kind == durable_log.INSTALLATION:
                 self._scheduler.reach("a snapshot that replaces a log")
                 self._scheduler.tell(f"{name} installs the snapshot at entry {number}")
+                self._installed[name] = max(number, self._installed[name])
                 if not self.is_committed(number, rest[0]):
                     self._fail("state machine safety", f"{name} replaces its log by no committed entry")
                 if log.terms.get(number) == rest[0]:
@@ -268,6 +270,20 @@ class RaftRules:
                 self._scheduler.reach("a change of members")
                 self.configurations.append(self.proposed[entry])
 
+    def on_match_index(self, leader: "MemberProcess", name: str, index: int, term: int) -> None:
+        """A wrong belief seldom decides a commit, so it is a violation in itself. So is the next one."""
+        if name not in self._holders[index, term] and index > self._installed[name]:
+            self._fail("commit rule", f"{leader.name} counts on entry {index} of term {term}, which {name} never had")
+
+    def on_configuration_used(self, follower: "MemberProcess", last_index: int, last_term: int) -> None:
+        if (last_index, last_term) not in self._entries and not self.is_committed(last_index, last_term):
+            return  # It has led, and has neither written nor sent that entry.
+        expected = self._configuration_at(last_index, last_term)
+        actual = (follower.raft.members, follower.voters())
+        # Until its log has a configuration, a new member has that of its flags.
+        if actual != (expected.members, expected.voters) and (expected.index or not follower.machine.joins):
+            self._fail("rules for configurations", f"{follower.name} uses {actual}, and its log has {expected}")
+
     def on_voters_changed(self, leader: "MemberProcess", old: frozenset[str], new: frozenset[str]) -> None:
         connected = {leader.name, *(socket.peer.loop.name for socket in leader.sockets)}
         if len(old) > 1 and not is_majority(connected, new):
@@ -286,11 +302,14 @@ class RaftRules:
         return tail
 
     def _voters_at(self, index: int, term: int) -> frozenset[str]:
+        return self._configuration_at(index, term).voters
+
+    def _configuration_at(self, index: int, term: int) -> Configuration:
         tail = self._uncommitted_tail(index, term)
         for entry in tail:
             if entry in self.proposed:
-                return self.proposed[entry].voters
-        return next(old.voters for old in reversed(self.configurations) if old.index <= index - len(tail))
+                return self.proposed[entry]
+        return next(old for old in reversed(self.configurations) if old.index <= index - len(tail))
 
 
 def commands_of(entry: bytes) -> list[bytes]:

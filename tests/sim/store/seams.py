@@ -52,7 +52,9 @@ class Thread:
         if not self._calls:
             return
         if (stalled_until_s := self._process.machine.stalled_until_s) > self._process.time():
-            self._process.call_at(stalled_until_s, self._run_next)
+            self._process.call_at(
+                min(stalled_until_s, self._process.time() + 0.05), self._run_next
+            )  # It may end early.
             return
         process, (outcome, function) = self._process, self._calls.popleft()
         process.is_in_thread = True

@@ -6,16 +6,19 @@ import math
 from collections.abc import Collection
 
 from minik8s.store.backups import restore_member_data
+from minik8s.store.initial_cluster import InitialCluster
 from tests.sim.store import administration, clients
 from tests.sim.store.calls import Caller, Client
 from tests.sim.store.faults import FAULTS
-from tests.sim.store.machines import Machine
+from tests.sim.store.machines import Machine, peer_url
 from tests.sim.store.messages import key_value_of
+from tests.sim.store.mistakes import MISTAKES
 from tests.sim.store.plan import Actor, Plan, draw_plan
 from tests.sim.store.raft_rules import is_majority
+from tests.sim.store.reversals import REVERSALS
 from tests.sim.store.world import World
 
-_TROUBLES = FAULTS | administration.ADMINISTRATION
+_TROUBLES = FAULTS | REVERSALS | administration.ADMINISTRATION | MISTAKES
 _ALL_KEYS = {"key": b"\0", "range_end": b"\0"}
 _LAST_PHASE_S = 2
 
@@ -84,7 +87,7 @@ async def _keep_members_running(root: Client) -> None:
             if not (process := machine.process):
                 is_leftover = machine.log.term and not world.is_calm and not machine.is_damaged
                 if machine.down_until_s <= world.loop.time() and (is_leftover or world.may_be_member(machine.name)):
-                    _start(machine)
+                    _start(root, machine)
             elif world.is_calm and not world.may_be_member(machine.name):
                 machine.kill()
             elif process.resolve and process not in greeted:
@@ -92,9 +95,11 @@ async def _keep_members_running(root: Client) -> None:
                 world.loop.spawn(clients.greet(Client(world, root.rng.getrandbits(32)), process))
 
 
-def _start(machine: Machine) -> None:
+def _start(root: Client, machine: Machine) -> None:
     if machine.joins and not machine.log.term:
         machine.peers = sorted({machine.name, *machine.world.rules.configurations[-1].members})
+        if root.rng.random() < 0.3:  # A new member needs no token.
+            machine.mistakes = {"cluster": InitialCluster("", {name: (peer_url(name),) for name in machine.peers})}
     machine.world.scheduler.tell(f"{machine.name} starts")
     machine.start()
 

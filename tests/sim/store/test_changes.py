@@ -219,3 +219,12 @@ def test_snapshot_replaces_an_unfinished_entry():
 
     raft = {"apply_slice_s": 0, "apply_pause_s": 0.01, "keep_entries": 0}
     play(scene, flags={"snapshot_entries": 20}, raft=raft, constants={"steps._ITEMS_PER_STEP": 1})
+
+
+def test_all_files_of_a_first_start_outlast_a_power_cut():
+    async def scene(world, leader, followers):
+        folder = leader.machine.data_dir
+        for path in (folder, folder / "wal"):
+            assert path.node().names.keys() - path.node().durable.keys() <= {"END"}
+
+    play(scene)

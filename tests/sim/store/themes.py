@@ -84,6 +84,19 @@ THEMES = {
         ),
         {**_LONG_LOG, "pause_s": (0.5,), "sync_s": (0.003, 0.05), "duration_s": (8, 12)},
     ),
+    "reversals": Theme(
+        ("write",),
+        (*["overrule_leader"] * 5, "undo_while_away"),
+        {"members": (3, 3, 5), "snapshot_entries": (8, 20, None), "duration_s": (5, 8), "pause_s": (0.5,)},
+    ),
+    "mistakes": Theme(
+        ("write",),
+        (
+            *("mistype_flags", "mistype_address", "mistype_directory", "upgrade_without_flags") * 2,
+            *("add_member", "remove_member", "crash_all", "mistype_flags@votes", "mistype_flags@changes the voters"),
+        ),
+        {"pause_s": (0.5,), "duration_s": (5, 8)},
+    ),
     "damage": Theme(
         ("write",),
         (*("lose_files", "lose_files", "flip_bit", "restore_one_member", "restore_one_member") * 2, "damage_state"),

@@ -7,7 +7,7 @@ from typing import Any
 from tests.sim.store import seams
 from tests.sim.store.committed_history import CommittedHistory
 from tests.sim.store.judge import Judge
-from tests.sim.store.machines import Machine, MemberProcess
+from tests.sim.store.machines import MISTYPED, Machine, MemberProcess
 from tests.sim.store.network import Network
 from tests.sim.store.plan import Settings
 from tests.sim.store.processes import ProcessLoop, Scheduler
@@ -60,8 +60,8 @@ class World:
         return [machine.process for machine in self.machines.values() if machine.process]
 
     def members(self) -> list[Machine]:
-        """The machines of the last committed configuration."""
-        return [self.machines[name] for name in self.rules.configurations[-1].members]
+        """The machines of the last committed configuration. A member with a mistyped address has none."""
+        return [self.machines[name] for name in self.rules.configurations[-1].members if MISTYPED not in name]
 
     def may_be_member(self, name: str) -> bool:
         return any(name in possible.members for possible in self.rules.possible_configurations())
