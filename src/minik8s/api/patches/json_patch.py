@@ -21,6 +21,10 @@ class PatchFailed(Exception):
     """A JSON patch that cannot be applied to the document."""
 
 
+class TestOperationFailed(PatchFailed):
+    """The operation `test` of a JSON patch has found another value."""
+
+
 def apply_json_patch(document: Any, operations: list[dict[str, Any]]) -> Any:
     """Returns the document after the operations.
 
@@ -69,7 +73,7 @@ def _apply_operation(document: Any, operation: dict[str, Any]) -> Any:
                 else _resolve_pointer(document, _parse_pointer(operation, "path"))
             )
             if not _is_json_equal(current, value):
-                raise PatchFailed(f"testing value {operation.get('path')} failed")
+                raise TestOperationFailed(f"testing value {operation.get('path')} failed")
         case _:
             raise PatchFailed(f"Unexpected kind: {name}")
     return document

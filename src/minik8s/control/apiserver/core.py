@@ -177,17 +177,20 @@ class ApiServerCore:
 
     def _register_virtual_resources(self, looks: ObjectReader) -> None:
         """Registers the handlers of resources that are not stored: reviews, tokens, bindings and evictions."""
-        reviews = AuthenticationReviewHandler(self.authenticator, self.clock)
+        reviews = AuthenticationReviewHandler(self.authenticator, self._gate, self.clock)
         self.api.answers["authentication.k8s.io", "tokenreviews"] = reviews.review_token
         self.api.answers["authentication.k8s.io", "selfsubjectreviews"] = reviews.review_self
-        access = AccessReviewHandler(self.authorizer)
+        access = AccessReviewHandler(self.authorizer, self._gate)
         self.api.answers["authorization.k8s.io", "selfsubjectaccessreviews"] = access.review_self_access
         self.api.answers["authorization.k8s.io", "selfsubjectrulesreviews"] = access.review_self_rules
         self.api.answers["authorization.k8s.io", "subjectaccessreviews"] = access.review_subject_access
         self.api.answers["authorization.k8s.io", "localsubjectaccessreviews"] = access.review_local_access
-        tokens = TokenRequestHandler(self.config.authentication.accounts, looks, self.clock, self._rng, self.authorizer)
+        tokens = TokenRequestHandler(
+            self.config.authentication.accounts, looks, self._gate, self.clock, self._rng, self.authorizer
+        )
         self.api.answers["", "serviceaccounts/token"] = tokens.create
-        self.api.answers["", "bindings"] = BindingHandler(self.api.pipeline).bind_pod
+        bindings = BindingHandler(self.api.pipeline, self._gate)
+        self.api.answers["", "bindings"] = self.api.answers["", "pods/binding"] = bindings.bind_pod
         self.api.answers["", "componentstatuses"] = ComponentStatusHandler(self._store, looks, self.clock).get_or_list
         self.api.answers["", "pods/eviction"] = EvictionHandler(
             self.api.pipeline, self._gate, self.registry, clock=self.clock

@@ -170,7 +170,8 @@ class UserRequestHandler:
     async def admit_connect(self, request: Request, options: Document, *, is_stream: bool = False) -> list[str]:
         """Authorizes and admits a request that is proxied to a pod, node or Service. Returns warnings for the client.
 
-        `is_stream`: the client wants to upgrade the connection. Raises StatusError.
+        Admission may change `options` in place. `is_stream`: the client wants to upgrade the connection.
+        Raises StatusError.
         """
         resource = await self.authorize_and_resolve(request)
         runs_commands = request.subresource in _STREAMS or (is_stream and request.resource == "nodes")
@@ -234,8 +235,6 @@ class UserRequestHandler:
         match request.verb, request.subresource:
             case "create", "":
                 return await pipeline.create(call, _subresource_view(resource, ""))
-            case "create", "binding":
-                return await pipeline.bind(call)
             case "update", subresource:
                 return await pipeline.update(call, _subresource_view(resource, subresource))
             case "patch", subresource:
@@ -261,7 +260,7 @@ class UserRequestHandler:
         for item in msgspec.json.decode(listed.body, type=_NameOnlyList).items:
             single = replace(request, verb="delete", namespace=item.metadata.namespace, name=item.metadata.name)
             try:
-                await self._api.pipeline.delete(WriteCall(self._user, stored, single, resource))
+                await self._api.pipeline.delete(WriteCall(self._user, stored, single, resource, is_in_collection=True))
             except StatusError as error:
                 if error.reason != "NotFound":
                     raise

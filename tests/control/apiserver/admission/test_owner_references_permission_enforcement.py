@@ -7,7 +7,9 @@ from minik8s.control.apiserver.admission.enabled_plugins import AdmissionConfig
 from minik8s.control.apiserver.core import CoreConfig
 from minik8s.control.apiserver.request.users import User
 from tests.control.apiserver.admission.world import cluster, pod
+from tests.control.apiserver.extensions import samples
 from tests.control.apiserver.harness import scenario
+from tests.waiting import until
 
 BOB = User("bob", ("system:authenticated",))
 RBAC = "rbac.authorization.k8s.io"
@@ -49,3 +51,27 @@ async def test_setting_owner_references_needs_the_delete_permission():
         blocking = {"metadata": {"name": "e", "ownerReferences": [reference | {"blockOwnerDeletion": True}]}}
         assert "to a resource you can't set finalizers on: , <nil>" in await refusal(bob.create("configmaps", blocking))
         await made.create("configmaps", blocking)
+
+
+@pytest.mark.parametrize(
+    ("kind", "finalizers", "message"),
+    [
+        ("Gadget", "gadgets/finalizers", ""),
+        ("Gadget", "pods/finalizers", "you can't set finalizers on"),
+        ("Unknown", "gadgets/finalizers", "cannot find RESTMapping"),
+        ("Unknown", "*/finalizers", ""),
+    ],
+)
+@scenario
+async def test_blocking_the_deletion_of_a_custom_owner_needs_its_finalizers(kind, finalizers, message):
+    config = CoreConfig(admission=AdmissionConfig(["OwnerReferencesPermissionEnforcement"]))
+    async with cluster(config) as made:
+        await made.create("customresourcedefinitions", samples.definition())
+        await until(lambda: made.core.served.find(*samples.GADGETS))
+        await allow(made, (["create"], "configmaps", {}), (["update"], finalizers, {}))
+        owner = {"apiVersion": "example.com/v1", "kind": kind, "name": "g", "uid": "u", "blockOwnerDeletion": True}
+        creation = made.as_user(BOB).create("configmaps", {"metadata": {"name": "c", "ownerReferences": [owner]}})
+        if message:
+            assert message in await refusal(creation)
+        else:
+            await creation

@@ -9,6 +9,7 @@ from minik8s.control.apiserver.admission.enabled_plugins import AdmissionConfig
 from minik8s.control.apiserver.core import CoreConfig
 from tests.control.apiserver.admission.world import cluster, pod
 from tests.control.apiserver.harness import scenario
+from tests.control.apiserver.writes.client import DEPLOYMENT
 
 
 def labels(**modes):
@@ -98,3 +99,21 @@ async def test_configuration_sets_defaults_and_exemptions():
             await made.create("pods", PRIVILEGED)
         await made.create("pods", PRIVILEGED, namespace="kube-system")
         assert msgspec.json.decode((await made.call("get", "pods", "p", namespace="kube-system")).body)
+
+
+@pytest.mark.parametrize(
+    ("labels", "warned"),
+    [
+        ({"enforce": "restricted"}, ["restricted:latest"]),
+        ({"enforce": "restricted", "enforce-version": "v1.30"}, ["restricted:v1.30"]),
+        ({"enforce": "restricted", "enforce-version": "v1.30", "warn-version": "v1.31"}, ["restricted:v1.31"]),
+        ({"enforce": "restricted", "warn": "privileged"}, []),
+    ],
+)
+@scenario
+async def test_without_a_label_of_its_own_warn_follows_enforce(labels, warned):
+    async with cluster() as made:
+        labels = {f"pod-security.kubernetes.io/{name}": value for name, value in labels.items()}
+        await made.create("namespaces", {"metadata": {"name": "shop", "labels": labels}})
+        response = await made.call("create", "deployments", "", DEPLOYMENT, namespace="shop")
+        assert [warning.split('"')[1] for warning in response.warnings] == warned

@@ -18,7 +18,7 @@ async def test_pod_gets_zone_and_region_labels_from_its_node_and_binding():
         waiting = await made.create("pods", pod("bound"))
         assert "labels" not in waiting["metadata"]
         reported = {"name": "bound", "labels": {"by": "me"}, "annotations": {"a": "b"}}
-        body = msgspec.json.encode({"metadata": reported, "target": {"name": "n"}})
+        body = msgspec.json.encode({"metadata": reported, "target": {"kind": "Node", "name": "n"}})
         handler = made.core.api.as_user(ADMIN)
         await handler.call(Request("create", "", "v1", "pods", "default", "bound", "binding", body=body))
         metadata = (await made.get("pods", "bound"))["metadata"]

@@ -7,6 +7,7 @@ import pytest
 from yarl import URL
 
 from minik8s.api.errors import StatusError
+from minik8s.api.request import Request
 from tests.control.apiserver.aggregation.scene import Scene, condition_of
 from tests.control.apiserver.extensions.samples import call
 from tests.control.apiserver.harness import ADMIN, scenario
@@ -45,6 +46,14 @@ async def test_apiservice_requests_are_proxied_to_the_extension_server(tmp_path)
         ):
             with pytest.raises(StatusError, match="fruits named"):
                 await call(server.api.as_user(ADMIN), verb, place, namespace="a", name=name)
+        for ambiguous in (
+            Request("list", *place, query={"watch": "true"}),
+            Request("list", *place, subresource="apple"),
+            Request("get", *place[:2], "watch", name="fruits"),
+            Request("get", *place[:2], "namespaces", name="a", subresource="fruits"),
+        ):
+            with pytest.raises(StatusError, match="named"):
+                await server.api.as_user(ADMIN).call(ambiguous)
         assert len(scene.extension.passed_on) == asked
         read = await call(server.api.as_user(ADMIN), "get", place, namespace="a", name="apple", query={"a": "b c"})
         assert read["metadata"]["name"] == "apple"

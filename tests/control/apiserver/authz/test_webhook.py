@@ -15,7 +15,10 @@ from minik8s.control.apiserver.request.authorization import Attributes, Decision
 from minik8s.control.apiserver.request.users import ADMIN, User
 from minik8s.control.apiserver.webhooks.kubeconfig_webhook import WebhookConfig
 from tests.clocks import HandClock
+from tests.control.apiserver.admission.dynamic.hooks import ANY
+from tests.control.apiserver.admission.dynamic.test_validating_policies import install, policy
 from tests.control.apiserver.harness import local_core, scenario
+from tests.control.apiserver.writes.client import Client
 
 BOB = User("bob", ("team",), "u1", {"scopes": ("a",)})
 
@@ -153,3 +156,19 @@ def test_valid_selectors_reach_the_webhook_as_requirements(fields, labels, expec
         if name in attributes
     }
     assert selectors == expected
+
+
+@scenario
+async def test_checks_of_admission_reach_the_webhook_with_the_whole_user():
+    async with webhook({"allowed": True}) as (_, asked, url):
+        config = CoreConfig(authorization_modes=("Webhook",), authorization_webhook=WebhookConfig(url))
+        async with local_core(config=config) as core:
+            await install(core.api, policy("authorizer.requestResource.check('inspect').allowed()", rules=[ANY]))
+            await Client(core.api, BOB).create("roles", {"metadata": {"name": "r"}})
+    specs = {each["spec"]["resourceAttributes"]["verb"]: each["spec"] for each in asked}
+    assert {verb: spec["resourceAttributes"]["version"] for verb, spec in specs.items()} == {
+        "create": "v1",
+        "inspect": "*",
+        "escalate": "*",
+    }
+    assert [(spec.get("uid"), spec.get("extra")) for spec in specs.values()] == 3 * [("u1", {"scopes": ["a"]})]

@@ -1,8 +1,11 @@
 """POST bindings: the pod named in the body goes to the node."""
 
+from functools import partial
+
 import pytest
 
 from minik8s.api.errors import StatusError
+from tests.control.apiserver.admission.dynamic.test_validating_policies import CONFIG_MAPS, install, policy
 from tests.control.apiserver.admission.world import cluster, pod
 from tests.control.apiserver.harness import scenario
 
@@ -30,3 +33,20 @@ async def test_binding_without_a_pod_name_returns_400_and_for_a_missing_pod_404(
             with pytest.raises(StatusError) as caught:
                 await made.call("create", "bindings", "", body)
             assert caught.value.code == code
+
+
+@pytest.mark.parametrize("forbidden", ["bindings", "pods/binding"])
+@scenario
+async def test_admission_sees_a_binding_under_the_resource_that_the_client_has_used(forbidden):
+    async with cluster() as made:
+        await made.create("pods", pod("p"))
+        rule = CONFIG_MAPS | {"resources": [forbidden]}
+        await install(made.core.api, policy("object.metadata.namespace != 'default'", rules=[rule]))
+        calls = {
+            "bindings": partial(made.call, "create", "bindings", "", to_node(name="p")),
+            "pods/binding": partial(made.call, "create", "pods", "p", to_node(name="p"), subresource="binding"),
+        }
+        with pytest.raises(StatusError, match="failed expression"):
+            await calls.pop(forbidden)()
+        (allowed,) = calls.values()
+        assert (await allowed()).code == 201

@@ -3,8 +3,10 @@
 import pytest
 
 from minik8s.api.errors import StatusError
+from tests.control.apiserver.admission.dynamic.test_validating_policies import CONFIG_MAPS, install, policy
 from tests.control.apiserver.authn.tokens import POD, ask, config, make
 from tests.control.apiserver.harness import local_core, scenario
+from tests.control.apiserver.writes.client import Client, refused
 
 
 @pytest.mark.parametrize(
@@ -52,3 +54,27 @@ async def test_token_expiration_is_capped_at_the_configured_maximum():
     async with local_core(config=config(expiration_s_max=1200)) as core:
         await make(core.api, "serviceaccounts", "robot")
         assert (await ask(core.api, expirationSeconds=7200))["spec"]["expirationSeconds"] == 1200
+
+
+@scenario
+async def test_a_policy_limits_the_lifetime_of_tokens():
+    async with local_core(config=config()) as core:
+        await make(core.api, "serviceaccounts", "robot")
+        rule = CONFIG_MAPS | {"resources": ["serviceaccounts/token"]}
+        await install(core.api, policy("object.spec.expirationSeconds <= 3600", rules=[rule]))
+        await ask(core.api)
+        assert (await refused(ask(core.api, expirationSeconds=3601))).code == 422
+
+
+@scenario
+async def test_the_metadata_of_a_token_request_must_be_that_of_its_service_account():
+    async with local_core(config=config()) as core:
+        account = await make(core.api, "serviceaccounts", "robot")
+
+        def request(**metadata):
+            return Client(core.api).call("create", "serviceaccounts", "robot", {"metadata": metadata}, sub="token")
+
+        await request(name="robot", uid=account["metadata"]["uid"])
+        assert (await refused(request(name="other"))).code == 422
+        assert (await refused(request(uid="other"))).code == 409
+        assert (await refused(request(namespace="other"))).code == 400

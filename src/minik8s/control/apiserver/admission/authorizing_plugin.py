@@ -1,8 +1,13 @@
 """The base class of admission plugins that check additional permissions of the user."""
 
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.request.authorization import Attributes, Authorizer, forbidden_error
-from minik8s.control.apiserver.request.users import User
+from minik8s.control.apiserver.request.authorization import (
+    NO_OPINION,
+    Attributes,
+    AuthorizationResult,
+    Authorizer,
+    forbidden_error,
+)
 
 
 class AuthorizingPlugin(AdmissionPlugin):
@@ -42,10 +47,10 @@ class AuthorizingPlugin(AdmissionPlugin):
         namespace: str = "",
     ) -> str:
         """Returns "" if the user of the write has this permission too, or else the message of a 403."""
-        extra = {key: tuple(values) for key, values in write.extra.items()}
-        user = User(write.user_name, tuple(write.groups), write.uid, extra)
-        intent = Attributes(user, verb, group, "*", plural, subresource, namespace, name)
-        if self._authorizer is None:
-            return forbidden_error(intent).message
-        result = await self._authorizer.authorize(intent)
+        intent = Attributes(write.user, verb, group, "*", plural, subresource, namespace, name)
+        result = await self.authorize(intent)
         return "" if result.is_allowed else forbidden_error(intent, result.reason).message
+
+    async def authorize(self, intent: Attributes) -> AuthorizationResult:
+        """Returns the decision of the authorizer."""
+        return await self._authorizer.authorize(intent) if self._authorizer else NO_OPINION

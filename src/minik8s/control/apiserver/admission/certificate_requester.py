@@ -5,15 +5,13 @@ from minik8s.control.apiserver.resource import Document
 
 
 class CertificateRequester(AdmissionPlugin):
-    """Sets username and groups of a CertificateSigningRequest from the request, as kube-apiserver does."""
+    """Sets the user of a CertificateSigningRequest from the request, as kube-apiserver does."""
 
     on_create = ("certificatesigningrequests.certificates.k8s.io",)
 
     async def mutate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Overwrites what the client sent."""
         spec = document.setdefault("spec", {})
-        for field in ("uid", "extra", "groups"):
+        for field in ("username", "uid", "extra", "groups"):
             spec.pop(field, None)
-        spec["username"] = attributes.user_name
-        if attributes.groups:
-            spec["groups"] = list(attributes.groups)
+        spec.update(attributes.user.to_user_info())

@@ -16,8 +16,10 @@ class _SignerPermissionPlugin(AuthorizingPlugin):
 
     async def is_authorized_for_signer(self, write: AdmissionAttributes, verb: str, signer: str) -> bool:
         """Whether the user has the verb on the signer, or on all signers of its domain."""
-        names = (signer, f"{signer.split('/')[0]}/*")
-        return any([await self.is_user_allowed(write, verb, _GROUP, "signers", name) for name in names])
+        for name in (signer, f"{signer.split('/')[0]}/*"):
+            if await self.is_user_allowed(write, verb, _GROUP, "signers", name):
+                return True
+        return False
 
 
 class CertificateApproval(_SignerPermissionPlugin):

@@ -15,7 +15,8 @@ from minik8s.control.apiserver.admission.device_access import DeviceAccessCheck
 from minik8s.control.apiserver.admission.dynamic import mutating_policies, validating_policies, webhooks
 from minik8s.control.apiserver.admission.dynamic.configurations import ParsedConfigurationCache
 from minik8s.control.apiserver.admission.dynamic.metrics import WebhookCallSample
-from minik8s.control.apiserver.admission.dynamic.mutating_policies import MutatingPolicies, ReinvokedMutatingPolicies
+from minik8s.control.apiserver.admission.dynamic.mutating_policies import MutatingPolicies
+from minik8s.control.apiserver.admission.dynamic.mutation_rounds import MutationRounds
 from minik8s.control.apiserver.admission.dynamic.policies import PolicyMatcher, parse_binding
 from minik8s.control.apiserver.admission.dynamic.validating_policies import ValidatingPolicies
 from minik8s.control.apiserver.admission.dynamic.webhooks import (
@@ -29,6 +30,7 @@ from minik8s.control.apiserver.admission.event_rate_limit import EventRateLimit
 from minik8s.control.apiserver.admission.image_policy_webhook import ImagePolicyWebhook
 from minik8s.control.apiserver.admission.namespace_auto_provision import NamespaceAutoProvision
 from minik8s.control.apiserver.admission.network_policy_warning import NetworkPolicyWarning
+from minik8s.control.apiserver.admission.policy_param_access import PolicyParamAccessCheck
 from minik8s.control.apiserver.admission.service_allocation import ServiceAddressAllocator
 from minik8s.control.apiserver.authz.rbac import RbacPolicy
 from minik8s.control.apiserver.reads.watch_cache import WatchCache
@@ -66,7 +68,10 @@ def build_admission_chain(
 ) -> AdmissionChain:
     """Returns the chain of all enabled plugins, in upstream's order."""
     has_shared_network = config.allow_loopback_endpoints and has_running_pods
-    builtin = [*config.create_builtin_plugins(around.authorizer), *_build_configured_plugins(config, around)]
+    builtin = [
+        *config.create_builtin_plugins(around.authorizer, around.served),
+        *_build_configured_plugins(config, around),
+    ]
     return AdmissionChain(
         [
             *([NamespaceAutoProvision(around.call)] if config.is_enabled("NamespaceAutoProvision") else ()),
@@ -75,6 +80,7 @@ def build_admission_chain(
             ServiceAddressAllocator(service_cidr=service_cidr, random=around.rng),
             EscalationCheck(around.authorizer, around.policy),
             DeviceAccessCheck(around.authorizer),
+            PolicyParamAccessCheck(around.authorizer, around.served),
             *([NetworkPolicyWarning()] if has_shared_network else ()),
         ]
     )
@@ -95,7 +101,7 @@ def _build_dynamic_plugins(
 ) -> list[AdmissionPlugin]:
     """Creates the plugins for admission policies and webhooks.
 
-    The `builtin` plugins run again after webhooks have changed an object.
+    The `builtin` plugins run again after policies or webhooks have changed an object.
     """
 
     def policies(parse: Callable[[Document], Any], definitions: Resource, bindings: Resource) -> PolicyMatcher:
@@ -112,17 +118,18 @@ def _build_dynamic_plugins(
     dependencies = (around.client, around.authorizer, around.served.served_versions, around.rng, around.observers)
     mutating = ParsedConfigurationCache(around.cache, MUTATINGWEBHOOKCONFIGURATIONS, webhooks.parse_webhooks)
     validating = ParsedConfigurationCache(around.cache, VALIDATINGWEBHOOKCONFIGURATIONS, webhooks.parse_webhooks)
-    again = [ReinvokedMutatingPolicies(changing)] if config.is_enabled("MutatingAdmissionPolicy") else []
-    plugins: dict[str, AdmissionPlugin] = {
-        "MutatingAdmissionPolicy": changing,
-        "MutatingAdmissionWebhook": MutatingWebhooks(
-            mutating,
-            WebhookDependencies(*dependencies, config.mutating_credentials),
-            AdmissionChain([*builtin, *again]),
-        ),
-        "ValidatingAdmissionPolicy": judging,
-        "ValidatingAdmissionWebhook": ValidatingWebhooks(
-            validating, WebhookDependencies(*dependencies, config.validating_credentials)
-        ),
-    }
-    return [plugin for name, plugin in plugins.items() if config.is_enabled(name)]
+    patching = MutatingWebhooks(mutating, WebhookDependencies(*dependencies, config.mutating_credentials))
+    plugins: list[AdmissionPlugin] = [
+        MutationRounds(
+            AdmissionChain(builtin),
+            changing if config.is_enabled("MutatingAdmissionPolicy") else None,
+            patching if config.is_enabled("MutatingAdmissionWebhook") else None,
+        )
+    ]
+    if config.is_enabled("ValidatingAdmissionPolicy"):
+        plugins.append(judging)
+    if config.is_enabled("ValidatingAdmissionWebhook"):
+        plugins.append(
+            ValidatingWebhooks(validating, WebhookDependencies(*dependencies, config.validating_credentials))
+        )
+    return plugins

@@ -9,11 +9,15 @@ from minik8s.control.apiserver.admission.authorizing_plugin import AuthorizingPl
 from minik8s.control.apiserver.admission.event_rate_limit import EventLimitConfig
 from minik8s.control.apiserver.admission.image_policy_webhook import ImagePolicyConfig
 from minik8s.control.apiserver.admission.limited_resources import LimitedResource
+from minik8s.control.apiserver.admission.owner_references_permission_enforcement import (
+    OwnerReferencesPermissionEnforcement,
+)
 from minik8s.control.apiserver.admission.pod_node_selector import PodNodeSelector
 from minik8s.control.apiserver.admission.pod_security import PodSecurity, PodSecurityConfig
 from minik8s.control.apiserver.admission.pod_toleration_restriction import PodTolerationRestriction, TolerationRules
 from minik8s.control.apiserver.request.admission import AdmissionPlugin
 from minik8s.control.apiserver.request.authorization import Authorizer
+from minik8s.control.apiserver.resource_registry import ServedResources
 from minik8s.control.apiserver.webhooks.webhook_credentials import Credential
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 
@@ -52,11 +56,17 @@ class AdmissionConfig(DataclassCompatible, msgspec.Struct, frozen=True):
             return not self.allow_loopback_endpoints
         return name in self.enabled or (name not in self.disabled and name not in OFF_BY_DEFAULT | EQUIPPED)
 
-    def create_builtin_plugins(self, authorizer: Authorizer | None = None) -> list[AdmissionPlugin]:
+    def create_builtin_plugins(
+        self, authorizer: Authorizer | None = None, served: ServedResources | None = None
+    ) -> list[AdmissionPlugin]:
         """Creates the enabled built-in plugins, in execution order."""
-        return [self._create_plugin(plugin, authorizer) for plugin in ALL if self.is_enabled(plugin.__name__)]
+        return [self._create_plugin(plugin, authorizer, served) for plugin in ALL if self.is_enabled(plugin.__name__)]
 
-    def _create_plugin(self, plugin: type[AdmissionPlugin], authorizer: Authorizer | None) -> AdmissionPlugin:
+    def _create_plugin(
+        self, plugin: type[AdmissionPlugin], authorizer: Authorizer | None, served: ServedResources | None
+    ) -> AdmissionPlugin:
+        if plugin is OwnerReferencesPermissionEnforcement:
+            return OwnerReferencesPermissionEnforcement(authorizer, served)
         if plugin is PodSecurity:
             return PodSecurity(self.pod_security)
         if plugin is PodNodeSelector:

@@ -13,7 +13,6 @@ from minik8s.control.apiserver.authz.chain import MASTERS
 from minik8s.control.apiserver.authz.rbac import RbacPolicy
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
 from minik8s.control.apiserver.request.authorization import Attributes, Authorizer
-from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.resource import Document
 
 _GROUP = "rbac.authorization.k8s.io"
@@ -68,15 +67,14 @@ class EscalationCheck(AdmissionPlugin):
         self._confirm_no_escalation(role, write)
 
     async def _is_user_allowed(self, verb: str, write: AdmissionAttributes, plural: str, name: str) -> bool:
-        user = _requesting_user(write)
-        check = Attributes(user, verb, _GROUP, "v1", plural, namespace=write.namespace, name=name)
+        check = Attributes(write.user, verb, _GROUP, "*", plural, namespace=write.namespace, name=name)
         return (await self._authorizer.authorize(check)).is_allowed
 
     def _rules_not_held(
         self, granted: tuple[ParsedPolicyRule, ...], write: AdmissionAttributes
     ) -> tuple[list[ParsedPolicyRule], list[str]] | None:
         self._policy.apply_pending_changes()
-        held, problems = self._policy.rules_for(_requesting_user(write), write.namespace)
+        held, problems = self._policy.rules_for(write.user, write.namespace)
         lacking = rules.uncovered_rules(held, granted)
         return (lacking, problems) if lacking else None
 
@@ -87,10 +85,6 @@ class EscalationCheck(AdmissionPlugin):
             who = f'user "{write.user_name}" (groups={format_go_list(write.groups)})'
             why = f"{who} is attempting to grant RBAC permissions not currently held:\n{lines}"
             raise write.forbidden_error(f"{why}; resolution errors: [{', '.join(problems)}]" if problems else why)
-
-
-def _requesting_user(write: AdmissionAttributes) -> User:
-    return User(write.user_name, tuple(write.groups), write.uid)
 
 
 def _without_gc_fields(document: Document) -> Document:

@@ -8,8 +8,9 @@ from collections.abc import Sequence
 from minik8s.control.apiserver import resources
 from minik8s.control.apiserver.admission.authorizing_plugin import AuthorizingPlugin
 from minik8s.control.apiserver.request.admission import EVERYTHING, AdmissionAttributes
+from minik8s.control.apiserver.request.authorization import Attributes, Authorizer
 from minik8s.control.apiserver.resource import Document
-from minik8s.kit.data.json_tree import to_hashable
+from minik8s.control.apiserver.resource_registry import ServedResources
 
 
 class OwnerReferencesPermissionEnforcement(AuthorizingPlugin):
@@ -17,42 +18,51 @@ class OwnerReferencesPermissionEnforcement(AuthorizingPlugin):
 
     on_create = on_update = EVERYTHING
 
+    def __init__(self, authorizer: Authorizer | None = None, served: ServedResources | None = None) -> None:
+        """Without `served`, owners must be of built-in kinds."""
+        super().__init__(authorizer)
+        self._served = served or ServedResources(resources.ALL)
+
     async def validate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Raises StatusError Forbidden."""
-        if attributes.subresource in ("status", "binding", "eviction"):
+        resource = attributes.asked or attributes.resource
+        if (resource.group, resource.plural, attributes.subresource) == ("", "pods", "status"):
             return
         new, old = _owner_references(document), _owner_references(attributes.old or {})
         if new == old:
             return
-        resource = attributes.resource
-        # Creating an object includes setting its owner.
-        if attributes.old is not None and not await self.is_user_allowed(
-            attributes, "delete", resource.group, resource.plural, attributes.name, namespace=attributes.namespace
-        ):
-            raise attributes.forbidden_error("cannot set an ownerRef on a resource you can't delete: , <nil>")
-        old_references = set(map(to_hashable, old))
-        for reference in new:
-            if reference.get("blockOwnerDeletion") and to_hashable(reference) not in old_references:
+        user = attributes.user
+        if attributes.old is not None:  # Creating an object includes setting its owner.
+            target = (resource.group, resource.version, resource.plural, attributes.subresource)
+            deletion = Attributes(user, "delete", *target, attributes.namespace, attributes.name)
+            await self._require(deletion, "cannot set an ownerRef on a resource you can't delete", attributes)
+        blocked_uids = {reference.get("uid") for reference in old if reference.get("blockOwnerDeletion")}
+        blocking = [each for each in new if each.get("blockOwnerDeletion") and each.get("uid") not in blocked_uids]
+        any_finalizers = Attributes(user, "update", "*", "*", "*", "finalizers", name="*")
+        if blocking and not (await self.authorize(any_finalizers)).is_allowed:
+            for reference in blocking:
                 await self._check_block_owner_deletion(reference, attributes)
 
     async def _check_block_owner_deletion(self, reference: Document, attributes: AdmissionAttributes) -> None:
-        group, _, version = reference.get("apiVersion", "").rpartition("/")
-        kind = reference.get("kind", "")
-        owner_kind = next((each for each in resources.STORED if (each.group, each.kind) == (group, kind)), None)
-        if owner_kind is None:
+        api_version, kind = reference.get("apiVersion", ""), reference.get("kind", "")
+        group, _, version = api_version.rpartition("/")
+        owner = self._served.find_by_kind(group, version, kind)
+        if owner is None:
             raise attributes.forbidden_error(
                 "cannot set blockOwnerDeletion in this case because cannot find RESTMapping for APIVersion "
-                f'{reference.get("apiVersion", "")} Kind {kind}: no matches for kind "{kind}" in version "{version}"'
+                f'{api_version} Kind {kind}: no matches for kind "{kind}" in version "{api_version}"'
             )
-        namespace = attributes.namespace if owner_kind.namespaced else ""
-        name = reference.get("name", "")
-        if not await self.is_user_allowed(
-            attributes, "update", group, owner_kind.plural, name, subresource="finalizers", namespace=namespace
-        ):
-            raise attributes.forbidden_error(
-                "cannot set blockOwnerDeletion if an ownerReference refers to a resource you can't set finalizers on: "
-                ", <nil>"
-            )
+        namespace, name = attributes.namespace if owner.namespaced else "", reference.get("name", "")
+        update = Attributes(
+            attributes.user, "update", group, owner.version, owner.plural, "finalizers", namespace, name
+        )
+        why = "cannot set blockOwnerDeletion if an ownerReference refers to a resource you can't set finalizers on"
+        await self._require(update, why, attributes)
+
+    async def _require(self, permission: Attributes, why: str, attributes: AdmissionAttributes) -> None:
+        verdict = await self.authorize(permission)
+        if not verdict.is_allowed:
+            raise attributes.forbidden_error(f"{why}: {verdict.reason}, {verdict.error or '<nil>'}")
 
 
 def _owner_references(document: Document) -> Sequence[Document]:

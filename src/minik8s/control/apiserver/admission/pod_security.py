@@ -4,8 +4,9 @@
     pod-security.kubernetes.io/{enforce,audit,warn}-version: latest | v1.N
 
 As k8s.io/pod-security-admission: `enforce` rejects pods; for workloads with a pod template (Deployments, Jobs, …), only
-`audit` and `warn` apply. When a namespace becomes stricter, the response warns about existing pods that violate the new
-level. `pod_security_standards` defines the levels.
+`audit` and `warn` apply. Without a label of its own, `warn` follows a stricter label `enforce`. When a namespace
+becomes stricter, the response warns about existing pods that violate the new level. `pod_security_standards` defines
+the levels.
 """
 
 import re
@@ -117,6 +118,8 @@ class PodSecurity(AdmissionPlugin):
         if findings := standards["audit"].find_violations(metadata, spec):
             violations = f'would violate PodSecurity "{standards["audit"]}": {_format_violations(findings)}'
             attributes.audit_annotations["pod-security.kubernetes.io/audit-violations"] = violations
+        if is_enforced and standards["warn"] == standards["enforce"]:
+            return  # The pod has just passed these checks.
         if findings := standards["warn"].find_violations(metadata, spec):
             attributes.warn(f'would violate PodSecurity "{standards["warn"]}": {_format_violations(findings)}')
 
@@ -144,14 +147,18 @@ class PodSecurity(AdmissionPlugin):
         """
         firsts: list[Document] = []
         remaining: list[Document] = []
-        controllers: set[str | None] = set()
+        seen_controllers: set[str] = set()
         for pod in pods:
             if pod.get("spec", {}).get("runtimeClassName") in self._config.exempt_runtime_classes:
                 continue
             owners = pod["metadata"].get("ownerReferences") or ()
             uid = next((owner["uid"] for owner in owners if owner.get("controller")), None)
-            (remaining if uid in controllers else firsts).append(pod)
-            controllers |= {uid} - {None}
+            if uid in seen_controllers:
+                remaining.append(pod)
+                continue
+            firsts.append(pod)
+            if uid is not None:
+                seen_controllers.add(uid)
         ordered = [*firsts, *remaining]
         names: dict[str, list[str]] = {}
         for pod in ordered[:_PODS_MAX]:
@@ -187,6 +194,11 @@ class PodSecurity(AdmissionPlugin):
                 problems.append(invalid(f"metadata.labels[{PREFIX}{mode}-version]", version, why))
                 version = "latest"
             standards[mode] = SecurityStandard(level, version)
+        enforce, warn = standards["enforce"], standards["warn"]
+        has_only_enforce = f"{PREFIX}enforce" in labels and f"{PREFIX}warn" not in labels
+        if has_only_enforce and LEVELS.index(enforce.level) > LEVELS.index(warn.level):
+            version = warn.version if f"{PREFIX}warn-version" in labels else enforce.version
+            standards["warn"] = SecurityStandard(enforce.level, version)
         return standards, problems
 
 

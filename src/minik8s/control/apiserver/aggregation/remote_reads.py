@@ -45,7 +45,7 @@ class AggregatedApiReader:
         """
         names = (request.resource, request.namespace, request.name, request.subresource)
         is_complete = not request.name if request.verb == "list" else bool(request.resource and request.name)
-        if not is_complete or any(map(path_segment_name_error, names)):
+        if not is_complete or _is_ambiguous(request) or any(map(path_segment_name_error, names)):
             raise errors.bad_request(f"cannot {request.verb} {request.resource} named {request.name!r}")
         headers = [("Accept", JSON)]
         body = request.body if request.verb in ("patch", "delete") else b""
@@ -67,3 +67,12 @@ class AggregatedApiReader:
         if response.status >= 400:
             raise errors.from_answer(response.status, body)
         return Response(body, code=response.status)
+
+
+def _is_ambiguous(request: Request) -> bool:
+    """Whether the other server would read another verb or resource from the path and the query of a request."""
+    if request.verb == "list" and (request.subresource or "watch" in request.query):
+        return True
+    if request.namespace:
+        return request.resource in ("status", "finalize")
+    return request.resource in ("watch", "proxy") or (request.resource == "namespaces" and bool(request.subresource))

@@ -9,6 +9,8 @@ _NAMES = (
     "AzureDiskVolumeSource.readOnly|ClientIPConfig.timeoutSeconds|ClusterRole.rules|"
     "ClusterTrustBundleProjection.name|Container.restartPolicy|CSIVolumeSource.fsType|CSIVolumeSource.readOnly|"
     "CustomResourceDefinitionStatus.conditions|CustomResourceDefinitionV1beta1Spec.preserveUnknownFields|"
+    "DeleteOptions.gracePeriodSeconds|DeleteOptions.orphanDependents|DeleteOptions.propagationPolicy|"
+    "Preconditions.resourceVersion|Preconditions.uid|"
     "DeploymentSpec.replicas|Device.nodeName|DeviceAttribute.version|"
     "DeviceClaim.requests|Endpoint.hostname|Endpoint.nodeName|EndpointAddress.nodeName|EndpointPort.name|"
     "EndpointPort.protocol|EndpointSlice.ports|Event.reportingInstance|"

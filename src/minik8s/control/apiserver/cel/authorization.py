@@ -11,6 +11,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors
 from minik8s.control.apiserver.cel.errors import CelError, EvaluationAborted
 from minik8s.control.apiserver.cel.functions import method_overload
 from minik8s.control.apiserver.cel.types import CelType
@@ -47,9 +48,7 @@ class CelAuthorizer(LibraryTypeValue):
             raise CelError(f"no such field: {name}")
         resource = self.request["requestResource"]
         about = [self.request.get(each, "") for each in ("requestSubResource", "namespace", "name")]
-        return CelAuthorizerCheck(
-            self, Attributes(self.user, "", resource["group"], resource["version"], resource["resource"], *about)
-        )
+        return CelAuthorizerCheck(self, Attributes(self.user, "", resource["group"], "*", resource["resource"], *about))
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -72,7 +71,7 @@ class CelAuthorizationDecision(LibraryTypeValue):
 
 
 def _build_path_check(authorizer: CelAuthorizer, path: str) -> CelAuthorizerCheck:
-    if not path:
+    if not path.strip():
         raise CelError("path must not be empty")
     return CelAuthorizerCheck(authorizer, Attributes(authorizer.user, "get", path=path))
 
@@ -82,6 +81,8 @@ def _make_check_attribute_setter(name: str) -> Any:
 
 
 def _build_resource_check(check: CelAuthorizerCheck, resource: str) -> CelAuthorizerCheck:
+    if not resource.strip():
+        raise CelError("resource must not be empty")
     return dataclasses.replace(check, question=replace(check.question, resource=resource))
 
 
@@ -94,7 +95,11 @@ def _evaluate_check(check: CelAuthorizerCheck, verb: str) -> CelAuthorizationDec
 
 
 def _service_account_authorizer(authorizer: CelAuthorizer, namespace: str, name: str) -> CelAuthorizer:
-    groups = ("system:serviceaccounts", f"system:serviceaccounts:{namespace}", "system:authenticated")
+    if dns_subdomain_errors(name):
+        raise CelError("Invalid service account name")
+    if dns_label_errors(namespace):
+        raise CelError("Invalid service account namespace")
+    groups = ("system:serviceaccounts", f"system:serviceaccounts:{namespace}")  # As upstream, no system:authenticated.
     return CelAuthorizer(User(f"system:serviceaccount:{namespace}:{name}", groups), authorizer.answers)
 
 
@@ -113,6 +118,6 @@ AUTHORIZATION = (
     method_overload("check", f"{CHECK.name} string", _evaluate_check),
     method_overload("allowed", DECISION.name, lambda decision: decision.verdict.is_allowed),
     method_overload("reason", DECISION.name, lambda decision: decision.verdict.reason),
-    method_overload("errored", DECISION.name, lambda decision: False),
-    method_overload("error", DECISION.name, lambda decision: ""),
+    method_overload("errored", DECISION.name, lambda decision: bool(decision.verdict.error)),
+    method_overload("error", DECISION.name, lambda decision: decision.verdict.error),
 )

@@ -56,6 +56,7 @@ def compile_object_literal(parts: NodeCompiler, node: MessageLiteral) -> Compile
 
     def run(frame: Frame) -> CelMessage:
         result = CelMessage()
+        result.declared_type = node.type_name
         for name, get, is_optional in runs:
             value = get(frame)
             if not is_optional:

@@ -70,6 +70,7 @@ class CelMessage(dict[str, Any]):
     """An object that an expression creates by its type name: `Object.spec{…}`."""
 
     type_name = "object"
+    declared_type = "Object"  # the name before the braces
 
 
 class UnorderedList(list[Any]):

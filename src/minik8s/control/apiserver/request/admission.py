@@ -10,7 +10,7 @@ import msgspec
 from minik8s.api.errors import Cause, StatusError, forbidden
 from minik8s.api.request import Request
 from minik8s.control.apiserver.request.subresource_views import OBJECT, SubresourceView
-from minik8s.control.apiserver.request.users import SERVER
+from minik8s.control.apiserver.request.users import SERVER, User
 from minik8s.control.apiserver.request.warnings import Warnings
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.storage.stored_object import RevisionGuard, StoredObject
@@ -73,11 +73,28 @@ class AdmissionAttributes(msgspec.Struct, frozen=True):
     # Objects that a create depends on. If one changes, it is checked again.
     upon: list[RevisionGuard] = msgspec.field(default_factory=list)
     taken_values: frozenset[str] = frozenset()  # unique values that are known to be held, by their names
+    is_in_collection: bool = False  # one of the deletions of a deletecollection
+
+    @property
+    def request_name(self) -> str:
+        """The name that webhooks and policies see. As upstream, the deletions of a collection have none."""
+        return "" if self.is_in_collection else self.name
 
     @property
     def operation(self) -> str:
         """The operation as webhooks and policies name it: CREATE, UPDATE, DELETE or CONNECT."""
         return _OPERATIONS.get(self.verb) or ("CREATE" if self.old is None or self.verb == "create" else "UPDATE")
+
+    @property
+    def user(self) -> User:
+        """The whole user, for checks of further permissions."""
+        extra = {key: tuple(values) for key, values in self.extra.items()}
+        return User(self.user_name, tuple(self.groups), self.uid, extra)
+
+    @property
+    def is_for_namespace_object(self) -> bool:
+        """Whether the request is for a Namespace itself."""
+        return self.resource.plural == "namespaces" and not self.resource.group
 
     @property
     def is_bootstrap(self) -> bool:

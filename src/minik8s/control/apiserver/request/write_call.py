@@ -24,6 +24,8 @@ class WriteCall(msgspec.Struct, frozen=True):
     # Raises StatusError Forbidden unless the user may also create the object, which an apply may do.
     may_create: Callable[[], Awaitable[None]] = _allow_always
     versions: Sequence[Resource] = ()  # the served versions of the kind
+    is_admitted: bool = False  # The plugins have seen another object for this write, such as a Binding.
+    is_in_collection: bool = False  # one of the deletions of a deletecollection
 
     @property
     def requested_resource(self) -> Resource:

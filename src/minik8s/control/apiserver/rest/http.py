@@ -197,6 +197,7 @@ class _RestHandlers:
             elif request is None:
                 response = await self._serve_non_resource(http)
             elif info.unserved:
+                await self._parts.api.find_resource_after_sync(request.group, request.version, request.resource)
                 raise info.unserved()
             else:
                 response = await self._serve_resource(http, user, request, exchange)

@@ -53,8 +53,13 @@ async def serve_proxy_request(
         raise errors.unknown_path()
     path = http.path.removeprefix(prefix)
     protocol = upgrade_protocol(http.headers)
-    options = {"kind": f"{_KINDS[request.resource]}ProxyOptions", "apiVersion": "v1", "path": path}
+    options = {"kind": f"{_KINDS[request.resource]}ProxyOptions", "apiVersion": "v1"}
+    if path:
+        options["path"] = path
     await api.as_authorized_user(user).admit_connect(request, options, is_stream=protocol != "")
+    path = options.get("path", "")
+    if not isinstance(path, str) or path[:1] not in ("", "/"):
+        raise errors.internal("admission has made the path invalid: it must begin with a slash")
     if not path and not protocol and http.method in ("GET", "HEAD"):
         query = f"?{http.rel_url.raw_query_string}" if http.query_string else ""
         # As upstream: redirect to a path with a slash, so that relative links work.

@@ -50,7 +50,9 @@ class KubeletStreamProxy:
     ) -> web.StreamResponse:
         """Handles one authorized stream from admission to its end. Raises StatusError if it cannot start."""
         options = stream_options.parse(request.subresource, http.query)
-        await self._api.as_authorized_user(user).admit_connect(request, options.admission_document())
+        document = options.admission_document()
+        await self._api.as_authorized_user(user).admit_connect(request, document)
+        options = options.after_admission(document)
         place = await self._find_kubelet_target(request, options)
         is_ports = request.subresource == "portforward"
         try:

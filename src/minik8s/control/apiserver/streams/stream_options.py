@@ -42,6 +42,13 @@ class StreamCallOptions(msgspec.Struct, frozen=True):
             document["ports"] = list(self.ports)
         return document
 
+    def after_admission(self, document: Document) -> "StreamCallOptions":
+        """Returns the options in a document that admission may have changed. Raises StatusError InternalError."""
+        try:
+            return msgspec.convert(document | {"subresource": self.subresource}, StreamCallOptions)
+        except msgspec.ValidationError as error:
+            raise errors.internal(f"admission has made the options invalid: {error}") from None
+
     def kubelet_query(self) -> list[tuple[str, str]]:
         """Returns the options as query parameters for the kubelet."""
         parameters = [("command", each) for each in self.command]

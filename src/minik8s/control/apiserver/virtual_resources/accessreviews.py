@@ -4,7 +4,7 @@ Nothing is stored; the authorizer decides. Users need permission to create revie
 themselves.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 import msgspec
@@ -13,11 +13,12 @@ from minik8s.api import errors
 from minik8s.api import rbac_rules as rules
 from minik8s.api.request import Response
 from minik8s.control.apiserver.authz.chain import AuthorizerChain
-from minik8s.control.apiserver.bodies import decoding
 from minik8s.control.apiserver.bodies.validation_causes import invalid
 from minik8s.control.apiserver.request.authorization import Attributes, Decision
 from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.resource import Document
+from minik8s.control.apiserver.virtual_resources.request_objects import decode_request_object
+from minik8s.control.apiserver.writes.admission_pipeline import AdmissionPipeline
 from minik8s.control.apiserver.writes.pipeline import WriteCall
 
 _encode = msgspec.json.Encoder().encode
@@ -28,55 +29,49 @@ class AccessReviewHandler(msgspec.Struct, frozen=True):
     """Handles create requests for the four kinds of access reviews."""
 
     authorizer: AuthorizerChain
+    gate: AdmissionPipeline
 
     async def review_self_access(self, call: WriteCall) -> Response:
         """Handles POST selfsubjectaccessreviews. Raises StatusError BadRequest, Invalid."""
-        review, warnings = _decode_review(call)
-        _raise_if_invalid(call, review, [])
+        review, problems = decode_request_object(call, call.resource)
+        async with self.gate.admit_virtual(call, review, problems) as warnings:
+            _raise_if_invalid(call, review, [])
         return await self._authorize_review(review, call.user, warnings)
 
     async def review_subject_access(self, call: WriteCall) -> Response:
         """Handles POST subjectaccessreviews. Raises StatusError BadRequest, Invalid."""
-        review, warnings = _decode_review(call)
-        _raise_if_invalid(call, review, _subject_errors(review))
+        review, problems = decode_request_object(call, call.resource)
+        async with self.gate.admit_virtual(call, review, problems) as warnings:
+            _raise_if_invalid(call, review, _subject_errors(review))
         return await self._authorize_review(review, _reviewed_user(review), warnings)
 
     async def review_local_access(self, call: WriteCall) -> Response:
         """Handles POST localsubjectaccessreviews. Raises StatusError BadRequest, Invalid."""
-        review, warnings = _decode_review(call)
-        spec, own = review["spec"], call.request.namespace
-        if review.get("metadata", {}).get("namespace", own) != own:
-            raise errors.bad_request(
-                "the namespace of the provided object does not match the namespace sent on the request"
-            )
-        causes = []
-        if (attributes := spec.get("resourceAttributes")) is not None and attributes.get("namespace", "") != own:
-            why = "must match metadata.namespace"
-            causes.append(invalid("spec.resourceAttributes.namespace", attributes.get("namespace", ""), why))
-        if (path := spec.get("nonResourceAttributes")) is not None:
-            causes.append(invalid("spec.nonResourceAttributes", path, "disallowed on this kind of request"))
-        _raise_if_invalid(call, review, _subject_errors(review), causes)
+        review, problems = decode_request_object(call, call.resource)
+        async with self.gate.admit_virtual(call, review, problems) as warnings:
+            _raise_if_invalid(call, review, _subject_errors(review), _local_errors(review, call.request.namespace))
         return await self._authorize_review(review, _reviewed_user(review), warnings)
 
     async def review_self_rules(self, call: WriteCall) -> Response:
         """Handles POST selfsubjectrulesreviews. Raises StatusError BadRequest."""
-        review, warnings = _decode_review(call)
-        namespace = review.get("spec", {}).get("namespace", "")
-        if not namespace:
-            raise errors.bad_request("no namespace on request")
-        granted, problems, is_complete = await self.authorizer.rules_for(call.user, namespace)
+        review, problems = decode_request_object(call, call.resource)
+        async with self.gate.admit_virtual(call, review, problems) as warnings:
+            namespace = review.get("spec", {}).get("namespace", "")
+            if not namespace:
+                raise errors.bad_request("no namespace on request")
+        granted, failures, is_complete = await self.authorizer.rules_for(call.user, namespace)
         status: Document = {
             "resourceRules": [rules.rule_to_document(rule) for rule in granted if rule.resources],
             "nonResourceRules": [rules.rule_to_document(rule) for rule in granted if rule.urls],
             "incomplete": not is_complete,
         }
-        if problems:
-            status["evaluationError"] = ", ".join(problems)
+        if failures:
+            status["evaluationError"] = ", ".join(failures)
         # As upstream: the response does not contain the spec.
         response = {key: review[key] for key in ("kind", "apiVersion")} | {"metadata": {}, "spec": {}, "status": status}
         return Response(_encode(response), code=201, warnings=tuple(warnings))
 
-    async def _authorize_review(self, review: Document, user: User, warnings: list[str]) -> Response:
+    async def _authorize_review(self, review: Document, user: User, warnings: Iterable[str]) -> Response:
         verdict = await self.authorizer.authorize(_authorization_attributes(user, review["spec"]))
         status: Document = {"allowed": verdict.is_allowed}
         if verdict.decision is Decision.DENY:
@@ -89,16 +84,19 @@ class AccessReviewHandler(msgspec.Struct, frozen=True):
         return Response(_encode(review), code=201, warnings=tuple(warnings))
 
 
-def _decode_review(call: WriteCall) -> tuple[Document, list[str]]:
-    review, warnings = decoding.decode_body(
-        call.request.body, call.request.content_type, call.resource, call.field_validation
-    )
-    review.setdefault("spec", {})
-    return review, warnings
+def _local_errors(review: Document, namespace: str) -> list[errors.Cause]:
+    """Returns the errors of a LocalSubjectAccessReview that asks about more than its namespace."""
+    spec, causes = review.get("spec", {}), []
+    if (attributes := spec.get("resourceAttributes")) is not None and attributes.get("namespace", "") != namespace:
+        why = "must match metadata.namespace"
+        causes.append(invalid("spec.resourceAttributes.namespace", attributes.get("namespace", ""), why))
+    if (path := spec.get("nonResourceAttributes")) is not None:
+        causes.append(invalid("spec.nonResourceAttributes", path, "disallowed on this kind of request"))
+    return causes
 
 
 def _subject_errors(review: Document) -> list[errors.Cause]:
-    spec = review["spec"]
+    spec = review.get("spec", {})
     if spec.get("user") or spec.get("groups"):
         return []
     return [invalid("spec.user", spec.get("user", ""), "at least one of user or group must be specified")]
@@ -108,7 +106,7 @@ def _raise_if_invalid(
     call: WriteCall, review: Document, causes: list[errors.Cause], more: Sequence[errors.Cause] = ()
 ) -> None:
     """Raises StatusError Invalid if there are errors; those in `more` come last."""
-    spec = review["spec"]
+    spec = review.get("spec", {})
     resource, path = spec.get("resourceAttributes"), spec.get("nonResourceAttributes")
     if resource is not None and path is not None:
         why = "cannot be specified in combination with resourceAttributes"
@@ -135,6 +133,7 @@ def _authorization_attributes(user: User, spec: Document) -> Attributes:
         return Attributes(user, path.get("verb", ""), path=path.get("path", ""))
     attributes = spec.get("resourceAttributes") or {}
     fields = {name: attributes.get(name, "") for name in _RESOURCE}
+    fields["version"] = fields["version"] or "*"
     selectors = {"field_selector": _selector_string(attributes.get("fieldSelector"))}
     selectors["label_selector"] = _selector_string(attributes.get("labelSelector"))
     return Attributes(user, **fields, **selectors)

@@ -3,14 +3,17 @@
 Nothing is stored.
 """
 
+from collections.abc import Iterable
+
 import msgspec
 
 from minik8s.api import errors
 from minik8s.api.request import Response
 from minik8s.control.apiserver.authn.authentication_methods import InvalidCredentials
 from minik8s.control.apiserver.authn.authenticator import Authenticator
-from minik8s.control.apiserver.bodies import decoding
 from minik8s.control.apiserver.resource import Document
+from minik8s.control.apiserver.virtual_resources.request_objects import decode_request_object
+from minik8s.control.apiserver.writes.admission_pipeline import AdmissionPipeline
 from minik8s.control.apiserver.writes.pipeline import WriteCall
 from minik8s.kit.time.clock import Clock, timestamp
 
@@ -21,14 +24,16 @@ class AuthenticationReviewHandler(msgspec.Struct, frozen=True):
     """Handles create requests for TokenReview and SelfSubjectReview."""
 
     authenticator: Authenticator
+    gate: AdmissionPipeline
     clock: Clock
 
     async def review_token(self, call: WriteCall) -> Response:
         """Handles POST tokenreviews. Raises StatusError BadRequest, Invalid."""
-        review, warnings = _decode_review(call)
-        spec = review.get("spec", {})
-        if not spec.get("token"):
-            raise errors.bad_request("token is required for TokenReview in authentication")
+        review, problems = decode_request_object(call, call.resource)
+        async with self.gate.admit_virtual(call, review, problems) as warnings:
+            spec = review.get("spec", {})
+            if not spec.get("token"):
+                raise errors.bad_request("token is required for TokenReview in authentication")
         audiences = spec.get("audiences") or ()
         status: Document = {"user": {}}
         review["status"] = status
@@ -43,14 +48,12 @@ class AuthenticationReviewHandler(msgspec.Struct, frozen=True):
 
     async def review_self(self, call: WriteCall) -> Response:
         """Handles POST selfsubjectreviews. Raises StatusError BadRequest."""
-        review, warnings = _decode_review(call)
+        review, problems = decode_request_object(call, call.resource)
+        async with self.gate.admit_virtual(call, review, problems) as warnings:
+            pass  # This review has no spec to check.
         review["status"] = {"userInfo": call.user.to_user_info()}
         return self._review_response(review, warnings)
 
-    def _review_response(self, review: Document, warnings: list[str]) -> Response:
+    def _review_response(self, review: Document, warnings: Iterable[str]) -> Response:
         review.setdefault("metadata", {})["creationTimestamp"] = timestamp(self.clock)
         return Response(_encode(review), code=201, warnings=tuple(warnings))
-
-
-def _decode_review(call: WriteCall) -> tuple[Document, list[str]]:
-    return decoding.decode_body(call.request.body, call.request.content_type, call.resource, call.field_validation)

@@ -15,20 +15,23 @@ from asyncio import sleep
 from typing import Any
 
 import msgspec
+from lightkube.models.policy_v1 import Eviction as EvictionModel
 from msgspec.structs import replace
 
 from minik8s.api import errors
 from minik8s.api.errors import Cause, StatusError
-from minik8s.api.request import Request, Response
+from minik8s.api.kind import Kind
+from minik8s.api.request import Response
 from minik8s.api.syntax.selectors import label_selector_matches
 from minik8s.control.apiserver.admission.node_restriction import check_eviction
 from minik8s.control.apiserver.bodies import decoding
 from minik8s.control.apiserver.request.delete_options import DeleteOptions, Preconditions
 from minik8s.control.apiserver.request.write_call import WriteCall
-from minik8s.control.apiserver.resource import Document
+from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.resources.poddisruptionbudget import PODDISRUPTIONBUDGETS
 from minik8s.control.apiserver.storage.registry import ObjectChangedSinceRead, Registry
 from minik8s.control.apiserver.storage.stored_object import StoredObject, key_prefix, object_key
+from minik8s.control.apiserver.virtual_resources.request_objects import ensure_request_namespace
 from minik8s.control.apiserver.writes import deletion
 from minik8s.control.apiserver.writes.admission_pipeline import AdmissionPipeline
 from minik8s.control.apiserver.writes.pipeline import WritePipeline, success_status
@@ -38,22 +41,14 @@ _ATTEMPTS = 20  # if the budget or pod keeps changing; as upstream
 _PAUSE_S = 0.02
 _DISRUPTED_MAX = 2000  # evicted pods that still exist
 _REFUSAL = "Cannot evict pod as it would violate the pod's disruption budget."
-
-
-class _EvictionMetadata(msgspec.Struct):
-    """The metadata of an Eviction: the name and namespace of the pod."""
-
-    name: str = ""
-    namespace: str = ""
+_EVICTIONS = Resource(Kind(EvictionModel, "policy", "v1", "evictions", is_stored=False))
 
 
 class Eviction(msgspec.Struct):
-    """The policy/v1 Eviction in the body of a request."""
+    """The kind and version of the Eviction in the body of a request."""
 
     kind: str = "Eviction"
     apiVersion: str = ""
-    metadata: _EvictionMetadata = msgspec.field(default_factory=_EvictionMetadata)
-    deleteOptions: DeleteOptions | None = None
 
 
 class EvictionHandler:
@@ -74,13 +69,13 @@ class EvictionHandler:
 
     async def evict_pod(self, call: WriteCall) -> Response:
         """Evicts a pod. Raises StatusError TooManyRequests, NotFound, Conflict, BadRequest."""
-        eviction = _parse_eviction(call.request)
-        options = _merge_dry_run(call, eviction.deleteOptions or DeleteOptions())
-        if options.dryRun:
-            call = replace(call, request=replace(call.request, query={**call.request.query, "dryRun": "All"}))
-        warnings = await self._gate.admit_without_validation(
-            call, decoding.parse_body_unchecked(call.request.body, call.request.content_type, "Eviction")
-        )
+        eviction, problems = _decode_eviction(call)
+        call = _with_dry_run(call, _delete_options(eviction))
+        async with self._gate.admit_virtual(call, eviction, problems, _EVICTIONS) as warnings:
+            if eviction["metadata"].get("name") != call.request.name:
+                raise errors.bad_request("name in URL does not match name in Eviction object")
+        options = _merge_dry_run(call, _delete_options(eviction))
+        call = _with_dry_run(call, options)
         is_guarded = bool(options.preconditions and options.preconditions.resourceVersion)
         for _ in range(_ATTEMPTS):
             pod = await self._get_pod(call)
@@ -244,22 +239,29 @@ def _too_many_requests_error(name: str, why: str, *, retry_after_s: int = 0) -> 
     return StatusError("TooManyRequests", _REFUSAL, causes=causes, retry_after_s=retry_after_s)
 
 
-def _parse_eviction(request: Request) -> Eviction:
+def _decode_eviction(call: WriteCall) -> tuple[Document, list[str]]:
+    """Returns the Eviction in the body in the version v1, and warnings. Raises StatusError BadRequest."""
+    tree = decoding.parse_body_unchecked(call.request.body, call.request.content_type, "Eviction")
     try:
-        eviction = msgspec.convert(
-            decoding.parse_body_unchecked(request.body, request.content_type, "Eviction"), Eviction
-        )
+        header = msgspec.convert(tree, Eviction)
     except msgspec.ValidationError as error:
         raise errors.bad_request(f"the object provided is unrecognized (must be of type Eviction): {error}") from None
-    if eviction.kind != "Eviction" or eviction.apiVersion not in ("", "policy/v1", "policy/v1beta1"):
-        raise errors.bad_request(f"not a Eviction object: {eviction.apiVersion}, Kind={eviction.kind}")
-    if eviction.metadata.name != request.name:
-        raise errors.bad_request("name in URL does not match name in Eviction object")
-    if eviction.metadata.namespace not in ("", request.namespace):
-        raise errors.bad_request(
-            "the namespace of the provided object does not match the namespace sent on the request"
-        )
-    return eviction
+    if header.kind != "Eviction" or header.apiVersion not in ("", "policy/v1", "policy/v1beta1"):
+        raise errors.bad_request(f"not a Eviction object: {header.apiVersion}, Kind={header.kind}")
+    eviction, warnings = decoding.check_document(tree | {"apiVersion": "policy/v1"}, _EVICTIONS, call.field_validation)
+    ensure_request_namespace(call, eviction)
+    return eviction, warnings
+
+
+def _delete_options(eviction: Document) -> DeleteOptions:
+    return msgspec.convert(eviction.get("deleteOptions", {}), DeleteOptions)
+
+
+def _with_dry_run(call: WriteCall, options: DeleteOptions) -> WriteCall:
+    """Returns the call as a dry run if the options ask for one."""
+    if not options.dryRun:
+        return call
+    return replace(call, request=replace(call.request, query={**call.request.query, "dryRun": "All"}))
 
 
 def _merge_dry_run(call: WriteCall, options: DeleteOptions) -> DeleteOptions:

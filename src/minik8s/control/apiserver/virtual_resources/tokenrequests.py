@@ -19,11 +19,12 @@ from minik8s.control.apiserver.authn.service_account_tokens import (
     ServiceAccountTokenConfig,
     bound_token_claims,
 )
-from minik8s.control.apiserver.bodies import decoding
 from minik8s.control.apiserver.bodies.validation_causes import invalid
 from minik8s.control.apiserver.request.authorization import Authorizer
 from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.tokenrequest import TOKENREQUESTS
+from minik8s.control.apiserver.virtual_resources.request_objects import decode_request_object
+from minik8s.control.apiserver.writes.admission_pipeline import AdmissionPipeline
 from minik8s.control.apiserver.writes.pipeline import WriteCall
 from minik8s.kit.data import ids
 from minik8s.kit.time.clock import Clock, timestamp
@@ -39,10 +40,11 @@ _Bound = dict[str, Mapping[str, str]]
 
 
 class TokenRequestHandler(msgspec.Struct, frozen=True):
-    """Handles TokenRequestHandler: issues tokens for ServiceAccounts."""
+    """Handles TokenRequests: issues tokens for ServiceAccounts."""
 
     config: ServiceAccountTokenConfig
     objects: ObjectGetter
+    gate: AdmissionPipeline
     clock: Clock
     rng: random.Random
     authorizer: Authorizer | None = None
@@ -53,16 +55,10 @@ class TokenRequestHandler(msgspec.Struct, frozen=True):
             why = "tokens are not issued: the apiserver runs without --service-account-signing-key-file"
             raise StatusError("ServiceUnavailable", why)
         request = call.request
-        token_request, warnings = decoding.decode_body(
-            request.body, request.content_type, TOKENREQUESTS, call.field_validation
-        )
-        spec: dict[str, Any] = token_request.get("spec") or {}
-        expiration_s = spec.get("expirationSeconds", _DEFAULT_S)
-        if error := _expiration_error(expiration_s):
-            field = "spec.expirationSeconds"
-            raise errors.invalid("TokenRequest", TOKENREQUESTS.group, "", [invalid(field, expiration_s, error)])
-        reference = spec.get("boundObjectRef")
-        requested = spec.get("audiences") or ()
+        token_request, problems = decode_request_object(call, TOKENREQUESTS)
+        sent = token_request.setdefault("spec", {})
+        sent.setdefault("expirationSeconds", _DEFAULT_S)
+        reference, requested = sent.get("boundObjectRef"), sent.get("audiences") or ()
         await check_token_request(
             call.user,
             request.namespace,
@@ -72,16 +68,15 @@ class TokenRequestHandler(msgspec.Struct, frozen=True):
             audiences=requested,
             authorizer=self.authorizer,
         )
-        account = await self.objects.get("serviceaccounts", request.namespace, request.name)
-        if account is None:
-            raise call.not_found_error()
+        async with self.gate.admit_virtual(call, token_request, problems, TOKENREQUESTS) as warnings:
+            account = await self._complete_request(call, token_request)
+        spec = token_request["spec"]
+        expiration_s, audiences = spec["expirationSeconds"], spec["audiences"]
         if self.config.expiration_s_max and expiration_s > self.config.expiration_s_max:
-            warnings.append(
-                f"requested expiration of {expiration_s} seconds shortened to {self.config.expiration_s_max} seconds"
-            )
+            shortened = f"shortened to {self.config.expiration_s_max} seconds"
+            warnings.add([f"requested expiration of {expiration_s} seconds {shortened}"])
             expiration_s = self.config.expiration_s_max
-        bound = await self._bound_objects(account, reference)
-        audiences = spec.get("audiences") or list(self.config.api_audiences)
+        bound = await self._bound_objects(account, spec.get("boundObjectRef"))
         now_s = self.clock.now_s()
         claims = bound_token_claims(
             self.config,
@@ -99,6 +94,30 @@ class TokenRequestHandler(msgspec.Struct, frozen=True):
             code=201,
             warnings=tuple(warnings),
         )
+
+    async def _complete_request(self, call: WriteCall, token_request: Document) -> Document:
+        """Checks a TokenRequest, and sets its defaults. Returns its ServiceAccount. Raises StatusError."""
+        name, namespace, metadata = call.request.name, call.request.namespace, token_request["metadata"]
+        for field, expected in (("name", name), ("namespace", namespace)):
+            if metadata.setdefault(field, expected) != expected:
+                why = f"must match the service account {field} if specified"
+                cause = invalid(f"metadata.{field}", metadata[field], why)
+                raise errors.invalid("TokenRequest", TOKENREQUESTS.group, name, [cause])
+        account = await self.objects.get("serviceaccounts", namespace, name)
+        if account is None:
+            raise call.not_found_error()
+        uid = account["metadata"]["uid"]
+        if metadata.setdefault("uid", uid) != uid:
+            why = f"the UID in the token request ({metadata['uid']}) does not match the UID of the service account"
+            raise errors.conflict("TokenRequest", TOKENREQUESTS.group, name, f"{why} ({uid})")
+        metadata["creationTimestamp"] = timestamp(self.clock)
+        spec = token_request.setdefault("spec", {})
+        spec["audiences"] = spec.get("audiences") or list(self.config.api_audiences)
+        expiration_s = spec.setdefault("expirationSeconds", _DEFAULT_S)
+        if error := _expiration_error(expiration_s):
+            cause = invalid("spec.expirationSeconds", expiration_s, error)
+            raise errors.invalid("TokenRequest", TOKENREQUESTS.group, "", [cause])
+        return account
 
     def _response_document(
         self, account: Document, spec: Document, audiences: list[str], claims: Mapping[str, Any], token: str

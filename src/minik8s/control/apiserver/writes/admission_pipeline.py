@@ -1,10 +1,10 @@
 """Runs admission and validation for a write: admission plugins, the validation of the kind, and resource quotas.
 
-Called by `pipeline` for every write, and by `virtual_resources/eviction`.
+Called by `pipeline` for every write, and by `virtual_resources` for objects that are not stored.
 """
 
 import contextlib
-from collections.abc import Iterable, Sequence
+from collections.abc import AsyncIterator, Iterable, Sequence
 from functools import partial
 from typing import Any
 
@@ -24,6 +24,7 @@ from minik8s.control.apiserver.bodies.normalization import canonicalize
 from minik8s.control.apiserver.fields import managed_fields
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionReader
 from minik8s.control.apiserver.request.subresource_views import OBJECT, SubresourceView
+from minik8s.control.apiserver.request.warnings import Warnings
 from minik8s.control.apiserver.request.write_call import WriteCall
 from minik8s.control.apiserver.resource import Document, Resource
 from minik8s.control.apiserver.storage.registry import RelatedObjectWrite
@@ -177,7 +178,8 @@ class AdmissionPipeline:
         with attributes.attach_warnings_to_errors():
             if old is None and resource.custom:
                 await guard_by_definition(attributes)
-            await self._mutate(call, document, attributes)
+            if not call.is_admitted:
+                await self._mutate(call, document, attributes)
             if old is None:
                 attributes.warnings.add(
                     await run_in_thread_if_large(
@@ -196,8 +198,31 @@ class AdmissionPipeline:
             await run_in_thread_if_large(
                 resource, size_bytes, partial(_collect_warnings, call, document, old, attributes)
             )
-            await self._chain.validate(document, attributes)
+            if not call.is_admitted:
+                await self._chain.validate(document, attributes)
         return attributes
+
+    @contextlib.asynccontextmanager
+    async def admit_virtual(
+        self, call: WriteCall, document: Document, warnings: Iterable[str], kind: Resource | None = None
+    ) -> AsyncIterator[Warnings]:
+        """Runs admission for an object that is not stored: mutation before the block, and validation after it.
+
+        The block checks the object. It gets the warnings for the client. `kind` is that of a subresource.
+        Raises StatusError Forbidden, …
+        """
+        view = (
+            SubresourceView(resource=kind)
+            if kind
+            else version_conversion.view_in_version(call.requested_resource, OBJECT)
+        )
+        name = call.request.name or document["metadata"].get("name", "")
+        attributes = self._admission_attributes(call, name, None, view)
+        attributes.warnings.add(warnings)
+        with attributes.attach_warnings_to_errors():
+            await self._chain.mutate(document, attributes)
+            yield attributes.warnings
+            await self._chain.validate(document, attributes)
 
     async def _mutate(self, call: WriteCall, document: Document, attributes: AdmissionAttributes) -> None:
         before = dict(document)
@@ -247,8 +272,7 @@ class AdmissionPipeline:
     ) -> list[str]:
         """Runs admission without validation. Returns warnings for the client. Raises StatusError Forbidden, …
 
-        For requests without an object to validate: evictions, connections to pods, and deletions, whose document is
-        empty.
+        For requests without an object to validate: connections to pods, and deletions, whose document is empty.
         """
         view = version_conversion.view_in_version(call.requested_resource, OBJECT)
         attributes = self._admission_attributes(call, call.request.name, old, view)
@@ -278,4 +302,5 @@ class AdmissionPipeline:
             asked=call.asked,
             view=view,
             size_bytes=size_bytes,
+            is_in_collection=call.is_in_collection,
         )

@@ -2,8 +2,12 @@
 
 import pytest
 
+from minik8s.api.request import Request
+from minik8s.control.apiserver.streams.stream_options import StreamCallOptions
+from tests.control.apiserver.admission.dynamic import hooks
 from tests.control.apiserver.admission.dynamic.test_validating_policies import CONFIG_MAP, CONFIG_MAPS, DEPLOYMENTS, put
-from tests.control.apiserver.harness import local_api, scenario
+from tests.control.apiserver.admission.dynamic.webhook_server import answer, webhook_server
+from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.control.apiserver.writes.client import DEPLOYMENT, POD, Client, refused
 
 PODS = CONFIG_MAPS | {"resources": ["pods"]}
@@ -55,6 +59,10 @@ CHANGES = {
         ['[JSONPatch{op: "test", path: "/data/k", value: "v"}, JSONPatch{op: "remove", path: "/data/k"}]'],
         {"n": "7"},
     ),
+    "failed test": (
+        ['[JSONPatch{op: "remove", path: "/data/n"}, JSONPatch{op: "test", path: "/data/k", value: "w"}]'],
+        {"k": "v", "n": "7"},
+    ),
     "escaped key": (
         ['[JSONPatch{op: "add", path: "/data/" + jsonpatch.escapeKey("a~b"), value: "x"}]'.replace("a~b", "a.b")],
         {"k": "v", "n": "7", "a.b": "x"},
@@ -84,9 +92,11 @@ async def test_policy_mutations_change_the_object(case):
 
 
 FAILURES = {
-    "missing": ('[JSONPatch{op: "remove", path: "/data/nope"}]', "JSON patch failed: "),
+    "missing": ('[JSONPatch{op: "remove", path: "/data/nope"}]', "JSON Patch: "),
     "error": ('[JSONPatch{op: "add", path: "/data/x", value: object.data.nope}]', "no such key: nope"),
     "type": ("Object{data: 7}", "denied request: "),
+    "unknown field": ('Object{dta: {"a": "b"}}', 'unknown field "dta"'),
+    "type name": ('Object{metadata: Object.spec{labels: {"a": "b"}}}', 'expected "Object.metadata"'),
     "value": ('[JSONPatch{op: "add", path: "/data/x", value: optional.of(1)}]', "cannot be part of an object"),
 }
 
@@ -98,8 +108,8 @@ async def test_policy_failures_follow_the_failure_policy(case):
     async with local_api() as api:
         await install(api, policy(expression))
         error = await refused(Client(api).create("configmaps", CONFIG_MAP))
-        assert error.code == 422
-        assert "policy 'p' with binding 'b-p' denied request: " in error.message
+        assert (error.code, error.reason) == (403, "Invalid")
+        assert error.message.startswith("policy 'p' with binding 'b-p' denied request: ")
         assert message in error.message
     async with local_api() as api:
         await install(api, policy(expression, failurePolicy="Ignore"))
@@ -124,6 +134,86 @@ async def test_reinvoked_policy_sees_later_changes():
         await install(api, policy(append.replace("NAME", "b"), name="b"))
         made = await Client(api).create("configmaps", CONFIG_MAP)
         assert made["data"]["k"] == "vaba"
+
+
+APPEND = '[JSONPatch{op: "replace", path: "/data/k", value: object.data.k + "a"}]'
+
+
+@scenario
+async def test_a_policy_is_reinvoked_once_after_the_webhooks(tmp_path):
+    async def append(request):
+        return answer(request, patch=[{"op": "add", "path": "/data/k", "value": request["object"]["data"]["k"] + "w"}])
+
+    async with local_api() as api, webhook_server(tmp_path) as server:
+        server.handlers["/"] = append
+        await hooks.install(api, "mutating", {"clientConfig": server.config("/"), "rules": [CONFIG_MAPS]})
+        await install(api, policy(APPEND, name="a", reinvocationPolicy="IfNeeded"))
+        await install(api, policy(APPEND.replace('"a"', '"b"'), name="b"))
+        assert (await Client(api).create("configmaps", CONFIG_MAP))["data"]["k"] == "vabwa"
+
+
+@scenario
+async def test_built_in_plugins_run_again_after_a_policy():
+    async with local_api() as api:
+        client, limits = Client(api), [{"type": "Container", "default": {"cpu": "1"}}]
+        await client.create("limitranges", {"metadata": {"name": "l"}, "spec": {"limits": limits}})
+        await install(api, policy(SIDECAR, rules=[PODS]))
+        (sidecar,) = (await client.create("pods", POD))["spec"]["initContainers"]
+        assert sidecar["resources"].get("limits") == {"cpu": "1"}
+
+
+@scenario
+async def test_an_ignored_failure_leaves_the_other_mutations_of_its_policy():
+    async with local_api() as api:
+        await install(api, policy(APPEND, FAILURES["missing"][0], APPEND, failurePolicy="Ignore"))
+        assert (await Client(api).create("configmaps", CONFIG_MAP))["data"]["k"] == "vaa"
+
+
+@scenario
+async def test_each_mutation_sees_the_defaults_and_the_variables_after_the_previous_one():
+    async with local_api() as api:
+        added = "object.spec.?initContainers.orValue([]).map(c, c.terminationMessagePolicy).join()"
+        note = 'Object{metadata: Object.metadata{annotations: {"NAME": "[" + variables.added + "]"}}}'
+        mutations = (note.replace("NAME", "first"), SIDECAR, note.replace("NAME", "last"))
+        await install(api, policy(*mutations, rules=[PODS], variables=[{"name": "added", "expression": added}]))
+        assert (await Client(api).create("pods", POD))["metadata"]["annotations"] == {"first": "[]", "last": "[File]"}
+
+
+@scenario
+async def test_selectors_do_not_see_the_labels_that_another_policy_has_added():
+    async with local_api() as api:
+        await install(api, policy('Object{metadata: Object.metadata{labels: {"a": "b"}}}', name="a"))
+        await install(api, policy(APPEND, name="b"), matchResources={"objectSelector": {"matchLabels": {"a": "b"}}})
+        assert (await Client(api).create("configmaps", CONFIG_MAP))["data"]["k"] == "v"
+
+
+@scenario
+async def test_a_json_patch_that_adds_an_unknown_field_fails_whatever_the_failure_policy():
+    async with local_api() as api:
+        await install(api, policy('[JSONPatch{op: "add", path: "/dta", value: "x"}]', failurePolicy="Ignore"))
+        error = await refused(Client(api).create("configmaps", CONFIG_MAP))
+        assert (error.code, 'unknown field "dta"' in error.message) == (500, True)
+
+
+@scenario
+async def test_a_policy_changes_bindings_and_the_options_of_connections():
+    async with local_api() as api:
+        client = Client(api)
+        await client.create("pods", POD)
+        retarget = '[JSONPatch{op: "replace", path: "/target/name", value: "n2"}]'
+        await install(api, policy(retarget, rules=[PODS | {"resources": ["pods/binding"]}]))
+        await client.call("create", "pods", "a", {"metadata": {"name": "a"}, "target": {"name": "n1"}}, sub="binding")
+        assert (await client.call("get", "pods", "a"))["spec"]["nodeName"] == "n2"
+        connect = policy('Object{container: "d"}', name="q")
+        connect["spec"]["matchConstraints"]["resourceRules"] = [
+            PODS | {"resources": ["pods/exec"], "operations": ["CONNECT"]}
+        ]
+        await install(api, connect)
+        options = StreamCallOptions("exec", "c", ("ls",))
+        document = options.admission_document()
+        await api.as_user(ADMIN).admit_connect(Request("create", "", "v1", "pods", "default", "a", "exec"), document)
+        assert document["container"] == "d"
+        assert options.after_admission(document).container == "d"
 
 
 @scenario

@@ -6,12 +6,14 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from minik8s.api.request import Request
+from minik8s.api.request import MERGE_PATCH, Request
 from minik8s.control.apiserver.admission.dynamic import review
 from tests.control.apiserver.admission.dynamic.hooks import ANY, CONFIG_MAP, CONFIG_MAPS, install, world
 from tests.control.apiserver.admission.dynamic.webhook_server import saying
+from tests.control.apiserver.extensions import samples
 from tests.control.apiserver.harness import ADMIN
 from tests.control.apiserver.writes.client import DEPLOYMENT, POD, refused
+from tests.waiting import until
 
 BINDING = {"metadata": {"name": "a"}, "target": {"name": "n1"}}
 
@@ -31,14 +33,14 @@ async def test_webhook_receives_the_whole_request(api, client, server):
     assert create["userInfo"]["username"] == "kubernetes-admin"
     assert create["object"]["data"] == {"k": "v"}
     assert create["object"]["kind"] == "ConfigMap"
-    assert "oldObject" not in create
+    assert create["oldObject"] is None
     assert create["dryRun"] is False
     assert create["options"] == {"kind": "CreateOptions", "apiVersion": "meta.k8s.io/v1", "fieldManager": "me"}
     assert update["operation"] == "UPDATE"
     assert (update["oldObject"]["data"], update["object"]["data"]) == ({"k": "v"}, {"k": "w"})
-    assert update["options"]["kind"] == "PatchOptions"
+    assert update["options"]["kind"] == "UpdateOptions"
     assert delete["operation"] == "DELETE"
-    assert "object" not in delete
+    assert delete["object"] is None
     assert delete["oldObject"]["data"] == {"k": "w"}
 
 
@@ -89,7 +91,7 @@ async def test_proxied_requests_are_reviewed(api, client, server):
     (asked,) = server.asked("/x")
     assert (asked["operation"], asked["subResource"], asked["object"]) == ("CONNECT", "proxy", options)
     assert asked["kind"] == {"group": "", "version": "v1", "kind": "ServiceProxyOptions"}
-    assert "options" not in asked
+    assert asked["options"] is None
     await api.as_user(ADMIN).admit_connect(
         replace(request, resource="pods", name="a"), options | {"kind": "PodProxyOptions"}
     )
@@ -139,3 +141,42 @@ def test_any_webhook_response_is_parsed_or_rejected(body):
         return
     assert review.webhook_denial_error("x.example.com", said.status).code >= 400
     assert said.patch is None or isinstance(said.patch, list)
+
+
+@world
+async def test_a_webhook_sees_the_namespace_of_an_eviction_and_can_change_its_options(api, client, server):
+    server.handlers["/x"] = saying(patch=[{"op": "add", "path": "/deleteOptions", "value": {"gracePeriodSeconds": 0}}])
+    await install(
+        api, "mutating", {"clientConfig": server.config("/x"), "rules": [ANY | {"resources": ["pods/eviction"]}]}
+    )
+    await client.create("pods", POD | {"spec": POD["spec"] | {"nodeName": "n1"}})
+    await client.call("create", "pods", "a", {"metadata": {"name": "a"}}, sub="eviction")
+    assert server.asked("/x")[0]["object"]["metadata"] == {"name": "a", "namespace": "default"}
+    assert (await refused(client.call("get", "pods", "a"))).code == 404
+
+
+@world
+async def test_a_webhook_can_change_the_scale_of_a_custom_object(api, client, server):
+    admin = api.as_user(ADMIN)
+    scale = {"specReplicasPath": ".spec.count", "statusReplicasPath": ".status.replicas"}
+    await samples.call(
+        admin, "create", samples.CRDS, document=samples.definition(samples.version(subresources={"scale": scale}))
+    )
+    await until(lambda: api.served.find(*samples.GADGETS))
+    await samples.call(admin, "create", samples.GADGETS, namespace="default", document=samples.gadget("g", count=1))
+    server.handlers["/x"] = saying(patch=[{"op": "replace", "path": "/spec/replicas", "value": 4}])
+    await install(api, "mutating", {"clientConfig": server.config("/x"), "rules": [ANY | {"resources": ["*/scale"]}]})
+    place = (*samples.GADGETS, "default", "g")
+    await admin.call(Request("patch", *place, "scale", body=b'{"spec":{"replicas":2}}', content_type=MERGE_PATCH))
+    assert json.loads((await admin.call(Request("get", *place))).body)["spec"]["count"] == 4
+
+
+@world
+async def test_the_deletions_of_a_collection_have_no_name_and_the_options_of_the_query(api, client, server):
+    await client.create("configmaps", CONFIG_MAP)
+    server.handlers["/x"] = saying()
+    await install(api, "validating", {"clientConfig": server.config("/x"), "rules": [CONFIG_MAPS]})
+    await client.call("deletecollection", "configmaps", dryRun="All")
+    (request,) = server.asked("/x")
+    assert (request.get("name"), request["oldObject"]["metadata"]["name"]) == (None, "a")
+    assert request["options"]["dryRun"] == ["All"]

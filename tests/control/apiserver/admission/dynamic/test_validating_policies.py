@@ -376,3 +376,33 @@ async def test_spec_update_refreshes_observed_generation_and_type_checking_statu
     made = json.loads((await api.as_user(ADMIN).call(request)).body)
     assert made["metadata"]["generation"] == 2
     assert made["status"] == {"observedGeneration": 2, "typeChecking": {}}
+
+
+@world
+async def test_the_validation_actions_apply_to_a_match_condition_that_fails(api, client):
+    conditions = [{"name": "team", "expression": "object.metadata.labels['team'] == 'a'"}]
+    await install(api, policy("true", matchConditions=conditions), validationActions=["Warn"])
+    await client.create("configmaps", CONFIG_MAP)
+    (warning,) = client.response.warnings
+    assert "no such key: labels" in warning
+
+
+@world
+async def test_match_conditions_do_not_see_the_namespace_object(api, client):
+    conditions = [{"name": "blind", "expression": "namespaceObject == null"}]
+    await install(api, policy("namespaceObject == null", matchConditions=conditions))
+    assert "failed expression" in (await refused(client.create("configmaps", CONFIG_MAP))).message
+
+
+@world
+async def test_a_policy_protects_webhook_configurations(api, client):
+    rule = CONFIG_MAPS | {"apiGroups": [GROUP], "resources": ["*"]}
+    await install(api, policy("false", rules=[rule]))
+    assert (await refused(put(api, "validatingwebhookconfigurations", {"metadata": {"name": "w"}}))).code == 422
+    await api.as_user(ADMIN).call(Request("delete", GROUP, "v1", "validatingadmissionpolicies", name="p"))
+
+
+@world
+async def test_the_authorizer_of_a_service_account_is_not_in_the_group_of_authenticated_users(api, client):
+    await install(api, policy("!authorizer.serviceAccount('a', 'b').path('/api').check('get').allowed()"))
+    await client.create("configmaps", CONFIG_MAP)

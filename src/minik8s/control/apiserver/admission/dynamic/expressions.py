@@ -17,7 +17,6 @@ from minik8s.control.apiserver.cel.environments import compile_with_variables
 from minik8s.control.apiserver.cel.errors import REQUEST_COST_MAX, EvaluationAborted
 from minik8s.control.apiserver.request import authorization as authz
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
-from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.resource import Document
 
 _QUESTIONS_MAX = 100  # authorizer checks per expression
@@ -36,9 +35,8 @@ class RequestCelEvaluator:
         from minik8s.control.apiserver.cel.authorization import CelAuthorizer  # Imported with the first expression.
 
         self.shown = shown
-        user = User(attributes.user_name, tuple(attributes.groups))
         self._authorizer = authorizer
-        self._asking = CelAuthorizer(user, request=shown.request)
+        self._asking = CelAuthorizer(attributes.user, request=shown.request)
         self.budget = CostBudget(REQUEST_COST_MAX)
         self.bindings: dict[str, Any] = {
             "object": shown.object,

@@ -12,19 +12,32 @@ from minik8s.control.apiserver.request.admission import AdmissionAttributes
 from minik8s.control.apiserver.resource import Document, Resource
 
 GROUP = "admissionregistration.k8s.io"
-EXEMPT = frozenset(
-    f"{mode}{kind}"
-    for mode in ("mutating", "validating")
-    for kind in ("webhookconfigurations", "admissionpolicies", "admissionpolicybindings")
-)
+POLICIES, WEBHOOKS = "policies", "webhooks"
+# Upstream's exemptions: (group, resource) → what is not consulted for it.
+EXEMPT = {
+    # Nothing applies to its own configuration, so that mistakes in it can be corrected.
+    (GROUP, "mutatingwebhookconfigurations"): (WEBHOOKS,),
+    (GROUP, "validatingwebhookconfigurations"): (WEBHOOKS,),
+    (GROUP, "mutatingadmissionpolicies"): (WEBHOOKS, POLICIES),
+    (GROUP, "mutatingadmissionpolicybindings"): (WEBHOOKS, POLICIES),
+    (GROUP, "validatingadmissionpolicies"): (WEBHOOKS, POLICIES),
+    (GROUP, "validatingadmissionpolicybindings"): (WEBHOOKS, POLICIES),
+    # Reviews only ask a question.
+    ("authentication.k8s.io", "selfsubjectreviews"): (POLICIES,),
+    ("authentication.k8s.io", "tokenreviews"): (POLICIES,),
+    ("authorization.k8s.io", "localsubjectaccessreviews"): (POLICIES,),
+    ("authorization.k8s.io", "selfsubjectaccessreviews"): (POLICIES,),
+    ("authorization.k8s.io", "selfsubjectrulesreviews"): (POLICIES,),
+    ("authorization.k8s.io", "subjectaccessreviews"): (POLICIES,),
+}
 
 
-def is_exempt_from_admission(attributes: AdmissionAttributes) -> bool:
-    """Whether a request changes the configuration of admission itself, or is part of an API server's start.
+def is_exempt_from_admission(attributes: AdmissionAttributes, guards: str) -> bool:
+    """Whether the POLICIES or the WEBHOOKS are not consulted for a request.
 
-    Webhooks and policies do not apply to these requests, so that mistakes in them can be corrected.
+    Besides the resources in EXEMPT, these are the writes without which an API server cannot start.
     """
-    return attributes.is_bootstrap or (attributes.resource.group == GROUP and attributes.resource.plural in EXEMPT)
+    return attributes.is_bootstrap or guards in EXEMPT.get((attributes.resource.group, attributes.resource.plural), ())
 
 
 def find_matching_version(
@@ -54,7 +67,7 @@ def _rule_matches(rule: Mapping[str, Any], attributes: AdmissionAttributes, vers
     # As upstream, Namespace objects count as cluster-scoped.
     if rule.get("scope", "*") not in ("*", "Namespaced" if version.namespaced else "Cluster"):
         return False
-    if (names := rule.get("resourceNames")) and attributes.name not in names:
+    if (names := rule.get("resourceNames")) and attributes.request_name not in names:
         return False
     return any(
         _resource_pattern_matches(each, version.plural, attributes.subresource) for each in rule.get("resources", ())
@@ -73,7 +86,7 @@ def _resource_pattern_matches(pattern: str, plural: str, subresource: str) -> bo
 
 async def request_namespace(attributes: AdmissionAttributes) -> Document | None:
     """Returns the Namespace of a request, or None for cluster-scoped ones. Raises StatusError NotFound."""
-    if not attributes.namespace or attributes.resource.plural == "namespaces":
+    if not attributes.namespace or attributes.is_for_namespace_object:
         return None
     namespace = await attributes.reader.cached("namespaces", "", attributes.namespace)
     if namespace is None:
@@ -94,8 +107,8 @@ async def _namespace_selector_matches(
     selector = from_label_selector(config.get("namespaceSelector") or {})
     if not selector:
         return True
-    if attributes.resource.plural == "namespaces" and not attributes.resource.group:
-        subject = attributes.old if attributes.operation == "DELETE" else document
+    if attributes.is_for_namespace_object:
+        subject = attributes.old if attributes.operation == "DELETE" or attributes.subresource else document
         return selector.matches(_object_labels(subject))
     namespace = await request_namespace(attributes)
     return namespace is None or selector.matches(_object_labels(namespace))
@@ -105,6 +118,8 @@ def _object_selector_matches(config: Mapping[str, Any], document: Document, attr
     selector = from_label_selector(config.get("objectSelector") or {})
     if not selector:
         return True
+    if attributes.operation == "CONNECT":  # Its options cannot have labels.
+        return False
     subjects = [document, attributes.old]
     return any(subject and selector.matches(_object_labels(subject)) for subject in subjects)
 

@@ -1,15 +1,17 @@
 """Applies MutatingAdmissionPolicies, which change objects by CEL expressions, to write requests.
 
-An expression returns an apply configuration or a JSON patch.
+An expression returns an apply configuration or a JSON patch. As k8s.io/apiserver/pkg/admission/plugin/policy/mutating,
+each mutation stands alone: it sees the result of the previous one, with defaults, and a failure does not undo others.
 """
 
-import copy
 from collections.abc import Iterator
+from dataclasses import dataclass, field
 from typing import Any
 
 import msgspec
 
 from minik8s.api.errors import Cause, StatusError
+from minik8s.api.patches.json_patch import TestOperationFailed
 from minik8s.control.apiserver.admission.dynamic.expressions import RequestCelEvaluator
 from minik8s.control.apiserver.admission.dynamic.policies import (
     AdmissionPolicy,
@@ -17,20 +19,22 @@ from minik8s.control.apiserver.admission.dynamic.policies import (
     PolicyMatcher,
     parse_policy,
 )
-from minik8s.control.apiserver.admission.dynamic.requests import OTHER_KINDS, VersionedAdmissionRequest
+from minik8s.control.apiserver.admission.dynamic.requests import VersionedAdmissionRequest
 from minik8s.control.apiserver.admission.dynamic.webhooks import adopt_mutated_object
 from minik8s.control.apiserver.bodies import patch
 from minik8s.control.apiserver.cel import CelError, Program
 from minik8s.control.apiserver.cel.json_values import to_json
+from minik8s.control.apiserver.cel.values import CelMessage
 from minik8s.control.apiserver.fields import topology_builtin, topology_custom, typed_values
 from minik8s.control.apiserver.fields.topology import (
+    ANYTHING,
     AtomicTopology,
     DeducedTopology,
     ListTopology,
     Node,
     ObjectTopology,
 )
-from minik8s.control.apiserver.request.admission import EVERYTHING, AdmissionAttributes, AdmissionPlugin
+from minik8s.control.apiserver.request.admission import AdmissionAttributes
 from minik8s.control.apiserver.resource import Document, Resource
 
 JSON_PATCH, APPLY = "JSONPatch", "ApplyConfiguration"
@@ -62,113 +66,165 @@ def parse(document: Document) -> MutatingPolicy:
     return MutatingPolicy(policy, mutations)
 
 
-class MutatingPolicies(AdmissionPlugin):
-    """The admission plugin MutatingAdmissionPolicy: runs all policies, sorted by name.
+_InvocationKey = tuple[str, str, str, str]  # the names of policy and binding; namespace and name of the parameters
 
-    As k8s.io/apiserver/pkg/admission/plugin/policy/mutating: policies with `reinvocationPolicy: IfNeeded` run again if
-    the object was changed after them.
-    """
 
-    on_create = on_update = EVERYTHING
+@dataclass(slots=True)
+class PolicyRound:
+    """What one round of the mutating policies has done."""
+
+    is_applied: bool = False  # whether any mutation has succeeded, even without a change
+    reinvocable: set[_InvocationKey] = field(default_factory=set)
+    failures: list[Cause] = field(default_factory=list)  # of policies with `failurePolicy: Fail`
+
+    def record_failure(self, case: PolicyEvaluation, why: str) -> None:
+        """Records a failure, unless its policy ignores failures."""
+        if not case.policy.ignores_failure:
+            names = f"policy '{case.policy.name}' with binding '{case.binding.name}'"
+            self.failures.append(Cause("", f"{names} denied request: {why}"))
+
+
+class MutatingPolicies:
+    """The admission plugin MutatingAdmissionPolicy: runs all policies, sorted by name. Called by `mutation_rounds`."""
 
     def __init__(self, policies: PolicyMatcher) -> None:
         self._policies = policies
 
-    async def mutate(self, document: Document, attributes: AdmissionAttributes) -> None:
-        """Changes the document in place. Raises StatusError."""
-        if attributes.subresource in OTHER_KINDS:
-            return
-        policies = self._policies.policies.current_objects()
-        applied: list[tuple[MutatingPolicy, Document]] = []
-        for each in policies:
-            if await self._apply_policy(each, document, attributes):
-                applied.append((each, copy.deepcopy(document)))
-        for each, state in applied:
-            if each.policy.spec.get("reinvocationPolicy") == "IfNeeded" and state != document:
-                await self._apply_policy(each, document, attributes)
+    async def invoke(self, document: Document, attributes: AdmissionAttributes) -> PolicyRound | None:
+        """Changes the document in place. Returns None if there are no policies to consult. Raises StatusError."""
+        if attributes.operation == "DELETE" or not self._policies.policies.current_objects():
+            return None
+        return await self._run_round(document, attributes, None)
 
-    async def reinvoke(self, document: Document, attributes: AdmissionAttributes) -> None:
-        """Runs the policies with `reinvocationPolicy: IfNeeded` once more."""
-        if attributes.subresource in OTHER_KINDS:
-            return
-        for each in self._policies.policies.current_objects():
-            if each.policy.spec.get("reinvocationPolicy") == "IfNeeded":
-                await self._apply_policy(each, document, attributes)
+    async def reinvoke(self, document: Document, attributes: AdmissionAttributes, first: PolicyRound) -> None:
+        """Runs those policies of the first round again that have `reinvocationPolicy: IfNeeded`."""
+        if first.reinvocable:
+            await self._run_round(document, attributes, first)
 
-    async def _apply_policy(self, policy: MutatingPolicy, document: Document, attributes: AdmissionAttributes) -> bool:
-        """Applies one policy. Returns whether it matched the request. Raises StatusError."""
-        was_meant = False
-        async for case in self._policies.matching_evaluations(policy, document, attributes):
-            was_meant = True
-            try:
-                if case.scope is None:
-                    raise CelError(case.failure)
-                await _apply_mutations(policy, case.scope, document, attributes)
-            except CelError as error:
-                if not case.policy.ignores_failure:
-                    raise _policy_denial_error(case, error.message, attributes) from None
-        return was_meant
-
-
-class ReinvokedMutatingPolicies(AdmissionPlugin):
-    """Runs mutating policies once more after webhooks have changed an object."""
-
-    on_create = on_update = EVERYTHING
-
-    def __init__(self, policies: MutatingPolicies) -> None:
-        self._policies = policies
-
-    async def mutate(self, document: Document, attributes: AdmissionAttributes) -> None:
-        """Raises StatusError."""
-        await self._policies.reinvoke(document, attributes)
-
-
-async def _apply_mutations(
-    policy: MutatingPolicy, scope: RequestCelEvaluator, document: Document, attributes: AdmissionAttributes
-) -> None:
-    """Applies all mutations of a policy, or none. Raises CelError."""
-    shown = scope.shown
-    before = shown.object
-    for kind, program in policy.mutations:
-        try:
-            value = to_json(await scope.evaluate(program), scope.budget.sub_budget())
-            shown.object = (
-                _apply_json_patch(shown, value) if kind == JSON_PATCH else _merge_apply_configuration(shown, value)
+    async def _run_round(
+        self, document: Document, attributes: AdmissionAttributes, first: PolicyRound | None
+    ) -> PolicyRound:
+        # Rules and selectors see the object before any policy has changed it. Match conditions see the changes.
+        cases: list[tuple[MutatingPolicy, PolicyEvaluation]] = []
+        done = PolicyRound()
+        for policy in self._policies.policies.current_objects():
+            async for case in self._policies.matching_evaluations(policy, document, attributes):
+                if case.failure:
+                    done.record_failure(case, case.failure)
+                elif first is None or _invocation_key(case) in first.reinvocable:
+                    cases.append((policy, case))
+        reason = "Forbidden" if done.failures else "Invalid"
+        for policy, case in cases:
+            await self._apply_policy(policy, case, document, attributes, done)
+        if done.failures:
+            resource = attributes.asked or attributes.resource
+            raise StatusError(
+                reason,
+                done.failures[0].message,
+                code=403,  # as upstream, whatever the reason
+                group=resource.group,
+                kind=resource.plural,
+                name=attributes.name,
+                causes=done.failures,
             )
+        return done
+
+    async def _apply_policy(
+        self,
+        policy: MutatingPolicy,
+        case: PolicyEvaluation,
+        document: Document,
+        attributes: AdmissionAttributes,
+        done: PolicyRound,
+    ) -> None:
+        """Applies the mutations of a policy if its match conditions hold, and records the outcome in `done`."""
+        try:
+            if not await case.conditions_match(await self._policies.evaluator(case, document, attributes)):
+                return
         except CelError as error:
-            shown.object = before
-            raise CelError(f"expression '{program.source.strip()}' resulted in error: {error.message}") from None
-        scope.bindings["object"] = shown.object
+            done.record_failure(case, error.message)
+            return
+        if case.policy.spec.get("reinvocationPolicy") == "IfNeeded":
+            done.reinvocable.add(_invocation_key(case))
+        for patch_type, program in policy.mutations:
+            scope = await self._policies.evaluator(case, document, attributes)
+            apply = _apply_json_patch if patch_type == JSON_PATCH else _merge_apply_configuration
+            try:
+                await apply(scope.shown, await _evaluate_mutation(program, scope), document, attributes)
+                done.is_applied = True
+            except CelError as error:
+                done.record_failure(case, error.message)
+
+
+def _invocation_key(case: PolicyEvaluation) -> _InvocationKey:
+    params = case.params["metadata"] if case.params else {}
+    return case.policy.name, case.binding.name, params.get("namespace", ""), params.get("name", "")
+
+
+async def _evaluate_mutation(program: Program, scope: RequestCelEvaluator) -> object:
+    """Returns the value of an expression as JSON. Raises CelError."""
     try:
-        if shown.object != before:
-            await adopt_mutated_object(shown, document, attributes)
-    except StatusError as error:
-        raise CelError(error.message) from None
+        value = await scope.evaluate(program)
+        tree = to_json(value, scope.budget.sub_budget())
+    except CelError as error:
+        raise CelError(f"expression '{program.source}' resulted in error: {error.message}") from None
+    if not isinstance(value, list):
+        _check_type_names(value, "Object")
+        return tree
+    for operation in value:
+        if isinstance(operation, CelMessage) and isinstance(operand := operation.get("value"), CelMessage):
+            _check_type_names(operand, operand.declared_type)
+    return tree
 
 
-def _apply_json_patch(shown: VersionedAdmissionRequest, operations: Any) -> Document:
+def _check_type_names(value: object, expected: str) -> None:
+    """Raises CelError unless the type of each object is the path of its field, as in `Object.spec.containers`."""
+    if isinstance(value, CelMessage):
+        if value.declared_type != expected:
+            why = f'expected "{expected}", which matches field name path from root Object type'
+            raise CelError(f'type mismatch: unexpected type name "{value.declared_type}", {why}')
+        for name, member in value.items():
+            _check_type_names(member, f"{expected}.{name}")
+    elif isinstance(value, list | dict):
+        for member in value.values() if isinstance(value, dict) else value:
+            _check_type_names(member, expected)
+
+
+async def _apply_json_patch(
+    shown: VersionedAdmissionRequest, operations: object, document: Document, attributes: AdmissionAttributes
+) -> None:
+    """Raises CelError. As upstream, a result that does not fit the kind is a StatusError, which no policy ignores."""
     if not isinstance(operations, list) or not all(
         isinstance(each, dict) and each.keys() <= _PATCH_FIELDS for each in operations
     ):
         raise CelError("the expression must evaluate to a list of JSONPatch")
     try:
-        changed = patch.apply_json_patch(copy.deepcopy(shown.object), operations)
+        shown.object = patch.apply_json_patch(shown.object, operations)
+    except TestOperationFailed:
+        return  # A test is the condition of its patch.
     except (patch.PatchFailed, RecursionError) as error:
-        raise CelError(f"JSON patch failed: {error}") from None
-    if not isinstance(changed, dict):
+        raise CelError(f"JSON Patch: {error}") from None
+    if not isinstance(shown.object, dict):
         raise CelError("the result of the patch is not an object")
-    return changed
+    await adopt_mutated_object(shown, document, attributes, "Ignore" if attributes.resource.custom else "Strict")
 
 
-def _merge_apply_configuration(shown: VersionedAdmissionRequest, config: Any) -> Document:
+async def _merge_apply_configuration(
+    shown: VersionedAdmissionRequest, config: object, document: Document, attributes: AdmissionAttributes
+) -> None:
+    """Raises CelError."""
     if not isinstance(config, dict):
         raise CelError("the expression must evaluate to an Object")
-    topology = _resource_merge_topology(shown.view.resource or shown.version)
+    is_connect = attributes.operation == "CONNECT"
+    topology = ANYTHING if is_connect else _resource_merge_topology(shown.view.resource or shown.version)
     if atomic := list(_atomic_field_paths(topology, config, "")):
         what = "may not mutate atomic arrays, maps or structs"
         raise CelError(f"error applying patch: invalid ApplyConfiguration: {what}: {', '.join(atomic)}")
-    merged: Document = typed_values.merge(topology, copy.deepcopy(shown.object), config)
-    return merged
+    shown.object = typed_values.merge(topology, shown.object, config)
+    try:
+        await adopt_mutated_object(shown, document, attributes, "Strict")
+    except StatusError as error:
+        raise CelError(f"error applying patch: {error.message}") from None
 
 
 def _resource_merge_topology(resource: Resource) -> ObjectTopology:
@@ -190,10 +246,3 @@ def _atomic_field_paths(node: Node, value: Any, path: str) -> Iterator[str]:
     elif isinstance(node, ListTopology) and isinstance(value, list):
         for index, each in enumerate(value):
             yield from _atomic_field_paths(node.item, each, f"{path}[{index}]")
-
-
-def _policy_denial_error(case: PolicyEvaluation, why: str, attributes: AdmissionAttributes) -> StatusError:
-    message = f"policy '{case.policy.name}' with binding '{case.binding.name}' denied request: {why}"
-    refusal = attributes.forbidden_error(message, [Cause("", message)])
-    refusal.reason, refusal.code = "Invalid", 422
-    return refusal

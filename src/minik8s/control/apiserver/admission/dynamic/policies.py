@@ -89,12 +89,22 @@ def parse_binding(document: Document) -> AdmissionPolicyBinding:
 
 
 class PolicyEvaluation(msgspec.Struct, frozen=True):
-    """One policy to apply to one request, with one binding and one parameter object; or the reason why it failed."""
+    """One policy to apply to one request, with one binding and one parameter object."""
 
     policy: AdmissionPolicy
     binding: AdmissionPolicyBinding
-    scope: RequestCelEvaluator | None = None
-    failure: str = ""
+    version: Resource  # in which the policy sees the request
+    namespace: Document | None
+    params: Document | None = None
+    failure: str = ""  # why the binding is misconfigured
+
+    async def conditions_match(self, scope: RequestCelEvaluator) -> bool:
+        """Whether the request meets the match conditions. Raises CelError, also if the policy does not compile."""
+        if self.policy.compile_error:
+            raise self.policy.compile_error
+        scope = scope.with_variables(namespaceObject=None)  # As upstream, match conditions do not see it.
+        scope.define_variables(self.policy.variables)
+        return await self.policy.conditions.all_match(scope)
 
 
 class PolicyMatcher(msgspec.Struct, frozen=True):
@@ -109,13 +119,13 @@ class PolicyMatcher(msgspec.Struct, frozen=True):
     async def matching_evaluations(
         self, compiled: Any, document: Document, attributes: AdmissionAttributes
     ) -> AsyncIterator[PolicyEvaluation]:
-        """Returns each binding and parameter with which a policy applies to a request.
+        """Returns each binding and parameter with which a policy applies to a request, by its rules and selectors.
 
         Raises StatusError if the namespace does not exist.
         """
         policy: AdmissionPolicy = compiled.policy
         bindings = [each for each in self.bindings.current_objects() if each.spec.get("policyName") == policy.name]
-        if not bindings or matching.is_exempt_from_admission(attributes):
+        if not bindings or matching.is_exempt_from_admission(attributes, matching.POLICIES):
             return
         served = self.served.served_versions(attributes.resource)
         version = await _match_resource_version(policy.spec.get("matchConstraints", {}), document, attributes, served)
@@ -129,23 +139,22 @@ class PolicyMatcher(msgspec.Struct, frozen=True):
             try:
                 params = await self._resolve_params(policy, binding, attributes)
             except BindingMisconfigured as error:
-                yield PolicyEvaluation(policy, binding, failure=f"failed to configure binding: {error}")
+                yield PolicyEvaluation(
+                    policy, binding, version, namespace, failure=f"failed to configure binding: {error}"
+                )
                 continue
             for param in params:
-                shown = await build_admission_request(version, document, attributes)
-                scope = RequestCelEvaluator(
-                    shown, attributes, self.authorizer, {"namespaceObject": namespace, "params": param}
-                )
-                scope.define_variables(policy.variables)
-                try:
-                    if policy.compile_error:
-                        raise policy.compile_error
-                    if not await policy.conditions.all_match(scope):
-                        continue
-                except CelError as error:
-                    yield PolicyEvaluation(policy, binding, failure=error.message)
-                    continue
-                yield PolicyEvaluation(policy, binding, scope)
+                yield PolicyEvaluation(policy, binding, version, namespace, param)
+
+    async def evaluator(
+        self, case: PolicyEvaluation, document: Document, attributes: AdmissionAttributes
+    ) -> RequestCelEvaluator:
+        """Returns an evaluator for the document as it is at present. Raises StatusError if it cannot be converted."""
+        shown = await build_admission_request(case.version, document, attributes)
+        variables = {"namespaceObject": case.namespace, "params": case.params}
+        scope = RequestCelEvaluator(shown, attributes, self.authorizer, variables)
+        scope.define_variables(case.policy.variables)
+        return scope
 
     async def _resolve_params(
         self, policy: AdmissionPolicy, binding: AdmissionPolicyBinding, attributes: AdmissionAttributes

@@ -13,9 +13,8 @@ from minik8s.control.apiserver.request.admission import AdmissionAttributes
 from minik8s.control.apiserver.request.subresource_views import OBJECT, SubresourceView
 from minik8s.control.apiserver.resource import Document, Resource
 
-_OPTIONS_KINDS = {"create": "CreateOptions", "update": "UpdateOptions", "patch": "PatchOptions"}
 _META = "meta.k8s.io/v1"
-# Subresources with a kind of their own. Webhooks and policies receive their objects as sent, and cannot change them.
+# Subresources with a kind of their own. Admission sees an object of that kind, not the stored one.
 OTHER_KINDS = {
     "binding": {"group": "", "version": "v1", "kind": "Binding"},
     "eviction": {"group": "policy", "version": "v1", "kind": "Eviction"},
@@ -42,12 +41,7 @@ class VersionedAdmissionRequest:
 
     def with_objects(self) -> Document:
         """Returns the AdmissionRequest with object and oldObject."""
-        whole = dict(self.request)
-        if self.object is not None:
-            whole["object"] = self.object
-        if self.old is not None:
-            whole["oldObject"] = self.old
-        return whole
+        return {"options": None, **self.request, "object": self.object, "oldObject": self.old}
 
 
 async def build_admission_request(
@@ -61,30 +55,22 @@ async def build_admission_request(
         "resource": _group_version_resource(version),
         "requestKind": _group_version_kind(requested, attributes.view, attributes),
         "requestResource": _group_version_resource(requested),
-        "name": attributes.name,
         "operation": attributes.operation,
-        "userInfo": _user_info(attributes),
+        "userInfo": attributes.user.to_user_info(),
         "dryRun": attributes.dry_run,
     }
+    if attributes.request_name:
+        request["name"] = attributes.request_name
     if attributes.subresource:
         request["subResource"] = request["requestSubResource"] = attributes.subresource
     if attributes.namespace:
         request["namespace"] = attributes.namespace
-    elif attributes.resource.plural == "namespaces":
+    elif attributes.is_for_namespace_object and attributes.name:
         request["namespace"] = attributes.name
-    is_connect = attributes.operation == "CONNECT"
-    if attributes.request is not None and not is_connect:
+    if attributes.request is not None and attributes.operation != "CONNECT":
         request["options"] = _operation_options(attributes.request)
-    shown = (
-        None
-        if is_connect or attributes.operation == "DELETE"
-        else await _convert_document(version, view, document, attributes)
-    )
+    shown = None if attributes.operation == "DELETE" else await _convert_document(version, view, document, attributes)
     old = None if attributes.old is None else await _convert_document(version, view, attributes.old, attributes)
-    if is_connect:
-        shown = copy.deepcopy(document)
-    elif attributes.subresource in OTHER_KINDS and attributes.request is not None:
-        shown, old = msgspec.json.decode(attributes.request.body), None
     return VersionedAdmissionRequest(version, view, request, shown, old)
 
 
@@ -93,7 +79,7 @@ async def convert_mutated_object_back(
 ) -> Document:
     """Returns `document` with the changes in `shown.object`. Raises StatusError if it cannot be converted."""
     assert shown.object is not None
-    if attributes.resource.custom:
+    if attributes.resource.custom and attributes.subresource != "scale":
         return (await attributes.resource.custom.read([shown.object]))[0]
     return shown.view.write(document, shown.object)
 
@@ -101,7 +87,7 @@ async def convert_mutated_object_back(
 async def _convert_document(
     version: Resource, view: SubresourceView, document: Document, attributes: AdmissionAttributes
 ) -> Document:
-    if version.custom and version is not attributes.resource:
+    if version.custom and version is not attributes.resource and attributes.subresource != "scale":
         return (await version.custom.read([document]))[0]
     return copy.deepcopy(view.read(document))
 
@@ -123,27 +109,18 @@ def _group_version_resource(version: Resource) -> Document:
     return {"group": version.group, "version": version.version, "resource": version.plural}
 
 
-def _user_info(attributes: AdmissionAttributes) -> Document:
-    user: Document = {"username": attributes.user_name, "groups": list(attributes.groups)}
-    if attributes.uid:
-        user["uid"] = attributes.uid
-    if attributes.extra:
-        user["extra"] = {name: list(values) for name, values in attributes.extra.items()}
-    return user
-
-
 def _operation_options(request: Request) -> Document:
-    """Returns CreateOptions, UpdateOptions, PatchOptions or DeleteOptions."""
+    """Returns CreateOptions, UpdateOptions or DeleteOptions. As upstream, a patch has those of its operation."""
     if request.verb in ("delete", "deletecollection"):
         values: Any = msgspec.to_builtins(delete_options.parse(request))
         fields = {name: value for name, value in values.items() if value is not None and value != ""}
+        if request.query.get("dryRun"):
+            fields["dryRun"] = [request.query["dryRun"]]
         return fields | {"kind": "DeleteOptions", "apiVersion": _META}
-    options: Document = {"kind": _OPTIONS_KINDS.get(request.verb, "CreateOptions"), "apiVersion": _META}
+    options: Document = {"kind": "CreateOptions" if request.verb == "create" else "UpdateOptions", "apiVersion": _META}
     for name in ("fieldManager", "fieldValidation"):
         if value := request.query.get(name):
             options[name] = value
     if request.query.get("dryRun"):
         options["dryRun"] = [request.query["dryRun"]]
-    if "force" in request.query:
-        options["force"] = request.query["force"] in ("1", "true")
     return options

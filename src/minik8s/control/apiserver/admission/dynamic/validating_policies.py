@@ -107,7 +107,12 @@ class ValidatingPolicies(AdmissionPlugin):
         outcome = _PolicyResults()
         for policy in self._policies.policies.current_objects():
             async for case in self._policies.matching_evaluations(policy, document, attributes):
-                await _evaluate_policy(policy, case, attributes, outcome)
+                if not case.failure:
+                    scope = await self._policies.evaluator(case, document, attributes)
+                    await _evaluate_policy(policy, case, scope, attributes, outcome)
+                elif not case.policy.ignores_failure:
+                    # As upstream: a misconfigured binding denies, whatever its validationActions.
+                    outcome.denials.append(_FailedValidation(case, case.failure))
         if outcome.audited:
             attributes.audit_annotations[_FAILURE] = json.dumps(outcome.audited, separators=(",", ":"))
         for key, values in outcome.annotations.items():
@@ -117,23 +122,25 @@ class ValidatingPolicies(AdmissionPlugin):
 
 
 async def _evaluate_policy(
-    policy: ValidatingPolicy, case: PolicyEvaluation, attributes: AdmissionAttributes, outcome: _PolicyResults
+    policy: ValidatingPolicy,
+    case: PolicyEvaluation,
+    scope: RequestCelEvaluator,
+    attributes: AdmissionAttributes,
+    outcome: _PolicyResults,
 ) -> None:
-    if case.scope is None:
-        verdicts = [] if case.policy.ignores_failure else [_FailedValidation(case, case.failure)]
-        # As upstream: a policy that cannot be evaluated denies, whatever its validationActions.
-        outcome.denials += verdicts
+    try:
+        if not await case.conditions_match(scope):
+            return
+    except CelError as error:
+        if not case.policy.ignores_failure:
+            _apply_validation_actions(_FailedValidation(case, error.message), case, attributes, outcome)
         return
-    verdicts = []
     for index, rule in enumerate(policy.rules):
-        verdict = await _evaluate_validation(rule, index, case, case.scope)
-        if verdict is not None:
-            verdicts.append(verdict)
-    for verdict in verdicts:
-        _apply_validation_actions(verdict, case, attributes, outcome)
+        if verdict := await _evaluate_validation(rule, index, case, scope):
+            _apply_validation_actions(verdict, case, attributes, outcome)
     for key, program in policy.audits:
         try:
-            value = await case.scope.evaluate(program)
+            value = await scope.evaluate(program)
             if value is not None and not isinstance(value, str):
                 raise CelError(f"valueExpression '{program.source}' resulted in unsupported return type")
         except CelError as error:

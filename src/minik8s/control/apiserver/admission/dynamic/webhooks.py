@@ -14,7 +14,6 @@ import msgspec
 
 from minik8s.api import errors
 from minik8s.api.errors import StatusError
-from minik8s.control.apiserver.admission.chain import AdmissionChain
 from minik8s.control.apiserver.admission.dynamic import matching, review
 from minik8s.control.apiserver.admission.dynamic.configurations import ParsedConfigurationCache
 from minik8s.control.apiserver.admission.dynamic.expressions import (
@@ -99,7 +98,7 @@ class _WebhookPlugin:
 
     def _configured_webhooks(self, attributes: AdmissionAttributes) -> list[AdmissionWebhook]:
         configured = self._hooks.current_objects()
-        if not configured or matching.is_exempt_from_admission(attributes):
+        if not configured or matching.is_exempt_from_admission(attributes, matching.WEBHOOKS):
             return []
         return [hook for hooks in configured for hook in hooks]
 
@@ -201,59 +200,51 @@ class _WebhookPlugin:
             raise WebhookFailed(f"received invalid webhook response: {error}") from None
 
 
-class MutatingWebhooks(_WebhookPlugin, AdmissionPlugin):
+class WebhookRound(msgspec.Struct, frozen=True):
+    """What the first round of the mutating webhooks has done."""
+
+    is_changed: bool
+    # The webhooks with `reinvocationPolicy: IfNeeded` that were called: index, webhook, and the object after its call.
+    reinvocable: Sequence[tuple[int, AdmissionWebhook, Document]]
+
+
+class MutatingWebhooks(_WebhookPlugin):
     """The admission plugin MutatingAdmissionWebhook: calls webhooks that can change objects.
 
-    The plugins in `before` run again if a webhook has changed the object.
+    Called by `mutation_rounds`.
     """
 
-    on_create = on_update = on_delete = on_connect = EVERYTHING
-
-    def __init__(
-        self,
-        hooks: ParsedConfigurationCache[list[AdmissionWebhook]],
-        means: WebhookDependencies,
-        before: AdmissionChain,
-    ) -> None:
-        super().__init__(hooks, means)
-        self._before = before
-
-    async def mutate(self, document: Document, attributes: AdmissionAttributes) -> None:
-        """Calls each webhook in turn, then again those with `reinvocationPolicy: IfNeeded` if the object has
-        changed.
-        """
+    async def invoke(self, document: Document, attributes: AdmissionAttributes) -> WebhookRound | None:
+        """Calls each webhook in turn. Returns None if there are no webhooks to consult. Raises StatusError."""
         hooks = self._configured_webhooks(attributes)
         if not hooks:
-            return
-        states: dict[int, Document] = {}  # index of a webhook → the object after its call
-        is_changed = False
+            return None
+        is_changed, reinvocable = False, []
         for index, hook in enumerate(hooks):
-            did = await self._invoke_webhook(hook, document, attributes, f"round_0_index_{index}")
-            if did is not None:
-                states[index] = _copy_document(document)
-                is_changed = is_changed or did
-        if not is_changed:
-            return
-        await self._rerun_earlier_plugins(document, attributes)
-        for index, state in states.items():
-            if hooks[index].config.get("reinvocationPolicy") == "IfNeeded" and state != document:
-                await self._invoke_webhook(hooks[index], document, attributes, f"round_1_index_{index}")
+            has_changed = await self._invoke_webhook(hook, document, attributes, f"round_0_index_{index}")
+            if has_changed:
+                is_changed = True
+            if has_changed is not None and hook.config.get("reinvocationPolicy") == "IfNeeded":
+                reinvocable.append((index, hook, _copy_document(document)))
+        return WebhookRound(is_changed, reinvocable)
 
-    async def _rerun_earlier_plugins(self, document: Document, attributes: AdmissionAttributes) -> None:
-        if attributes.operation != "DELETE":
-            await self._before.mutate(document, attributes)
+    async def reinvoke(self, document: Document, attributes: AdmissionAttributes, first: WebhookRound) -> None:
+        """Calls the webhooks with `reinvocationPolicy: IfNeeded` again, if the object has changed since their call."""
+        for index, hook, state in first.reinvocable:
+            if state != document:
+                await self._invoke_webhook(hook, document, attributes, f"round_1_index_{index}")
 
     async def _invoke_webhook(
         self, hook: AdmissionWebhook, document: Document, attributes: AdmissionAttributes, turn: str
     ) -> bool | None:
-        """Whether the webhook changed the document, in place. None if it does not apply, or failed."""
+        """Whether the webhook changed the document, in place. None if it does not apply."""
         shown = await self._build_request_if_matching(hook, document, attributes)
         if shown is None:
             return None
         response = await self._call_with_failure_policy(hook, shown, attributes, is_mutating=True)
         if response is None:
             attributes.audit_annotations[f"failed-open.mutation.webhook.admission.k8s.io/{turn}"] = hook.name
-            return None
+            return False
         is_mutated = await self._apply_response_patch(hook, response, shown, document, attributes)
         annotation = {"configuration": hook.configuration, "webhook": hook.name, "mutated": is_mutated}
         attributes.audit_annotations[f"mutation.webhook.admission.k8s.io/{turn}"] = _encode(annotation).decode()
@@ -267,17 +258,18 @@ class MutatingWebhooks(_WebhookPlugin, AdmissionPlugin):
         document: Document,
         attributes: AdmissionAttributes,
     ) -> bool:
-        """Applies the patch of a response. Returns False without a patch.
+        """Applies the patch of a response. Returns whether it has changed the document.
 
         Raises StatusError InternalError if the patch cannot be applied.
         """
         if not answer.patch:
             return False
-        if shown.object is None or attributes.subresource in OTHER_KINDS:
+        if shown.object is None:
             tried = f'admission webhook "{hook.name}" attempted to modify the object'
             raise errors.internal(f"{tried}, which is not supported for this operation")
+        before = _copy_document(document)
         await apply_json_patch(shown, answer.patch, document, attributes)
-        return True
+        return document != before
 
 
 async def apply_json_patch(
@@ -300,19 +292,28 @@ async def apply_json_patch(
 
 
 async def adopt_mutated_object(
-    shown: VersionedAdmissionRequest, document: Document, attributes: AdmissionAttributes
+    shown: VersionedAdmissionRequest,
+    document: Document,
+    attributes: AdmissionAttributes,
+    field_validation: str = "Ignore",
 ) -> None:
-    """Replaces the document by `shown.object`, after checking its types and setting defaults."""
+    """Replaces the document by `shown.object`, after checking its types and setting defaults.
+
+    Raises StatusError InternalError. The options of a connection have no model, so their reader checks them.
+    """
     assert shown.object is not None
-    model = shown.view.resource or shown.version
-    try:
-        shown.object = decoding.check_document(shown.object, model)[0]
-    except StatusError as error:
-        raise errors.internal(error.message) from None
+    if attributes.operation != "CONNECT":
+        try:
+            shown.object = decoding.check_document(
+                shown.object, shown.view.resource or shown.version, field_validation
+            )[0]
+        except StatusError as error:
+            raise errors.internal(error.message) from None
     changed = await convert_mutated_object_back(shown, document, attributes)
     document.clear()
     document.update(changed)
-    attributes.resource.default(document)
+    if attributes.subresource not in OTHER_KINDS:
+        attributes.resource.default(document)
 
 
 class ValidatingWebhooks(_WebhookPlugin, AdmissionPlugin):

@@ -1,0 +1,72 @@
+"""Lets admission policies and bindings refer only to parameters that their author may read.
+
+A policy can copy its parameters into messages and objects, so it would otherwise reveal any Secret. As upstream's
+storage of these kinds, a policy needs `get` on all objects of its `paramKind`, and a binding on its `paramRef`.
+"""
+
+from minik8s.api import errors
+from minik8s.api.validation_causes import forbidden
+from minik8s.control.apiserver.admission.authorizing_plugin import AuthorizingPlugin
+from minik8s.control.apiserver.request.admission import AdmissionAttributes
+from minik8s.control.apiserver.request.authorization import Attributes, Authorizer
+from minik8s.control.apiserver.resource import Document
+from minik8s.control.apiserver.resource_registry import ServedResources
+
+_GROUP = "admissionregistration.k8s.io"
+_POLICIES_OF_BINDINGS = {
+    "mutatingadmissionpolicybindings": "mutatingadmissionpolicies",
+    "validatingadmissionpolicybindings": "validatingadmissionpolicies",
+}
+
+
+class PolicyParamAccessCheck(AuthorizingPlugin):
+    """Rejects a new or changed `paramKind` or `paramRef` that the user may not read."""
+
+    on_create = on_update = tuple(f"{plural}.{_GROUP}" for pair in _POLICIES_OF_BINDINGS.items() for plural in pair)
+
+    def __init__(self, authorizer: Authorizer, served: ServedResources) -> None:
+        super().__init__(authorizer)
+        self._served = served
+
+    async def validate(self, document: Document, attributes: AdmissionAttributes) -> None:
+        """Raises StatusError Invalid, as upstream."""
+        spec, old_spec = document.get("spec", {}), (attributes.old or {}).get("spec", {})
+        if policies := _POLICIES_OF_BINDINGS.get(attributes.resource.plural):
+            is_changed = any(spec.get(field) != old_spec.get(field) for field in ("paramRef", "policyName"))
+            if "paramRef" in spec and is_changed:
+                await self._check_binding(spec, policies, attributes)
+        elif "paramKind" in spec and spec["paramKind"] != old_spec.get("paramKind"):
+            await self._check_policy(spec["paramKind"], attributes)
+
+    async def _check_policy(self, kind: Document, write: AdmissionAttributes) -> None:
+        permission = Attributes(write.user, "get", *self._param_resource(kind), namespace="*", name="*")
+        if not (await self.authorize(permission)).is_allowed:
+            shown = f"kind={kind.get('kind', '')}, apiVersion={kind.get('apiVersion', '')}"
+            why = f'must have "get" permission on all objects of the referenced paramKind ({shown})'
+            raise _invalid_error(write, "spec.paramKind", why)
+
+    async def _check_binding(self, spec: Document, policies: str, write: AdmissionAttributes) -> None:
+        policy = await write.reader.get(policies, "", spec.get("policyName", "")) or {}
+        group, version, plural = self._param_resource(policy.get("spec", {}).get("paramKind"))
+        namespace, name = spec["paramRef"].get("namespace", ""), spec["paramRef"].get("name", "")
+        verb = "get" if name else "list"
+        permission = Attributes(write.user, verb, group, version, plural, namespace=namespace, name=name)
+        if not (await self.authorize(permission)).is_allowed:
+            what = (
+                "for all resources, as the paramKind is unknown"
+                if plural == "*"
+                else "on the object referenced by paramRef"
+            )
+            raise _invalid_error(write, "spec.paramRef", f'does not have "{verb}" permission {what}')
+
+    def _param_resource(self, kind: Document | None) -> tuple[str, str, str]:
+        """Returns the group, version and plural of a paramKind, with `*` for what is unknown."""
+        if not kind:
+            return "*", "*", "*"
+        group, _, version = kind.get("apiVersion", "").rpartition("/")
+        resource = self._served.find_by_kind(group, version, kind.get("kind", ""))
+        return group, version, resource.plural if resource else "*"
+
+
+def _invalid_error(write: AdmissionAttributes, path: str, why: str) -> errors.StatusError:
+    return errors.invalid(write.resource.kind, _GROUP, write.name, [forbidden(path, f'user "{write.user_name}" {why}')])
