@@ -6,6 +6,8 @@ LONG = (
     # Fault runs.
     "tests/chaos/",
     "tests/store/raft/test_damaged_files.py",
+    "tests/store/test_cluster_record.py",
+    "tests/store/servers/test_hand_back.py",
     "tests/cluster/test_member_repair.py",
     "tests/cluster/test_replicas.py",
     "tests/cluster/test_standby.py",
