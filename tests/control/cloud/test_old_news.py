@@ -11,7 +11,7 @@ from minik8s.client.client import Client
 from minik8s.client.manager import Manager
 from minik8s.control.cloud.context import Config, Context
 from minik8s.control.cloud.nodelifecycle import CloudNodeLifecycleController
-from minik8s.control.cloud.provider import Provider, Route
+from minik8s.control.cloud.provider import Provider
 from minik8s.control.cloud.route import RouteController
 from minik8s.control.cloud.service import ServiceController
 from minik8s.kit.time.clock import LoopClock
@@ -97,7 +97,7 @@ class UnwantedBalancer(FinalizerOfBalancer):
         self.cloud.balancers.add(self.uid)  # by the next leader
 
     async def state(self, client):
-        return self.uid in self.cloud.balancers
+        return self.uid if self.uid in self.cloud.balancers else None
 
 
 class RouteOfGoneNode(CloudScene):
@@ -115,7 +115,7 @@ class RouteOfGoneNode(CloudScene):
         return request.verb == "get"
 
     async def state(self, client):
-        return Route("10.4.1.0/24", "victim", ()) in self.cloud.routes
+        return next(iter(self.cloud.routes), None)
 
 
 SCENES = [NodeWithoutInstance, FinalizerOfBalancer, UnwantedBalancer, RouteOfGoneNode]
