@@ -10,6 +10,7 @@ from minik8s.client.server_failover import Patience, ServerFailover
 from minik8s.kit.rpc.status import RpcError, StatusCode
 from minik8s.wire.grpc.health_pb2 import HealthCheckResponse
 from tests.sim.control.steered import in_virtual_time
+from tests.waiting import until
 
 SERVING = HealthCheckResponse(status="SERVING").SerializeToString()
 NOT_SERVING = HealthCheckResponse(status="NOT_SERVING").SerializeToString()
@@ -30,8 +31,7 @@ class Server:
             raise RpcError(self.refusal, "")
         loop = asyncio.get_running_loop()
         started_s = loop.time()
-        while loop.time() - started_s < self.check_s:
-            await asyncio.sleep(0.01)
+        await until(lambda: loop.time() - started_s >= self.check_s, within_s=1000)
         return SERVING
 
     async def stream(self, path):
