@@ -60,6 +60,13 @@ async def test_blocking_client_passes_a_dead_member_and_serves_many_threads():
 
 
 @scenario
+async def test_endpoint_that_is_given_twice_does_not_hide_the_next_one():
+    dead = f"127.0.0.1:{free_port()}"
+    async with serving() as (_, server), api.AsyncStoreClient([dead, f"http://{dead}", server]) as client:
+        assert await client.get("key") is None
+
+
+@scenario
 async def test_variables_give_certificates_and_a_password_and_an_invalid_token_is_replaced(tmp_path, monkeypatch):
     authority = CertificateAuthority(tmp_path)
     mine = authority.issue("client", user="nobody")

@@ -5,6 +5,7 @@ import asyncio
 import pytest
 
 from minik8s.store.client import LeaseExpired, LockLost, LockTimeout
+from minik8s.store.client.transport import CallFailure
 from minik8s.store.services.concurrency import LockService
 from minik8s.wire.etcd import lock_pb2, rpc_pb2
 from tests.clocks import HandClock
@@ -110,3 +111,27 @@ async def test_observer_sees_each_leader_and_value():
         with pytest.raises(LockLost):
             await first.proclaim("a3")
         await leaders.aclose()
+
+
+@scenario
+async def test_lock_is_not_held_after_a_write_has_found_it_lost(clock):
+    async with serving() as (_, server), FaultyClient(server) as client, client.lock("lock") as lock:
+        await client.delete(lock.key)
+        with pytest.raises(LockLost):
+            await client.put("key", "", lock=lock)
+        assert not lock.is_held
+
+
+@scenario
+async def test_closing_waits_for_a_silent_store_once_and_not_for_each_lease(clock):
+    async def stay_silent(send):
+        clock.at_s += 10
+        raise CallFailure("DEADLINE_EXCEEDED", "Deadline Exceeded")
+
+    async with serving() as (_, server), FaultyClient(server, timeout_s=30) as client:
+        leases = [await client.lease(3600) for _ in range(5)]
+        client.transport.faults = [(b"LeaseRevoke", stay_silent)] * 15
+        start_s = clock.at_s
+        await client.close()
+        assert clock.at_s - start_s == 30
+        assert not any(lease.is_alive for lease in leases)

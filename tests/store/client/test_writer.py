@@ -141,3 +141,14 @@ async def test_write_that_reached_no_member_is_not_unknown():
         client.transport.frozen = {"a:1", "b:1", "c:1"}
         with pytest.raises(StoreUnavailable, match="a:1: Deadline Exceeded"):
             await client.put("key", "mine")
+
+
+@scenario
+async def test_equal_put_that_the_client_has_already_read_is_not_taken_for_ours():
+    async with serving() as (_, server), FaultyClient(server) as client, FaultyClient(server) as other:
+        await client.put("other", "")
+        await other.put("signal", "reload")
+        before = await client.get("signal")
+        client.hold_request(b"reload")
+        assert await client.put("signal", "reload") > before.mod_revision
+        assert (await client.get("signal")).version == 2

@@ -95,6 +95,8 @@ class AsyncStoreClient:
         request = Get(key, end, prefix=prefix, limit=limit).message.request_range
         request.revision, request.serializable, request.keys_only = revision, serializable, keys_only
         response = await self._connection.range(request)
+        if not serializable:
+            self._writer.note_revision(response.header.revision)
         return decode_range(response, revision if revision > 0 else response.header.revision)
 
     async def put(
@@ -191,8 +193,9 @@ class AsyncStoreClient:
         try:
             for watch in list(self._watches):
                 watch.close()
+            deadline_s = self._connection.now_s() + self._connection.timeout_s
             for lease in list(self._leases):
-                await lease.revoke()
+                await lease._revoke_before(deadline_s)
         finally:
             await self._connection.close()
 

@@ -53,21 +53,27 @@ class AsyncLease:
 
     async def revoke(self) -> None:
         """End the lease, and delete its keys. If the store cannot be reached, the lease expires by itself."""
-        self._ended.set()
-        if self._is_revoked:
-            return
-        self._is_revoked = True
-        self._on_end(self)
-        attempts = self._new_attempts(self._connection.now_s() + min(self.ttl_s, self._connection.timeout_s))
-        with suppress(StoreError):
-            request = rpc_pb2.LeaseRevokeRequest(ID=self.id)
-            await self._connection.call("Lease/LeaseRevoke", request, rpc_pb2.LeaseRevokeResponse, attempts)
+        await self._revoke_before(self._connection.now_s() + self._connection.timeout_s)
 
     async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, *error: object) -> None:
         await self.revoke()
+
+    def _give_up(self) -> None:
+        self._ended.set()
+
+    async def _revoke_before(self, deadline_s: float) -> None:
+        self._give_up()
+        if self._is_revoked:
+            return
+        self._is_revoked = True
+        self._on_end(self)
+        attempts = self._new_attempts(min(deadline_s, self._connection.now_s() + self.ttl_s))
+        with suppress(StoreError):
+            request = rpc_pb2.LeaseRevokeRequest(ID=self.id)
+            await self._connection.call("Lease/LeaseRevoke", request, rpc_pb2.LeaseRevokeResponse, attempts)
 
     async def _keep_alive(self) -> None:
         try:

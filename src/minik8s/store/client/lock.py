@@ -69,6 +69,7 @@ class AsyncLock:
         except BaseException:
             await self.release()
             raise
+        self._writer.on_lock_lost[self.key] = self._lease._give_up
         self._connection.transport.start(self._notice_deletion())
         return self
 
@@ -121,6 +122,7 @@ class AsyncLock:
                 with suppress(StoreUnavailable):
                     if await self._wait_for_deletion(self.key, lambda: self.is_held):
                         await self.release()
+        del self._writer.on_lock_lost[self.key]
 
     def _lost_place(self) -> LockLost:
         return LockLost(f"the client has lost its lease or its key while it waited for {self._name!r}")

@@ -65,7 +65,8 @@ def load_settings(
     if uses_tls and "http" in schemes:
         raise ValueError("an http:// endpoint cannot be used together with certificates or https:// endpoints")
     tls = TlsFiles(_read_pem(cacert), _read_pem(cert), _read_pem(key)) if uses_tls else None
-    return ConnectionSettings(tuple(address for _, address in parsed), tls, user, password)
+    addresses = dict.fromkeys(address for _, address in parsed)  # Each once, so that each has one successor.
+    return ConnectionSettings(tuple(addresses), tls, user, password)
 
 
 def _parse_endpoint(endpoint: str) -> tuple[str, str]:

@@ -13,6 +13,7 @@ fence, or without the permission for it, every lost response is an OutcomeUnknow
 """
 
 import math
+from collections.abc import Callable
 from functools import lru_cache
 
 from minik8s.store.client.connection import Attempts, FailoverConnection
@@ -35,6 +36,7 @@ class FencedWriter:
         self._fence_revision: int | None = None  # as last seen; 0 if the key does not exist; None without a fence
         self._revision = 0  # one that the store has had
         self._revision_seen_s = -math.inf
+        self.on_lock_lost: dict[bytes, Callable[[], None]] = {}  # by the key of each lock that is held
 
     def note_revision(self, revision: int) -> None:
         """Remember that the store has reached a revision. All later writes come after it."""
@@ -78,6 +80,8 @@ class FencedWriter:
                 if seen_revision != fence_revision:
                     continue
             assert lock
+            if give_up := self.on_lock_lost.get(lock.key):
+                give_up()
             raise LockLost(f"the client does not hold {lock.key!r} any more, so nothing was written")
 
     def _add_conditions(
