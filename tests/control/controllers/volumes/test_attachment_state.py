@@ -21,9 +21,9 @@ async def two_nodes():
 
 
 async def attached(client, after_s=5):
-    """Returns the PersistentVolume and the node of each VolumeAttachment."""
+    """Returns the PersistentVolume and the node of each VolumeAttachment that is not being deleted."""
     await settle(after_s)
-    listed = (await client.list(VOLUMEATTACHMENTS)).items
+    listed = [each for each in (await client.list(VOLUMEATTACHMENTS)).items if not each.metadata.deletionTimestamp]
     return sorted(f"{each.spec.source.persistentVolumeName} on {each.spec.nodeName}" for each in listed)
 
 
@@ -83,6 +83,8 @@ async def test_each_volume_of_a_lost_node_waits_for_its_own_six_minutes(is_node_
             await create_user(client, name, name)
         await report_node(client, "n1", "first", "second", is_ready=False)
         await settle()
+        slow_attacher = {"metadata": {"finalizers": ["example.com/attacher"]}}
+        await client.patch(VOLUMEATTACHMENTS, attachment_name(DRIVER, "first", "n1"), slow_attacher)
         if is_node_deleted:
             await client.delete(NODES, "n1")
         await remove_pod(client, "first")
