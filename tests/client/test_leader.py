@@ -212,13 +212,26 @@ async def test_a_leader_with_stale_watches_hands_over_to_another_candidate():
     async with local_api(clock=LoopClock()) as api:
         leading = set()
         blind = Candidate(api, "a", random.Random(1), leading)
-        await leader(leading)
+        await settle(10)
         seeing = Candidate(api, "b", random.Random(2), leading)
         blind.stale_reason = "the watches of pods are stale"
         await settle(TIMING.lease_duration_s)
         assert leading == {"b"}
         await blind.stop()
         await seeing.stop()
+
+
+@in_virtual_time
+async def test_a_new_leader_keeps_its_lease_while_its_watches_recover_from_an_outage():
+    async with local_api(clock=LoopClock()) as api:
+        leading = set()
+        candidate = Candidate(api, "a", random.Random(1), leading)
+        candidate.stale_reason = "the watches of pods are stale"
+        await leader(leading)
+        for _ in range(50):  # as long as the longest back-off of an informer
+            await settle(0.1)
+            assert leading
+        await candidate.stop()
 
 
 @in_virtual_time

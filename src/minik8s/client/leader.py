@@ -31,6 +31,7 @@ log = get_logger(__name__)
 
 _JUST_AFTER_S = 0.01  # A candidate tries when a Lease has just expired, however long its retry period is.
 _OFFER_EVERY_S = 60.0  # how often a leader with stale watches offers its Lease to the others
+_FIRST_OFFER_S = 7.0  # of a term; after an outage, informers need up to 5 s of back-off to notice its end
 _OFFER_RETRY_PERIODS = 3  # how long; a candidate tries at least every 1.2 periods
 
 
@@ -120,7 +121,7 @@ class LeaderElection:
         self._seen = LeaseObservation()
         self._held: Lease | None = None  # as last written, so that a renewal needs one request
         self._stale_watches: Check = lambda: None
-        self._offered_s = -math.inf
+        self._next_offer_s = -math.inf
         self._is_out_of_touch = False
         self.is_leader = False
 
@@ -139,6 +140,7 @@ class LeaderElection:
                 await self._sleep_retry_period()
                 continue
             self._is_out_of_touch = False
+            self._next_offer_s = max(self._next_offer_s, self._timer.monotonic_s() + _FIRST_OFFER_S)
             log.info("became leader", lease=self._name, identity=self._identity)
             self.is_leader = True
             try:
@@ -166,9 +168,9 @@ class LeaderElection:
         while (left_s := deadline_s - self._timer.monotonic_s()) > 0:
             await sleep(min(left_s, pause_s))
             asked_s = self._timer.monotonic_s()
-            if asked_s >= self._offered_s + _OFFER_EVERY_S and (error := self._stale_watches()):
+            if asked_s >= self._next_offer_s and (error := self._stale_watches()):
                 log.warning("releasing the lease", lease=self._name, error=error)
-                self._offered_s = asked_s
+                self._next_offer_s = asked_s + _OFFER_EVERY_S
                 return
             # A call to a frozen server must end early enough for another one to another server.
             if await self._try_acquire_or_renew(min(self._timing.attempt_s, max(deadline_s - asked_s, 0.01))):
