@@ -10,10 +10,12 @@ from minik8s.api.request import Request
 from minik8s.control.apiserver.core import CoreConfig
 from minik8s.control.apiserver.reads.history import StoreHistoryReader
 from minik8s.control.apiserver.reads.watch_cache import WatchCacheConfig
+from minik8s.kit.time.clock import LoopClock
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.control.apiserver.faultystores import CuttableStore
 from tests.control.apiserver.harness import local_api, local_core, local_store, scenario
 from tests.control.apiserver.reads.clients import Client, take
+from tests.sim.control.steered import in_virtual_time
 from tests.waiting import until
 
 
@@ -158,3 +160,12 @@ async def test_list_sees_all_previously_acknowledged_writes():
 
         lists = await asyncio.gather(*(write_and_list(number) for number in range(50)))
         assert all(f"c{number}" in names for number, names in enumerate(lists))
+
+
+@in_virtual_time
+async def test_wait_for_a_revision_ends_although_its_timeout_is_too_short_for_the_clock():
+    async with local_core(clock=LoopClock()) as core:
+        wait = asyncio.create_task(core.cache.wait_for_revision(core.cache.revision + 1000, 1e-10))
+        for _ in range(100):
+            await asyncio.sleep(0)
+        assert wait.done() and not wait.result()

@@ -144,6 +144,8 @@ class WatchCache:
                     await future
             except TimeoutError:
                 await self._request_progress()
+                if left_s <= pause_s:  # A timer can fire a little before the clock shows its time.
+                    return self.revision >= revision
                 pause_s = self.config.progress_interval_s
             finally:
                 if waiting in self._waiting:
