@@ -3,12 +3,16 @@
 import asyncio
 import random
 from typing import Any
+from unittest.mock import AsyncMock
 
 import msgspec
 import pytest
 from msgspec.structs import replace
 
 from minik8s.api.core_v1 import Pod, PodStatus
+from minik8s.api.meta_v1 import key_of
+from minik8s.node.kubelet.pods.mirrors import MirrorPodManager
+from minik8s.node.kubelet.pods.static_pod_manifest import MIRROR
 from minik8s.node.kubelet.pods.status_manager import StatusManager
 from tests.clocks import HandClock
 from tests.control.apiserver.harness import running as in_background
@@ -74,4 +78,44 @@ def test_the_kubelet_pauses_while_each_status_is_overwritten():
             await asyncio.sleep(9.5)
         assert api.patches == 10
 
+    run(main())
+
+
+def test_the_status_is_sent_again_after_a_restore_of_the_store_has_undone_it():
+    async def main():
+        api = Api(overwrites=0)
+        backup = api.pod
+        async with in_background(api.worker.run()):
+            await asyncio.sleep(60)
+            api.pod = replace(backup, metadata=replace(backup.metadata, resourceVersion="0"))
+            api.worker.update(api.pod)
+            await asyncio.sleep(60)
+        assert api.patches == 2 and api.ready == "True"
+
+    run(main())
+
+
+def test_the_status_of_a_mirror_pod_is_sent_again_after_a_restore_of_the_store_has_undone_it():
+    def mirror_pod(revision: int) -> Pod:
+        meta = replace(static.metadata, uid="mirror", annotations={MIRROR: "static"}, resourceVersion=str(revision))
+        return replace(static, metadata=meta)
+
+    async def patches_after_listing(revision: int) -> int:
+        listed[key_of(static)] = mirror_pod(revision)
+        mirrors.wake()
+        await asyncio.sleep(1)
+        return client.patch.call_count
+
+    async def main():
+        mirrors.set_status("static", {"phase": "Running", "conditions": [], "podIPs": []})
+        async with in_background(mirrors.run()):
+            assert await patches_after_listing(10) == 1
+            assert await patches_after_listing(15) == 1  # The informer has not got the patch yet.
+            assert await patches_after_listing(10) == 2
+
+    static, listed, client = make_pod(), {}, AsyncMock()
+    client.patch.return_value = mirror_pod(20)
+    mirrors = MirrorPodManager(
+        client, statics={"static": static}, listed=listed, node=lambda: None, rng=random.Random(1)
+    )
     run(main())

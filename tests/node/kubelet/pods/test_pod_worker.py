@@ -39,6 +39,9 @@ class StatusRecorder:
     def request_deletion(self) -> None:
         self.is_deleted = True
 
+    def resend_status(self) -> None:
+        pass
+
     def is_status_in_api(self, pod: Pod) -> bool:
         return False
 

@@ -15,7 +15,12 @@ def test_each_container_termination_is_counted_once():
     registry, pod = CollectorRegistry(), make_pod()
     shown: list[object] = []
     reports = SimpleNamespace(
-        set_status=shown.append, reconcile=None, request_deletion=None, run=None, is_status_in_api=None
+        set_status=shown.append,
+        reconcile=None,
+        request_deletion=None,
+        run=None,
+        is_status_in_api=None,
+        resend_status=None,
     )
     watched = KubeletMetrics(registry, "n1", SystemClock()).instrument_reporter(pod, reports)  # type: ignore[arg-type]
     for seen in (running(), ended(code=3), ended(code=3), running(attempt=1), ended(attempt=1, code=3)):

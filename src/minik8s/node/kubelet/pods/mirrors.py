@@ -55,6 +55,7 @@ class MirrorPodManager:
         self._statuses: dict[str, dict[str, Any]] = {}
         # Static uid → uid of its mirror, status, and the mirror's revision with that status.
         self._sent: dict[str, tuple[str, dict[str, Any], int]] = {}
+        self._seen_revisions: dict[str, int] = {}  # of the mirror pods, by static uid
         self._changed = LightweightAsyncEvent()
         self._has_deleted = False  # a mirror pod, on request of a user
 
@@ -67,6 +68,7 @@ class MirrorPodManager:
         """Forgets a static pod that has ended."""
         self._statuses.pop(uid, None)
         self._sent.pop(uid, None)
+        self._seen_revisions.pop(uid, None)
         self._changed.set()
 
     def wake(self) -> None:
@@ -134,6 +136,9 @@ class MirrorPodManager:
             return
         assert mirror_pod.metadata is not None
         mirror_uid, revision = mirror_pod.metadata.uid or "", int(mirror_pod.metadata.resourceVersion or 0)
+        if revision < self._seen_revisions.get(uid, 0):
+            self._sent.pop(uid, None)  # A restore of the store may have undone it.
+        self._seen_revisions[uid] = revision
         sent = self._sent.get(uid)
         # While the node was lost, a controller may have marked the mirror pod as not ready.
         is_sent = (
@@ -159,6 +164,9 @@ class MirrorPodStatusReporter(msgspec.Struct, frozen=True):
 
     def reconcile(self, pod: Pod) -> None:
         """Does nothing: the MirrorPodManager compares each mirror pod with its status."""
+
+    def resend_status(self) -> None:
+        """Does nothing: the MirrorPodManager notices a restore by itself."""
 
     def is_status_in_api(self, pod: Pod) -> bool:
         """As `StatusReporter`. Static pods have the status of their mirror pod."""

@@ -135,6 +135,8 @@ class PodWorker:
         before, self._last_pod = self._last_pod, pod or self._last_pod
         self.pod = self._resizer.update_pod(pod) if pod else None
         self._ending.update_pod(pod)
+        if before and pod:
+            self._status.resend_if_restored(before, pod)
         if not (before and pod and is_unchanged_for_kubelet(before, pod) and self._status.is_last_status_in_pod(pod)):
             self._wake.set()
         if self._is_done and self.pod_restored_in_api:

@@ -70,6 +70,7 @@ def static_pod(document: Any, place: ManifestSource) -> Pod:
     meta.uid = meta.uid or hashlib.sha256(content).hexdigest()[:32]
     meta.name = f"{meta.name}-{place.node}"
     meta.generation = 1
+    meta.resourceVersion = None  # Only the store gives one.
     meta.annotations = {**(meta.annotations or {}), HASH: meta.uid, SOURCE: "file"}
     spec.nodeName = place.node
     # Taints of the node must not evict it.

@@ -3,6 +3,7 @@
 It runs beside the pod's worker and never delays it. Statuses are sent in their order, so that a watch shows each one,
 however quickly the pod changes. While the API server cannot be reached, only the newest is kept. If another client
 overwrites the phase or a condition, as the node lifecycle controller does, the last status is sent again.
+The same happens after a restore of the store.
 """
 
 import asyncio
@@ -55,6 +56,9 @@ class StatusReporter(Protocol):
     def reconcile(self, pod: Pod) -> None:
         """Takes the pod as the API has it, to send the last status again if another client has overwritten it."""
 
+    def resend_status(self) -> None:
+        """Sends the last status again, because a restore of the store may have undone it."""
+
     def request_deletion(self) -> None:
         """Notes that nothing of the pod is left."""
 
@@ -102,6 +106,14 @@ class StatusManager:
         """As `StatusReporter`. Then another client has made any difference from the last status."""
         assert pod.metadata is not None
         return self._sent is self._desired and int(pod.metadata.resourceVersion or 0) >= self._revision
+
+    def resend_status(self) -> None:
+        """As `StatusReporter`. The revisions from before the restore cannot be compared with later ones."""
+        self._sent = self._former = None
+        self._revision = self._differing_revision = 0
+        if self._desired is not None:
+            self._waiting = [self._desired]
+            self._changed.set()
 
     def request_deletion(self) -> None:
         """Requests to delete the pod from the API, after its last status was sent."""

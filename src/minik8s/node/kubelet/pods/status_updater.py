@@ -53,6 +53,12 @@ class StatusUpdater:
         """Returns whether a pod from the API has the phase and conditions of the last status."""
         return has_reported_status(pod, self._newest)
 
+    def resend_if_restored(self, before: Pod, after: Pod) -> None:
+        """Sends the last status again if the pod's resourceVersion has fallen, as after a restore of the store."""
+        assert before.metadata is not None and after.metadata is not None
+        if self._reporter and int(after.metadata.resourceVersion or 0) < int(before.metadata.resourceVersion or 0):
+            self._reporter.resend_status()
+
     def start_reporter(self, pod: Pod, group: asyncio.TaskGroup) -> None:
         """Starts the pod's StatusReporter, unless it runs."""
         if self._reporter is None:

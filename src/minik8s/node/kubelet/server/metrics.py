@@ -122,6 +122,7 @@ class _InstrumentedReporter:
         self._since_s = clock.monotonic_s()
         self.request_deletion = reports.request_deletion
         self.reconcile = reports.reconcile
+        self.resend_status = reports.resend_status
         self.is_status_in_api = reports.is_status_in_api
         self.run = reports.run
 
