@@ -171,6 +171,16 @@ async def test_namespaces_are_not_deleted_as_a_collection():
 
 
 @scenario
+async def test_deletecollection_with_a_name_deletes_nothing():
+    """Only gRPC can ask for that. A rule with resourceNames would allow it, although it allows no `delete`."""
+    async with local_api() as api:
+        client = Client(api)
+        await client.create("configmaps", {"metadata": {"name": "a"}})
+        assert (await refused(client.call("deletecollection", "configmaps", "a"))).code == 405
+        assert (await client.call("get", "configmaps", "a"))["metadata"]["name"] == "a"
+
+
+@scenario
 async def test_patch_of_a_missing_object_returns_not_found():
     async with local_api() as api:
         for verb in ("patch", "update", "delete", "get"):

@@ -58,6 +58,8 @@ def check_verb_supported(resource: Resource, request: Request) -> None:
             raise _method_not_allowed_error(resource, verb)
     elif verb not in supported_verbs(resource):
         raise _method_not_allowed_error(resource, verb)
+    elif verb == "deletecollection" and request.name:  # Over gRPC. A rule with resourceNames must not allow it.
+        raise errors.method_not_allowed()
     elif not resource.custom:
         if verb == "create" if request.name else verb in _OF_OBJECTS:
             raise errors.method_not_allowed()
