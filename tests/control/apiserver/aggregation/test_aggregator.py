@@ -63,7 +63,12 @@ async def test_apiservice_requests_are_proxied_to_the_extension_server(tmp_path)
         await call(server.api.as_user(ADMIN), "delete", place, namespace="a", name="apple", document={"a": 1})
         method, _, seen, _, body = scene.extension.passed_on[-1]
         assert (method, seen["Content-Type"], json.loads(body)) == ("DELETE", "application/json", {"a": 1})
-        asked += 2
+        fruits = "/apis/fruit.example.org/v1/fruits"
+        # Go ignores a parameter with a semicolon. The list of one object would then be that of all.
+        async with session.get(URL(f"{fruits}?fieldSelector=metadata.name=apple,a!=;%zz", encoded=True)):
+            target = scene.extension.passed_on[-1][1]
+        assert target == f"{fruits}?fieldSelector=metadata.name%3Dapple%2Ca%21%3D%3B%25zz"
+        asked += 3
         sly = URL("/apis/fruit.example.org/v1/%2e%2e/secret", encoded=True)
         async with session.get(sly) as answer:
             assert (answer.status, len(scene.extension.passed_on)) == (400, asked)

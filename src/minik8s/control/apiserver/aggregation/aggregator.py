@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from functools import lru_cache
 from types import MappingProxyType
 from typing import Any
-from urllib.parse import quote
+from urllib.parse import quote, urlencode
 
 import aiohttp
 import msgspec
@@ -197,7 +197,8 @@ class Aggregator:
                 raise BackendUnavailable("service unavailable") from error
             host, port, name = stand_in.host, stand_in.port, stand_in.server_name
             context = _default_backend_tls_context(stand_in, self.identity)
-        query = target.raw_query_string
+        # As upstream, the query is encoded again, so that the other server reads the parameters that were authorized.
+        query = urlencode(list(target.query.items()))
         url = URL.build(scheme="https", host=host, port=port, path=target.raw_path, query_string=query, encoded=True)
         return url, name, context
 
