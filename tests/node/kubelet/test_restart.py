@@ -19,6 +19,7 @@ from minik8s.node.kubelet.node.node_object import StaticNodeInfo
 from minik8s.node.kubelet.runtime.cri import CriClient
 from minik8s.node.kubelet.volumes import csi_paths
 from minik8s.node.runtime import server as runtime
+from minik8s.wire.cri import api_pb2 as cri
 from tests.control.apiserver.authn import tokens
 from tests.control.apiserver.harness import ADMIN, local_api, running
 from tests.factories import make_pod
@@ -189,6 +190,21 @@ async def test_orphan_keeps_its_directory_while_a_volume_without_a_record_is_in_
         data.touch()
         async with node.kubelet():
             assert data.exists()
+
+
+@pytest.mark.parametrize("uid", ["..", "../../data"])
+@without_threads
+async def test_uid_of_a_sandbox_that_another_client_has_made_is_not_taken_for_a_path(tmp_path, uid):
+    (tmp_path / "data").mkdir()
+    async with machine(tmp_path) as node:
+        async with node.kubelet():
+            await node.create("db", MOUNT, volumes=[{"name": "v", "emptyDir": {}}])
+        [volume] = node.root.glob("pods/*/volumes/**/v")
+        (volume / "rows").touch()
+        metadata = {"name": "by-hand", "namespace": "default", "uid": uid}
+        await node.cri.run_sandbox(cri.PodSandboxConfig(metadata=metadata))
+        async with node.kubelet():
+            assert (volume / "rows").exists() and (tmp_path / "data").exists()
 
 
 @without_threads

@@ -372,10 +372,12 @@ class PodLauncher(msgspec.Struct, frozen=True):
         await asyncio.to_thread(self._delete_orphan, uid)
 
     def _delete_orphan(self, uid: str) -> None:
-        home, logs = self.pod_directory(uid), pod_directories.log_directories(self.root).get(uid)
-        if not (logs or home.exists()):
+        # Any client of the runtime can choose the UID of a sandbox, so no path is built from it.
+        home = pod_directories.home_directories(self.root).get(uid)
+        logs = pod_directories.log_directories(self.root).get(uid)
+        if not (home or logs):
             return
-        if csi_paths.has_published_volumes(home):
+        if home and csi_paths.has_published_volumes(home):
             # Their records are damaged, so no driver has unpublished them, and the files may be those of a volume.
             log.error("the directory of a deleted pod stays, as it has CSI volumes", directory=str(home))
             return

@@ -14,8 +14,12 @@ log = get_logger(__name__)
 
 def uids_with_directories(root: Path) -> set[str]:
     """Returns the UIDs of the pods that have a directory below the kubelet's root."""
-    homes = {path.name for path in root.glob("pods/*") if _is_directory(path)}
-    return homes | set(log_directories(root))
+    return {*home_directories(root), *log_directories(root)}
+
+
+def home_directories(root: Path) -> dict[str, Path]:
+    """Returns the directories of pods' volumes below the kubelet's root, by the UID of their pod."""
+    return {path.name: path for path in root.glob("pods/*") if _is_directory(path)}
 
 
 def log_directories(root: Path) -> dict[str, Path]:
@@ -23,10 +27,12 @@ def log_directories(root: Path) -> dict[str, Path]:
     return {path.name.split("_", 2)[2]: path for path in root.glob("logs/*_*_?*") if _is_directory(path)}
 
 
-def delete_directories(home: Path, logs: Path | None) -> None:
+def delete_directories(home: Path | None, logs: Path | None) -> None:
     """Deletes the logs of a pod, and its directory unless something stays mounted in it."""
     if logs:
         shutil.rmtree(logs, ignore_errors=True)
+    if home is None:
+        return
     try:
         # Unmounts tmpfs volumes, and what containers have mounted in theirs with mount propagation.
         kernel.unmount_below(home)
