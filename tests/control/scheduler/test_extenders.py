@@ -8,10 +8,11 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer
 
-from minik8s.api.core_v1 import PODS
+from minik8s.api.core_v1 import NODES, PERSISTENTVOLUMECLAIMS, PODS
 from minik8s.api.scheduling_v1 import PRIORITYCLASSES
 from minik8s.kit.crypto import tls
 from tests.control.scheduler.running import scheduling
+from tests.control.storage_objects import create_claim, create_volume, set_phase
 from tests.waiting import until
 
 
@@ -79,6 +80,26 @@ def test_extender_filters_nodes_and_receives_pod_and_nodes():
     assert (question["Pod"]["metadata"]["name"], question["Pod"]["metadata"]["labels"]) == ("p", {"a": "b"})
     assert question["Nodes"]["items"][0]["status"]["allocatable"]["cpu"] == "4" and question["NodeNames"] is None
     assert question["Nodes"]["items"][0]["metadata"]["managedFields"]
+
+
+def test_pod_with_a_claim_gets_another_node_if_its_own_is_deleted_while_an_extender_scores():
+    colleague = Colleague()
+
+    async def scene(made):
+        async def delete_node(question):
+            await made.client.delete(NODES, "n1")
+            for _ in range(100):  # The scheduler's informer runs in this event loop.
+                await asyncio.sleep(0)
+            return [{"Host": "n1", "Score": 10}]
+
+        colleague.answers["rate"] = delete_node
+        claim = await create_claim(made.client, "data", volumeName="data")
+        await create_volume(made.client, "data", claim=claim)
+        await set_phase(made.client, PERSISTENTVOLUMECLAIMS, "data", "Bound")
+        await made.pod("p", volumes=[{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}])
+        assert await made.node_of("p") == "n2"
+
+    scheduled(colleague, scene, "prioritizeVerb: rate, weight: 5", n1={}, n2={})
 
 
 def test_reasons_of_an_extender_are_reported_for_an_unschedulable_pod():

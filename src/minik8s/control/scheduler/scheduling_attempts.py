@@ -123,6 +123,8 @@ class SchedulingAttemptRunner:
         if key not in self._queue:
             return _no_op_write()  # The pod was deleted or bound while an extender or plugin ran.
         if decision.node:
+            if decision.node not in self._nodes:  # It was deleted while an extender ran.
+                raise SchedulingError(f'binding rejected: node "{decision.node}" no longer exists')
             nominated = self._nominations.delete(info.uid)
             self._snapshot.assume(info, decision.node)
             if nominated not in ("", decision.node):
