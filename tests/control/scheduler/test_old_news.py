@@ -4,13 +4,15 @@ import contextlib
 
 import pytest
 
+from minik8s.api.compute_resources.extended_resources import CLAIM_ANNOTATION
+from minik8s.api.compute_resources.resource_claims import FINALIZER
 from minik8s.api.core_v1 import PODS
 from minik8s.api.resource_v1 import RESOURCECLAIMS
 from minik8s.api.scheduling_v1 import PRIORITYCLASSES
 from tests.control.controllers.devices.claims import ALLOCATION
 from tests.control.old_news import Scene, cases, play
 from tests.control.scheduler.running import scheduling
-from tests.control.scheduler.test_device_binder import claim, gpu_class, using
+from tests.control.scheduler.test_device_binder import claim, extended_class, gpu_class, requesting, using
 from tests.sim.control.steered import SteeredTransport, in_virtual_time, settle
 
 
@@ -65,7 +67,27 @@ class UnusableAllocation(SchedulerScene):
         return await self.document(client)
 
 
-@pytest.mark.parametrize(("scene", "twist"), cases(PreemptedForDeletedPod, PreemptedForFreedRoom, UnusableAllocation))
+class ObsoleteExtendedClaim(UnusableAllocation):
+    """An earlier attempt has left a claim for the extended resources of a pod, and no node has a device for it."""
+
+    async def arrange(self, client):
+        await extended_class(self.cluster)
+        await requesting(self.cluster, "starts-the-caches")
+        await requesting(self.cluster, "user", schedulingGates=[{"name": "example.com/later"}])
+        uid = (await self.cluster.get("user")).metadata.uid
+        await claim(self.cluster, self.name)
+        owner = {"apiVersion": "v1", "kind": "Pod", "name": "user", "uid": uid, "controller": True}
+        meta = {"annotations": {CLAIM_ANNOTATION: "true"}, "ownerReferences": [owner], "finalizers": [FINALIZER]}
+        await self.patch(client, {"metadata": meta})
+
+    async def provoke(self, client):
+        await client.patch(PODS, "user", {"spec": {"schedulingGates": None}}, namespace="default")
+
+
+SCENES = (PreemptedForDeletedPod, PreemptedForFreedRoom, UnusableAllocation, ObsoleteExtendedClaim)
+
+
+@pytest.mark.parametrize(("scene", "twist"), cases(*SCENES))
 @in_virtual_time
 async def test_nothing_is_destroyed_on_old_news(scene, twist):
     await play(scene(), twist)

@@ -35,6 +35,17 @@ def test_node_expansion_is_marked_pending_and_other_conditions_are_kept():
     assert reported["status"]["allocatedResourceStatuses"] == {"storage": "NodeResizePending"}
 
 
+def test_capacity_of_a_volume_that_is_larger_than_the_request_does_not_shrink():
+    status = {"phase": "Bound", "capacity": {"storage": "1Gi"}} | allocated("2Gi", "ControllerResizeInProgress")
+    asks = claim(size="2Gi", status=status, volumeName="v")
+    has = volume(size="9Gi", phase="Bound", hostPath=None, csi={"driver": "a", "volumeHandle": "h"}, claimRef=held())
+    config = SimpleNamespace(driver=CsiDriverInfo("a", None, grows_on_nodes=True))
+    resizer, writes = VolumeResizer(context(config, persistentvolumeclaims=[asks], persistentvolumes=[has])), Writes()
+    asyncio.run(resizer.reconcile("d/c", writes))
+    (_, grown), _ = writes.written
+    assert grown["spec"] == {"capacity": {"storage": "9Gi"}}
+
+
 ERROR, PENDING = condition("ControllerResizeError"), condition("FileSystemResizePending")
 
 

@@ -84,6 +84,24 @@ async def test_volume_without_the_finalizer_gets_it_while_bound_and_is_deleted_w
 
 
 @without_threads
+async def test_released_volume_that_this_provisioner_has_not_made_stays():
+    driver, other = MemoryDriver(), "other.example.com"
+    volumes = {
+        "by-hand": {},
+        "other-driver": {"meta": OURS, "csi": {"driver": other, "volumeHandle": "h"}},
+        "other-provisioner": {"meta": {"annotations": {volume_matching.PROVISIONED_BY: other}}},
+    }
+    async with driver.controllers() as (client, _):
+        for name, fields in volumes.items():
+            await create_volume(client, name, persistentVolumeReclaimPolicy="Delete", **fields)
+            await set_phase(client, PERSISTENTVOLUMES, name, "Released")
+        await settle(30)
+        listed = (await client.list(PERSISTENTVOLUMES)).items
+        assert [each.metadata.name for each in listed if not each.metadata.deletionTimestamp] == list(volumes)
+        assert not driver.destroyed
+
+
+@without_threads
 async def test_other_disk_of_a_replaced_persistent_volume_is_not_detached():
     driver = MemoryDriver()
     async with driver.controllers() as (client, _):
