@@ -8,7 +8,8 @@ reconcile of a node makes at most one write, and changes volumesAttached only if
 read. So a volume that a kubelet has begun to mount stays attached. If only one node may use a volume, others wait.
 
 A machine may keep writing to a volume although its Node is lost or deleted. Each volume is therefore detached from such
-a node only after its own six minutes, or at once if the node has the taint `out-of-service`.
+a node only after its own six minutes, or at once if the node has the taint `out-of-service`. As upstream, a
+controller that starts after a Node's deletion cannot know what was mounted there, and does not wait.
 """
 
 import math
