@@ -119,3 +119,11 @@ async def test_a_wildcard_encrypts_custom_objects_and_still_reads_those_in_plain
         for name in (b"old", b"new"):
             value = await stored(below, b"/registry/example.com/gadgets/default/" + name)
             assert value.startswith(b"k8s:enc:aesgcm:v1:key1:")
+
+
+@pytest.mark.parametrize(("first", "second"), [("*.*", "*.apps"), ("*.apps", "*.*")])
+def test_the_first_wildcard_that_matches_applies(first, second):
+    both = configuration(GCM1, names=(first,))
+    both["resources"].append({"resources": [second], "providers": [GCM2]})
+    found = keyrings_by_prefix(keyring.parse_keyrings(both, os.urandom), resources.STORED)
+    assert found[b"/registry/deployments/"].encrypt(KEY, b"{}").startswith(b"k8s:enc:aesgcm:v1:key1:")

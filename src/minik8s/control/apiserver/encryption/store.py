@@ -117,12 +117,13 @@ def keyrings_by_prefix(
 ) -> dict[bytes, Keyring]:
     """Converts keyrings by resource to keyrings by key prefix in the store.
 
-    A name takes precedence over the wildcard of its group (`*.apps`, `*.`), and that over `*.*`. `resources` are the
-    built-in kinds, and `removed` those that only older releases of Kubernetes have.
+    A name takes precedence over wildcards (`*.apps`, `*.`, `*.*`), and an earlier wildcard over a later one.
+    `resources` are the built-in kinds, and `removed` those that only older releases of Kubernetes have.
 
     Release 0.3.0 stored the objects of removed kinds in plain text, and those of custom kinds that only a wildcard
     names. They stay readable without the provider `identity`, and are encrypted with their next write.
     """
+    keyrings = _without_masked_wildcards(keyrings)
     by_prefix = {}
     for resource in resources:
         if keyring := _keyring_of_resource(keyrings, resource):
@@ -139,6 +140,15 @@ def keyrings_by_prefix(
         elif "." in group:
             by_prefix[ROOT + f"{group}/{plural}/".encode()] = keyring
     return by_prefix
+
+
+def _without_masked_wildcards(keyrings: Mapping[str, Keyring]) -> dict[str, Keyring]:
+    """Leaves out the wildcards that follow `*.*`, which applies to their groups already."""
+    kept: dict[str, Keyring] = {}
+    for name, keyring in keyrings.items():
+        if not (name.startswith("*") and "*.*" in kept):
+            kept[name] = keyring
+    return kept
 
 
 def _keyring_of_resource(keyrings: Mapping[str, Keyring], resource: Resource) -> Keyring | None:
