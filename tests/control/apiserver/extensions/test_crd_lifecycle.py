@@ -205,3 +205,16 @@ async def test_a_definition_in_a_group_of_kubernetes_says_whether_it_is_approved
         installed = await install(fresh, definition_of("bolts", "Bolt", group, approval=approval))
         condition = find_condition(installed, "KubernetesAPIApprovalPolicyConformant")
         assert (condition and (condition["status"], condition["reason"], condition["message"])) == expected
+
+
+@in_virtual_time
+async def test_the_watch_cache_does_not_look_at_all_kinds_when_one_definition_changes():
+    async with two_servers() as (fresh, _):
+        scans, scan = [], fresh.core.definitions.resources_to_cache
+        fresh.core.definitions.resources_to_cache = lambda: scans.append(1) or scan()
+        await install(fresh, definition())
+        assert "gadgets.example.com" in fresh.core.cache.object_counts()
+        await fresh.must("delete", GADGET_DEFINITION)
+        await settle(1)
+        assert "gadgets.example.com" not in fresh.core.cache.object_counts()
+        assert not scans

@@ -76,6 +76,9 @@ class CustomKindTracker(Protocol):
     def resources_to_cache(self) -> Iterable[Resource]:
         """Returns one Resource for each kind that is defined."""
 
+    def storage_resource(self, name: str) -> Resource | None:
+        """Returns that Resource of one definition, or None if it defines no kind."""
+
 
 class WatchCache:
     """The watch cache of one API server: all objects and recent changes of all kinds."""
@@ -282,8 +285,16 @@ class WatchCache:
             return
         kind.apply_change(key, entry, kv.mod_revision)
         if self._definer and kind.resource is self._definer.resource:
-            self._definer.apply(key, entry.body if entry else None)
-            self._sync_kind_caches(kv.mod_revision)
+            self._apply_definition(self._definer, key, entry.body if entry else None, kv.mod_revision)
+
+    def _apply_definition(self, definer: CustomKindTracker, name: str, body: bytes | None, revision: int) -> None:
+        """Applies the change of one definition to the cache of its kind."""
+        before = definer.storage_resource(name)
+        definer.apply(name, body)
+        if after := definer.storage_resource(name):
+            self._define_kind(after, revision)
+        elif before:
+            self._undefine_kind(before.storage_prefix)
 
     def _advance_revision(self, revision: int) -> None:
         if revision <= self.revision:
@@ -316,18 +327,26 @@ class WatchCache:
     def _sync_kind_caches(self, revision: int) -> None:
         """Creates the missing caches of defined kinds, starting at `revision`, and removes those of other kinds."""
         defined = {each.storage_prefix: each for each in self._definer.resources_to_cache()} if self._definer else {}
-        for resource in self._resources:
-            defined.pop(resource.storage_prefix, None)
-        for prefix, resource in defined.items():
-            if prefix in self._kinds:
-                self._kinds[prefix].replace_resource_definition(resource)
-            else:
-                self._kinds[prefix] = self._new_kind_cache(resource, revision)
-        for prefix, kind in list(self._kinds.items()):
-            if kind.resource.custom and prefix not in defined:
-                self._undefined.take_from(self._kinds.pop(prefix))
-                for watcher in kind.watchers.all():
-                    watcher.end()
+        for resource in defined.values():
+            self._define_kind(resource, revision)
+        for prefix in self._kinds.keys() - defined.keys():
+            self._undefine_kind(prefix)
+
+    def _define_kind(self, resource: Resource, revision: int) -> None:
+        """Creates or updates the cache of a custom kind. That of a built-in kind is never replaced."""
+        kind = self._kinds.get(resource.storage_prefix)
+        if kind is None:
+            self._kinds[resource.storage_prefix] = self._new_kind_cache(resource, revision)
+        elif kind.resource.custom:
+            kind.replace_resource_definition(resource)
+
+    def _undefine_kind(self, prefix: str) -> None:
+        """Removes the cache of a custom kind, and ends its watches."""
+        kind = self._kinds.get(prefix)
+        if kind and kind.resource.custom:
+            self._undefined.take_from(self._kinds.pop(prefix))
+            for watcher in kind.watchers.all():
+                watcher.end()
 
     def _kind_cache_and_name_for_key(self, key: bytes) -> tuple[KindCache, str] | None:
         """Returns the kind and the `namespace/name` of a key in the store, or None if it belongs to no kind."""
