@@ -3,7 +3,8 @@
 import json
 from typing import Any
 
-from minik8s.cluster.rewind import is_excluded_from_rewind, node_rewind_transactions, rewind_operations
+from minik8s.api.encoding.store_values import compress
+from minik8s.cluster.rewind import is_excluded_from_rewind, json_by_key, node_rewind_transactions, rewind_operations
 from minik8s.control.apiserver.storage.fenced_writes import FENCE_KEY
 from minik8s.wire.etcd.kv_pb2 import KeyValue
 
@@ -63,3 +64,10 @@ def test_a_node_loses_what_clients_have_written_and_keeps_the_reports_of_its_kub
 def test_a_deleted_node_returns_and_a_new_one_is_deleted() -> None:
     assert node_rewind_transactions(nodes(), {})[0].success[0].request_put.key == b"a"
     assert node_rewind_transactions({}, nodes())[0].success[0].request_delete_range.key == b"a"
+
+
+def test_compressed_objects_are_read_as_json() -> None:
+    mirror = b'{"metadata":{"annotations":{"kubernetes.io/config.mirror":"%b"}}}' % (b"1" * 1000)
+    kv = KeyValue(key=b"/registry/pods/default/a", value=compress(mirror))
+    assert is_excluded_from_rewind(kv)
+    assert json_by_key([kv]) == {"pods/default/a": mirror}

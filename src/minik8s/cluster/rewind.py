@@ -5,6 +5,7 @@ watches. Nodes, mirror pods, Leases and events are kept, as they describe runnin
 `restore_nodes`, which undoes only what clients have written to the Nodes.
 """
 
+from collections.abc import Iterable
 from typing import Any
 
 import msgspec
@@ -105,9 +106,14 @@ def _written_parts(node: dict[str, Any]) -> list[Any]:
     ]
 
 
+def json_by_key(stored: Iterable[KeyValue]) -> dict[str, bytes]:
+    """Return the JSON of objects by their keys below /registry/. Pure."""
+    return {kv.key.removeprefix(ROOT).decode(): decompress(kv.value) for kv in stored}
+
+
 def is_excluded_from_rewind(kv: KeyValue) -> bool:
     """Whether an object is not restored. Pure."""
-    return kv.key.startswith(KEPT) or (kv.key.startswith(_PODS) and _MIRROR in kv.value)
+    return kv.key.startswith(KEPT) or (kv.key.startswith(_PODS) and _MIRROR in decompress(kv.value))
 
 
 def read_restorable_objects(cluster: Cluster, certificates: ClusterCertificates) -> Objects:

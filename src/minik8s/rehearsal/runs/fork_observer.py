@@ -13,7 +13,7 @@ from minik8s.cluster.clients.revisions import read_key_range
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.faults import fault_log
 from minik8s.cluster.faults.clock_skip import ClusterClock
-from minik8s.cluster.rewind import END, ROOT
+from minik8s.cluster.rewind import END, ROOT, json_by_key
 from minik8s.harness.changes import ChangeLog, watch_store
 from minik8s.harness.cluster_programs import prepare_programs
 from minik8s.harness.cluster_setup import ClusterSetup
@@ -59,7 +59,7 @@ class ForkObserver:
         self._first_revision = self._revision()
         identity = ClusterCertificates(self._fork.record, self._fork.directory / "pki").store_client_identity()
         stored = read_key_range(self._fork.record.store_urls, identity, ROOT, END, timeout_s=REQUEST_S)
-        return _StoredObjects({kv.key.removeprefix(ROOT).decode(): kv.value for kv in stored})
+        return _StoredObjects(json_by_key(stored))
 
     def changes_when_idle(self, quiet_s: float) -> Changes:
         """Wait until nothing has happened for this real time, and return the changes since the last call."""

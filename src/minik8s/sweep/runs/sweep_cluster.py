@@ -84,7 +84,7 @@ class SweepCluster:
             self._programs = stack.enter_context(prepare_programs(cluster, self._scenario, self._leases, self._mark))
             self._before = rewind.read_restorable_objects(cluster.record, self._certificates)
             self._nodes = rewind.read_nodes(cluster.record, self._certificates)
-            self._base = {key.removeprefix(rewind.ROOT).decode(): kv.value for key, kv in self._before.items()}
+            self._base = rewind.json_by_key(self._before.values())
             state = read_state(cluster.directory)
             components = {task.process.pid for task in state.tasks if task.process} if state else set()
             time = UncontendedTimeMeter(components)

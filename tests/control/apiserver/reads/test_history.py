@@ -2,9 +2,12 @@
 
 import pytest
 
+from minik8s.api.encoding.store_values import compress
 from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.core import CoreConfig
+from minik8s.control.apiserver.reads.history import StoreHistoryReader
 from minik8s.control.apiserver.reads.watch_cache import WatchCacheConfig
+from minik8s.control.apiserver.resources.configmap import CONFIGMAPS
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.control.apiserver.harness import local_api, local_core, local_store, scenario
 from tests.control.apiserver.reads.clients import LIST_NAMES, Client, take
@@ -85,3 +88,14 @@ async def test_list_with_resource_version_match_exact_returns_the_old_state():
         listed = await client.call("list", resourceVersion=old, resourceVersionMatch="Exact")
         assert [item["metadata"]["name"] for item in listed["items"]] == ["a"]
         assert listed["metadata"]["resourceVersion"] == old
+
+
+@scenario
+async def test_the_history_of_the_store_is_limited_by_the_size_of_objects_when_decompressed(monkeypatch):
+    monkeypatch.setattr("minik8s.control.apiserver.reads.history._BYTES_MAX", 10_000)
+    value = compress(b'{"metadata":{"name":"a","resourceVersion":"0"},"data":{"x":"%b"}}' % (b"x" * 20_000))
+    put = rpc.TxnRequest(success=[{"request_put": {"key": b"/registry/configmaps/default/a", "value": value}}])
+    async with local_store() as store:
+        first, _ = [(await store.txn(put)).header.revision for _ in range(2)]
+        with pytest.raises(StatusError, match="too old resource version"):
+            await StoreHistoryReader(store, timeout_s=60).read_changes(CONFIGMAPS, first - 1, first)

@@ -58,10 +58,12 @@ class StoreHistoryReader:
                 for event in response.events:
                     if event.kv.mod_revision > to:
                         return changes
-                    changes.append(_change_from_event(resource, prefix, event, after, to))
-                    size_bytes += len(event.kv.value) + len(event.prev_kv.value)
-                if len(changes) > self._changes_max or size_bytes > _BYTES_MAX:
-                    raise revision_too_old_error(after, to)
+                    change = _change_from_event(resource, prefix, event, after, to)
+                    changes.append(change)
+                    # The values in the event may be compressed.
+                    size_bytes += sum(len(entry.body) for entry in (change.before, change.after) if entry)
+                    if len(changes) > self._changes_max or size_bytes > _BYTES_MAX:
+                        raise revision_too_old_error(after, to)
                 if not response.events and response.header.revision >= to:
                     return changes
         finally:

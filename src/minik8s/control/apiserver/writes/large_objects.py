@@ -21,6 +21,8 @@ async def compress_if_protobuf_fits(key: bytes, value: bytes) -> bytes | None:
     """Returns the compressed value, or None if the object would be too large for kube-apiserver as well."""
     if b"." in key.removeprefix(ROOT).partition(b"/")[0]:  # Kinds with a group in their keys are JSON upstream, too.
         return None
+    if len(value) >= store_values.JSON_BYTES_MAX:
+        return None
     return await run_in_thread_if_large(None, len(value), partial(_compress_if_protobuf_fits, value))
 
 
