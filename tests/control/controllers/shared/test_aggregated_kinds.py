@@ -34,6 +34,7 @@ class NoteServer:
         self.inner, self.watch = inner, inner.watch
         self.notes = {}  # name → metadata
         self.discovery = {"resources": RESOURCES}
+        self.failing, self.failure_code = set(), 503  # verbs
 
     def add(self, name, namespace="default", **metadata):
         self.notes[name] = {"name": name, "namespace": namespace, "uid": name, "resourceVersion": "x", **metadata}
@@ -42,6 +43,8 @@ class NoteServer:
     async def call(self, request):
         if request.group != GROUP:
             return await self.inner.call(request)
+        if request.verb in self.failing:
+            raise errors.StatusError("Unknown", "not now", code=self.failure_code)
         return Response(json.dumps(self._answer(request) if request.resource else self.discovery).encode())
 
     def _answer(self, request):
@@ -61,10 +64,14 @@ async def register(client, transport):
     spec = {"group": GROUP, "version": "v1", "groupPriorityMinimum": 100, "versionPriority": 100}
     spec |= {"service": {"namespace": "default", "name": "notes"}, "insecureSkipTLSVerify": True}
     await client.create(APISERVICES, {"metadata": {"name": f"v1.{GROUP}"}, "spec": spec})
-    status = {"conditions": [{"type": "Available", "status": "True"}]}
+    await set_available(client, "True")
+    return server
+
+
+async def set_available(client, value):
+    status = {"conditions": [{"type": "Available", "status": value}]}
     await client.patch(APISERVICES, f"v1.{GROUP}", {"status": status}, subresource="status")
     await settle()
-    return server
 
 
 @pytest.mark.parametrize("discovery", [{"resources": RESOURCES}, {"resources": "nonsense"}], ids=["valid", "invalid"])
@@ -107,3 +114,34 @@ async def test_a_dependent_goes_with_its_aggregated_owner():
         del server.notes["owner"]
         await settle(40)
         assert await left(client) == {}
+
+
+@in_virtual_time
+async def test_an_orphaned_dependent_survives_a_short_outage_of_its_aggregated_server():
+    async with collecting() as (client, transport):
+        server = await register(client, transport)
+        server.add("child", ownerReferences=[await create_owner(client)])
+        server.failing = {"list", "patch"}
+        await set_available(client, "False")
+        await client.delete(CONFIGMAPS, "owner", propagation="Orphan", **HERE)
+        await settle(2)
+        server.failing = set()
+        await set_available(client, "True")
+        await settle(40)
+        assert await left(client, CONFIGMAPS) == {}
+        assert [note["ownerReferences"] for note in server.notes.values()] == [None]
+
+
+@pytest.mark.parametrize("code", [404, 405])
+@in_virtual_time
+async def test_a_namespace_stays_while_the_deletion_of_an_object_is_refused(code):
+    """A webhook may refuse with any code. Only that of a list says that the kind is not served."""
+    async with steered_controllers(partial(NamespaceController, kinds=[SECRETS])) as (client, transport):
+        server = await register(client, transport)
+        await client.create(NAMESPACES, {"metadata": {"name": "team"}})
+        server.add("private", "team")
+        server.failing, server.failure_code = {"delete"}, code
+        await client.delete(NAMESPACES, "team")
+        await settle()
+        conditions = (await client.get(NAMESPACES, "team")).status.conditions
+        assert any(condition.message.endswith("not now") for condition in conditions)

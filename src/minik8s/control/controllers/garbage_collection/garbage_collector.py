@@ -196,8 +196,11 @@ class GarbageCollector:
         return RoutineDelay(_POLL_S) if has_remote else None
 
     async def _discover_aggregated_kinds(self) -> list[Kind[PartialObject]]:
+        """Returns the kinds whose servers respond. As upstream, the kinds of a silent server stay known."""
         discovered = await discover_aggregated_kinds(self._client, self._api_services.items.values())
-        self._aggregated = {(kind.group, kind.name): kind for kind in discovered.kinds}
+        known = (self._aggregated or {}).values()
+        kept = [kind for kind in known if f"{kind.group}/{kind.version}" in discovered.silent]
+        self._aggregated = {(kind.group, kind.name): kind for kind in [*kept, *discovered.kinds]}
         return discovered.kinds
 
     def _dependents_of_kind(self, kind: Kind[Any], living: set[str | None]) -> Iterable[tuple[Kind[Any], Any]]:

@@ -20,7 +20,7 @@ from minik8s.api.meta_v1 import key_of
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
-from minik8s.client.unstructured import finalize, list_metadata
+from minik8s.client.unstructured import PartialObject, finalize, list_metadata
 from minik8s.client.victims import Victim, read_again
 from minik8s.control.controllers.namespaces.namespace_content import RemainingNamespaceContent, longest_grace_period_s
 from minik8s.control.controllers.shared.aggregated_kinds import discover_aggregated_kinds
@@ -113,13 +113,20 @@ class NamespaceController:
             return await read_again(self._client, NAMESPACES, namespace) is not None
 
         try:
-            objects = await list_metadata(self._client, kind, namespace=name)
+            objects = await self._list_if_served(kind, name)
             chosen = [obj for obj in objects if obj.metadata.deletionTimestamp is None]
             if victims := await Victim.confirmed(kind, chosen, is_still_terminating, may_change=True):
                 await write_concurrently(victims, lambda victim: victim.delete(self._client))
-                objects = await list_metadata(self._client, kind, namespace=name)
+                objects = await self._list_if_served(kind, name)
         except StatusError as error:
-            if error.code not in (404, 405):  # The kind has been deleted, or has no such verb after all.
-                remains.failures.append(error.message)
+            remains.failures.append(error.message)
             return
         remains.record_remaining(kind, name, objects, may_take_time=may_take_time)
+
+    async def _list_if_served(self, kind: Kind[Any], namespace: str) -> list[PartialObject]:
+        try:
+            return await list_metadata(self._client, kind, namespace=namespace)
+        except StatusError as error:
+            if error.code not in (404, 405):  # The kind has been deleted, or has no such verb after all.
+                raise
+            return []
