@@ -6,7 +6,6 @@ import functools
 import random
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable
-from concurrent.futures import Executor
 from pathlib import Path
 from typing import Any
 
@@ -30,24 +29,12 @@ from tests.waiting import until
 _CONDITIONS = {"PodReadyToStartContainers": "Sandbox", "Initialized": "Initialized", "Ready": "Ready"}
 
 
-class ThreadlessLoop(VirtualLoop):
-    """Calls blocking functions at once, as virtual time would not wait for a thread."""
-
-    def run_in_executor(self, executor: Executor | None, func: Callable[..., Any], *args: Any) -> Any:
-        future = self.create_future()
-        try:
-            future.set_result(func(*args))
-        except Exception as error:
-            future.set_exception(error)
-        return future
-
-
 def without_threads(test: Callable[..., Any]) -> Callable[..., None]:
-    """Lets pytest run a coroutine in a ThreadlessLoop."""
+    """Lets pytest run a coroutine in a VirtualLoop."""
 
     @functools.wraps(test)
     def run_test(*args: Any, **kwargs: Any) -> None:
-        with asyncio.Runner(loop_factory=ThreadlessLoop) as runner:
+        with asyncio.Runner(loop_factory=VirtualLoop) as runner:
             runner.run(test(*args, **kwargs))
 
     return run_test

@@ -11,7 +11,8 @@ import yaml
 from minik8s.api.core_v1 import CONFIGMAPS, PODS, SERVICEACCOUNTS
 from minik8s.api.resource_v1 import RESOURCECLAIMS
 from minik8s.node.kubelet.logs.pod_logs import SIMULATED
-from tests.node.kubelet.simulated_node import SimulatedNode, ThreadlessLoop, simulated_node
+from tests.node.kubelet.simulated_node import SimulatedNode, simulated_node
+from tests.sim.store.virtual_loop import VirtualLoop
 
 UPSTREAM = yaml.safe_load(Path(__file__).with_name("upstream_lifecycles.yaml").read_text())
 CHECK = {"exec": {"command": ["check"]}}
@@ -58,7 +59,7 @@ def player(home: Path, *, is_short: bool) -> Iterator[Play]:
             started.set_result(node)
             await end.wait()
 
-    with asyncio.Runner(loop_factory=ThreadlessLoop) as runner:
+    with asyncio.Runner(loop_factory=VirtualLoop) as runner:
         loop = runner.get_loop()
         started, end, holding = loop.create_future(), asyncio.Event(), loop.create_task(hold())
         runner.run(asyncio.wait([started, holding], return_when=asyncio.FIRST_COMPLETED))

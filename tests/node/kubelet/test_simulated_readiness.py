@@ -6,7 +6,8 @@ from minik8s.api import errors
 from minik8s.kit.process.health import Check
 from minik8s.node.kubelet.kubelet import Kubelet
 from minik8s.node.kubelet.node.heartbeat import NodeHeartbeatSender
-from tests.node.kubelet.simulated_node import ThreadlessLoop, simulated_node
+from tests.node.kubelet.simulated_node import simulated_node
+from tests.sim.store.virtual_loop import VirtualLoop
 from tests.waiting import until
 
 
@@ -32,6 +33,6 @@ def test_a_simulated_node_is_not_ready_before_the_api_has_accepted_it(tmp_path_f
         async with simulated_node(tmp_path_factory.mktemp("n")):
             await until(lambda: checks and not checks["node"]())
 
-    with asyncio.Runner(loop_factory=ThreadlessLoop) as runner:
+    with asyncio.Runner(loop_factory=VirtualLoop) as runner:
         runner.run(main())
     assert problems == ["the node is not registered yet"] * 3

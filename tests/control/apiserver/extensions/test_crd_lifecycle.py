@@ -8,8 +8,7 @@ import pytest
 from minik8s.control.apiserver.extensions import crd_name_status
 from minik8s.control.apiserver.resources.customresourcedefinition import find_condition, is_condition_true
 from tests.control.apiserver.extensions.samples import definition, version
-from tests.control.apiserver.test_lagging import DEFINITIONS, GADGET, GADGETS
-from tests.control.apiserver.without_threads import two_servers
+from tests.control.apiserver.test_lagging import DEFINITIONS, GADGET, GADGETS, two_servers
 from tests.sim.control.servers import named
 from tests.sim.control.steered import in_virtual_time, settle
 

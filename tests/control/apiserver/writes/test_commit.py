@@ -17,8 +17,7 @@ from tests.control.apiserver.extensions.samples import definition, gadget, versi
 from tests.control.apiserver.extensions.test_crd_lifecycle import GADGET_DEFINITION
 from tests.control.apiserver.extensions.test_crd_lifecycle import install as define
 from tests.control.apiserver.harness import ADMIN, local_api, local_core, scenario
-from tests.control.apiserver.test_lagging import GADGET, GADGETS, MAPS, SERVICES
-from tests.control.apiserver.without_threads import two_servers
+from tests.control.apiserver.test_lagging import GADGET, GADGETS, MAPS, SERVICES, two_servers
 from tests.control.apiserver.writes.client import Client, refused
 from tests.sim.control.servers import named
 from tests.sim.control.steered import in_virtual_time, settle

@@ -9,7 +9,7 @@ from minik8s.control.apiserver import resources, writes
 from minik8s.control.apiserver.request.users import ADMIN
 from tests.control.apiserver.extensions.samples import call, version
 from tests.control.apiserver.extensions.test_crd_lifecycle import definition_of, install
-from tests.control.apiserver.without_threads import two_servers
+from tests.control.apiserver.test_lagging import two_servers
 from tests.sim.control.steered import in_virtual_time
 
 OPEN = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
