@@ -1,6 +1,7 @@
 """Backups: what is written is read again; any damage is named with its place."""
 
 import asyncio
+import gc
 import hashlib
 import io
 import random
@@ -107,3 +108,17 @@ def test_backup_with_a_revision_of_more_than_64_mib_is_readable():
     puts = [{"request_put": {"key": b"%d" % number, "value": bytes(1 << 20)}} for number in range(65)]
     machine.apply(commands.TXN + rpc.TxnRequest(success=puts).SerializeToString())
     assert backup.read(io.BytesIO(b"".join(backup.encode_backup(machine)))).space.mvcc.key_count == 65
+
+
+def test_a_stalled_backup_keeps_no_later_versions():
+    state = machine()
+    mvcc = state.space.mvcc
+    expected = b"".join(backup.encode_backup(state))
+    pieces = backup.encode_backup(state)
+    first = next(filter(None, pieces))
+    for _ in range(2):
+        state.apply(commands.PUT + rpc.PutRequest(key=b"k0", value=b"later").SerializeToString())
+    later = mvcc.changes_at(mvcc.revision - 1)[0]
+    state.apply(commands.COMPACT + rpc.CompactionRequest(revision=mvcc.revision).SerializeToString())
+    assert not [holder for holder in gc.get_referrers(later) if isinstance(holder, list)]
+    assert first + b"".join(pieces) == expected

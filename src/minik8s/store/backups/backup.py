@@ -14,7 +14,7 @@ from functools import partial
 from typing import BinaryIO, NamedTuple
 
 from minik8s.kit.process import format_versions
-from minik8s.store.state.snapshot import SnapshotUnreadable
+from minik8s.store.state.snapshot import SnapshotUnreadable, encode_state
 from minik8s.store.state.state_machine import StoreStateMachine
 from minik8s.store.steps import frame_in_pieces
 
@@ -51,8 +51,12 @@ def encode_backup(machine: StoreStateMachine) -> Iterator[bytes]:
 
     Each piece takes a short time, and may be empty.
     """
+    pin = machine.space.mvcc.snapshot()
+    chunks = encode_state(machine, pin)
+    for _ in pin.detach_steps():  # The reader may stall at any piece that has data.
+        yield b""
     digest = hashlib.sha256()
-    for data in _encode_chunks_as_frames(machine.snapshot()):
+    for data in _encode_chunks_as_frames(chunks):
         digest.update(data)
         for start in range(0, max(len(data), 1), _PIECE_BYTES):
             yield data[start : start + _PIECE_BYTES]

@@ -5,10 +5,12 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from minik8s.store.errors import COMPACTED, FUTURE_REVISION, EtcdError
+from minik8s.store.steps import Steps
 from minik8s.wire.etcd import kv_pb2
 
 FROM_KEY = b"\0"
 """As a range_end: all keys from `key` on."""
+_COPIED_PER_STEP = 20_000
 
 
 class KeyVersion(NamedTuple):
@@ -73,6 +75,13 @@ class MvccSnapshot(NamedTuple):
     first_batch: int
     versions: list[list[KeyVersion]]  # of each key; versions after `revision` may have been appended since
     batches: list[tuple[KeyVersion, ...]]
+
+    def detach_steps(self) -> Steps[None]:
+        """Copy the lists of versions. Later versions then stay out of them, and a compaction can free those."""
+        for start in range(0, len(self.versions), _COPIED_PER_STEP):
+            part = slice(start, start + _COPIED_PER_STEP)
+            self.versions[part] = map(list.copy, self.versions[part])
+            yield
 
     def older_versions(self) -> Iterator[KeyVersion]:
         """Yield the versions older than the first batch. Only the oldest version of a key that is not compacted can be

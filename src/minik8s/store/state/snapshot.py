@@ -143,10 +143,10 @@ def needs_format_2(state: SnapshotContents) -> bool:
     return state.auth.was_changed or bool(state.space.leases.checkpoints)
 
 
-def encode_state(state: SnapshotContents) -> Iterator[bytes]:
-    """Return the state at the time of the call, in chunks that can be read later."""
+def encode_state(state: SnapshotContents, pin: MvccSnapshot | None = None) -> Iterator[bytes]:
+    """Return the state at the time of the call, in chunks that can be read later. `pin` must be of that time too."""
     leases = state.space.leases
-    pin = state.space.mvcc.snapshot()
+    pin = pin or state.space.mvcc.snapshot()
     additions = []
     if state.auth.was_changed:
         additions.append(_encode_sorted(_AuthChunk(state.auth.records)))
