@@ -151,6 +151,9 @@ class MemberRepair:
         if kept and os.geteuid() == 0:  # The member may run as another user.
             for path in (*self._data_dir.rglob("*"), self._data_dir):
                 os.chown(path, kept.stat().st_uid, kept.stat().st_gid)
+        # Without these files, the member would start by its flags, which may describe a new store.
+        for path in (*self._data_dir.rglob("*"), self._data_dir, self._data_dir.parent):
+            _sync_to_disk(path)
         with self._store_errors():
             self._membership.add_learner(self._member.name, self._member.peer_url)
         return kept
@@ -218,6 +221,14 @@ class MemberRepair:
             yield
         except StoreCallError as error:
             raise ClusterError(f"the repair of {self._member.name} failed ({error}): repeat this command") from error
+
+
+def _sync_to_disk(path: Path) -> None:
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
 
 
 def _wait_until(condition: Callable[[], bool], wait_s: float) -> bool:
