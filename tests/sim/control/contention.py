@@ -70,7 +70,8 @@ async def bind(pair: ServerPair) -> None:
         await pair.insist("create", pods, named("p", spec=CONTAINERS))
         for field in ("uid", "resourceVersion"):
             code = await bind_to("n0", **{field: earlier[field]})
-            assert code in (409, UNAVAILABLE), f"a binding with an outdated {field} has the status {code}"
+            # If one with an unknown outcome has succeeded, both of the following ones fail.
+            assert code in (409, UNAVAILABLE, UNKNOWN), f"a binding with an outdated {field} has the status {code}"
         earlier = (await pair.insist("get", f"{pods}/p")).document["metadata"]
         codes = await asyncio.gather(bind_to("n0"), bind_to("n1", uid=earlier["uid"]))
         if not {UNAVAILABLE, UNKNOWN} & set(codes):
