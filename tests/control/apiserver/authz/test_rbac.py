@@ -147,6 +147,8 @@ async def test_role_binding_to_view_allows_get_of_that_namespace_object_only():
 )
 @scenario
 async def test_resource_names_limit_access_to_those_objects(verb, name, selector, expected):
+    if verb == "deletecollection":  # As upstream, it has no name, and takes none from its selector.
+        expected = 405 if name == "own" else 403
     async with local_core() as core:
         rules = [parse_rule("list,watch,deletecollection secrets =own")]
         await write(core, "create", "clusterroles", name="r", rules=rules)
