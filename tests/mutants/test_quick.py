@@ -23,7 +23,7 @@ def test_first_check_of_a_bug_finds_it(mutant):
 
 def test_harmless_change_survives(tmp_path):
     (tmp_path / "own.toml").write_text(
-        '[same]\nfile = "store/member.py"\nold = "class Member:"\nnew = "class Member():"'
+        '[same]\nfile = "store/member.py"\nold = "class Member("\nnew = "class  Member("'
     )
     done = plant(f"--list={tmp_path}", "--check=sim store --seeds=1")
     assert (done.returncode, done.stdout.split()[:2]) == (1, ["same", "SURVIVED"])
