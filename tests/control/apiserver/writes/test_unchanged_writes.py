@@ -67,6 +67,10 @@ class Writer:
         self.revision = json.loads((await self._handler.call(request)).body)["metadata"]["resourceVersion"]
         return self.revision != before
 
+    async def has_conditions(self):
+        response = await self._handler.call(Request("get", *self._place))
+        return bool(json.loads(response.body)["status"].get("conditions"))
+
     async def repeated_writes(self, subresources=("",)):
         """Returns the ways in which the second of two equal writes changed the object."""
         stored = []
@@ -113,6 +117,9 @@ async def test_the_second_of_two_equal_writes_is_not_stored_for_any_kind():
             writer = Writer(api, clock, document, resource.plural, namespace if resource.namespaced else "")
             if resource.kind == "Node":  # Admission adds a taint to a new node, which the next apply removes.
                 await writer.write(APPLY_PATCH)
+            if resource.kind == "CustomResourceDefinition":  # The server writes the conditions of a new one itself.
+                await writer.write(APPLY_PATCH)
+                await until(writer.has_conditions)
             has_status = resource.has_status() and document.get("status")
             stored[resource.api_version, resource.kind] = await writer.repeated_writes(
                 ("", "status") if has_status else ("",)
