@@ -419,6 +419,15 @@ class RaftCore(PeerTrackingMixin):
             matches[node] = min(matches[node], message.next_index - 1)
             self._reset_progress(peer)
 
+    def may_announce_commit_later(self) -> bool:
+        """Whether this member is a leader that can serve its own clients before it sends a new commit index.
+
+        That is not so if a client of a follower waits, or if a busy leader sends the index in rounds anyway.
+        """
+        if not self.is_leader() or self._pacing.is_busy(self._clock.monotonic_s()):
+            return False
+        return all(progress.awaited_index <= progress.sent_commit_index for progress in self._progress.values())
+
     def replicate(self, *, is_heartbeat: bool = False) -> None:
         """Send each follower the entries and the commit index that it lacks, unless they can wait for the next round
         of a busy leader. If this is a heartbeat, send every follower a message."""

@@ -43,6 +43,10 @@ class EventLoopDriver:
             self._is_due = True
             self._loop.call_soon(self._run_scheduled_work)
 
+    def schedule_after_responses(self) -> None:
+        """Schedule work for the pass after the next. By then, the calls that this pass has woken have responded."""
+        self._loop.call_soon(self.schedule_soon)
+
     def call_and_schedule(self, work: Callable[..., None], *args: Any) -> None:
         """Call `work`, and then schedule the member's work."""
         if self.is_running:

@@ -442,6 +442,7 @@ class RaftNode:
 
     def _process_pending_work(self) -> None:
         core = self._core
+        commit_index, last_index = core.commit_index(), self._journal.last_index
         core.tick_without_replicating()
         self._update_life(core)
         self._leadership.notify_if_changed(core)
@@ -457,7 +458,11 @@ class RaftNode:
                 self._on_propose(peer, message)
         linger_until_s = self._proposer.send_batches(term=core.term(), leader=leader, connection=connection)
         gather_until_s = self._reads.process_reads()
-        core.replicate()
+        has_only_committed = core.commit_index() > commit_index and self._journal.last_index == last_index
+        if has_only_committed and core.may_announce_commit_later():
+            self._turns.schedule_after_responses()
+        else:
+            core.replicate()
         self._writer.wake()
         apply_due_s = core.apply_due_s if core.applied_index() < core.commit_index() else None
         self._set_timer(core.next_wake_s(), linger_until_s, gather_until_s, apply_due_s)
