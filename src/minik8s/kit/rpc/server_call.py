@@ -24,6 +24,7 @@ class _ServerConnectionInterface(Protocol):
     """The part of a gRPC server's connection that its calls use."""
 
     write_buffer: WriteBuffer
+    calls: dict[int, "ServerCall"]
     limits: RpcLimits
     peer_certificate: bytes
     peer_host: str
@@ -113,8 +114,9 @@ class ServerCall:
         """
         if self.is_closed:
             raise RpcError(StatusCode.CANCELLED, "the call has ended")
+        is_alone = len(self._connection.calls) == 1 and not self._write_buffer.is_flush_due
         self._send_message(message, *following)
-        if len(following) >= _FLUSHED_MESSAGES:
+        if is_alone or len(following) >= _FLUSHED_MESSAGES:
             self._write_buffer.flush()  # The client decodes them while the messages of other calls are made.
         if self._pending or self._write_buffer.is_full:
             self._write_buffer.suspend_call(self)

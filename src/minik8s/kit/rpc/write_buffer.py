@@ -41,7 +41,8 @@ class WriteBuffer:
         self._loop = asyncio.get_running_loop()
         self._gathered: list[bytes] = []
         self._gathered_bytes = 0
-        self._flush_is_due = False
+        self.is_flush_due = False
+        """Whether something was sent in this pass of the event loop."""
         self._pong_is_due = False
         self._table_update = b""
         self._held: dict[int, SendingCall] = {}
@@ -52,8 +53,8 @@ class WriteBuffer:
         self._gathered_bytes += len(data)
         if self._gathered_bytes >= _FLUSH_BYTES:
             self.flush()
-        elif not self._flush_is_due:
-            self._flush_is_due = True
+        elif not self.is_flush_due:
+            self.is_flush_due = True
             self._loop.call_soon(self._on_flush_due)
 
     def send_control_reply(self, data: bytes) -> None:
@@ -169,7 +170,7 @@ class WriteBuffer:
         self.flush()
 
     def _on_flush_due(self) -> None:
-        self._flush_is_due = False
+        self.is_flush_due = False
         self.flush()
 
 
