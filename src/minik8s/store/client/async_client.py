@@ -17,8 +17,8 @@ from minik8s.store.client.operations import (
     LeaseReference,
     LockReference,
     Operation,
-    Put,
     Text,
+    fill_put,
     key_range,
     to_bytes,
 )
@@ -104,7 +104,7 @@ class AsyncStoreClient:
     ) -> int:
         """Write a key, and return the revision. Raises LeaseExpired, and LockLost unless the `lock` is held."""
         txn = rpc_pb2.TxnRequest()
-        txn.success.append(Put(key, value, lease=lease).message)
+        fill_put(txn.success.add().request_put, key, value, lease)
         return (await self._writer.commit(txn, lock)).revision
 
     async def delete(

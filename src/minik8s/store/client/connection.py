@@ -71,7 +71,7 @@ class FailoverConnection:
         return await self.call("KV/Range", request, rpc_pb2.RangeResponse, attempts, needs_leader=needs_leader)
 
     async def repeatable_txn(
-        self, request: rpc_pb2.TxnRequest, attempts: Attempts | None = None
+        self, request: rpc_pb2.TxnRequest | bytes, attempts: Attempts | None = None
     ) -> rpc_pb2.TxnResponse:
         return await self.call("KV/Txn", request, rpc_pb2.TxnResponse, attempts)
 
@@ -81,7 +81,7 @@ class FailoverConnection:
     async def call(
         self,
         method: str,
-        request: Message,
+        request: Message | bytes,
         response_type: type[_Response],
         attempts: Attempts | None = None,
         *,
@@ -90,7 +90,8 @@ class FailoverConnection:
     ) -> _Response:
         """Return the response of a member. Raises StoreError; OutcomeUnknown only if the call is not repeatable."""
         attempts = attempts or self.new_attempts()
-        path, encoded = f"/etcdserverpb.{method}", request.SerializeToString()
+        path = f"/etcdserverpb.{method}"
+        encoded = request if isinstance(request, bytes) else request.SerializeToString()
         has_new_token = False
         while True:
             if (token := self._token) is None:

@@ -24,9 +24,7 @@ class Put:
 
     def __init__(self, key: Text, value: Text, *, lease: LeaseReference | int = 0) -> None:
         self.message = rpc_pb2.RequestOp()
-        put = self.message.request_put
-        put.key, put.value = to_bytes(key), to_bytes(value)
-        put.lease = lease if isinstance(lease, int) else lease.id
+        fill_put(self.message.request_put, key, value, lease)
 
 
 class Delete:
@@ -101,6 +99,14 @@ def key_range(key: Text | None, end: Text | None, prefix: Text | None) -> tuple[
     start = to_bytes(prefix)
     stem = start.rstrip(b"\xff")
     return start or _FROM_KEY, stem[:-1] + bytes([stem[-1] + 1]) if stem else _FROM_KEY
+
+
+def fill_put(put: rpc_pb2.PutRequest, key: Text, value: Text, lease: LeaseReference | int) -> None:
+    """Set the fields of a put. Raises TypeError."""
+    put.key = to_bytes(key)
+    put.value = to_bytes(value)
+    if lease:
+        put.lease = lease if isinstance(lease, int) else lease.id
 
 
 def to_bytes(text: Text) -> bytes:

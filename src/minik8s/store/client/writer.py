@@ -84,18 +84,16 @@ class FencedWriter:
                 give_up()
             raise LockLost(f"the client does not hold {lock.key!r} any more, so nothing was written")
 
-    def _add_conditions(
-        self, txn: rpc_pb2.TxnRequest, fence_revision: int | None, lock: LockReference | None
-    ) -> rpc_pb2.TxnRequest:
-        request = rpc_pb2.TxnRequest()
+    def _add_conditions(self, txn: rpc_pb2.TxnRequest, fence_revision: int | None, lock: LockReference | None) -> bytes:
+        """Return the encoded request. Protobuf merges messages that follow each other, so nothing is copied."""
         if _needs_nesting(txn):
-            request.success.add(request_txn=txn)
-        else:
-            request.CopyFrom(txn)
+            txn = rpc_pb2.TxnRequest(success=[rpc_pb2.RequestOp(request_txn=txn)])
+        request = txn.SerializeToString()
         if fence_revision is not None:
-            request.MergeFrom(_fence_condition(self._fence_key, fence_revision))
+            request += _fence_condition(self._fence_key, fence_revision)
         if lock:
-            request.compare.add(key=lock.key, target=rpc_pb2.Compare.CREATE, create_revision=lock.revision)
+            is_held = Compare.create_revision(lock.key, "==", lock.revision)
+            request += rpc_pb2.TxnRequest(compare=[is_held.message]).SerializeToString()
         return request
 
     async def _read_fence(self, attempts: Attempts) -> None:
@@ -125,9 +123,10 @@ def _needs_nesting(txn: rpc_pb2.TxnRequest) -> bool:
 
 
 @lru_cache(16)
-def _fence_condition(key: bytes, revision: int) -> rpc_pb2.TxnRequest:
-    """Return a transaction that tests the fence, and reads it if it has changed. Do not modify it."""
-    return rpc_pb2.TxnRequest(compare=[Compare.mod_revision(key, "==", revision).message], failure=[Get(key).message])
+def _fence_condition(key: bytes, revision: int) -> bytes:
+    """Return an encoded transaction that tests the fence, and reads it if it has changed."""
+    is_unchanged = Compare.mod_revision(key, "==", revision)
+    return rpc_pb2.TxnRequest(compare=[is_unchanged.message], failure=[Get(key).message]).SerializeToString()
 
 
 def _mod_revision(response: rpc_pb2.RangeResponse) -> int:
