@@ -488,6 +488,23 @@ def test_http_sessions_and_tls_contexts_are_created_only_by_the_shared_helpers()
     assert violations == []
 
 
+# What the source says once: the pattern of a copy → the file of the original, and what to use.
+SAID_ONCE = {
+    r"^_?Document\b.* = ": ("api/documents.py", "Document"),
+    r"%Y-%m-%dT%H:%M:%S(\.%f)?Z": ("kit/time/clock.py", "rfc3339 or micro_rfc3339"),
+}
+
+
+def test_shared_definitions_are_not_copied():
+    sources = {place: (PACKAGE / place).read_text() for place, _ in modules()}
+    violations = []
+    for pattern, (original, name) in SAID_ONCE.items():
+        places = [place for place, text in sources.items() if re.search(pattern, text, re.MULTILINE)]
+        assert original in places
+        violations += [f"{place}: use {name} of {original}" for place in places if place != original]
+    assert violations == []
+
+
 def test_subprocesses_do_not_import_from_their_working_directory():
     lines = ((path, line) for path in PACKAGE.rglob("*.py") for line in path.read_text().splitlines())
     violations = [

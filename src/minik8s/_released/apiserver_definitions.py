@@ -3,12 +3,12 @@
 from collections.abc import Callable, Sequence
 from typing import Any, TypeVar
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_1035_label_errors
 from minik8s.api.validation_causes import required
 from minik8s.control.apiserver.cel.types import DYN, CelType
 from minik8s.control.apiserver.extensions.custom_columns import printer_columns
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules import admission_policy_spec, container_env, policyrule
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
 from minik8s.control.apiserver.schemas import cel_rule_evaluation

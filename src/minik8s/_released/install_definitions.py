@@ -3,9 +3,9 @@
 from collections.abc import Callable, Sequence
 from inspect import signature
 
+from minik8s.api.documents import Document
 from minik8s.install.cert_manager import with_issued_certificates
 from minik8s.install.certificate_issuing import IssuedCertificate
-from minik8s.install.manifest_lookup import Document
 
 
 def with_certificates(

@@ -7,12 +7,13 @@ so never a create or an unnamed list; nonResourceURLs are paths, or with a trail
 
 import json
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Any, Protocol
+from typing import Protocol
 
 import msgspec
 from msgspec.structs import replace
 
-Document = dict[str, Any]
+from minik8s.api.documents import Document
+
 _Names = list[str] | None
 
 

@@ -4,7 +4,6 @@ import re
 import sys
 import time
 from collections.abc import Iterable, Iterator
-from datetime import UTC, datetime
 from pathlib import Path
 
 import click
@@ -22,6 +21,7 @@ from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster, ClusterError, load_cluster
 from minik8s.cluster.directory.kubeconfig_files import kubeconfig_flag
 from minik8s.cluster.processes.supervisor_state import is_running
+from minik8s.kit.time.clock import rfc3339
 from minik8s.kubectl.connection.command_line import parse
 from minik8s.kubectl.connection.discovery import DiscoveredResource
 from minik8s.kubectl.connection.errors import CommandError
@@ -219,7 +219,7 @@ def _redact_object_version(version: VersionWithPredecessor, redactor: Redactor) 
 def format_version_row(version: VersionWithPredecessor) -> str:
     """Return the line of a table for a version, with tabs between the columns."""
     change, request = version.change, version.request
-    made = datetime.fromtimestamp(change.at_ms / 1000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    made = rfc3339(change.at_ms / 1000)
     user, program, verb = "-", "-", "-"
     if request:
         below = request.path.rpartition(f"/{version.identity.name}/")[2] if request.path.count("/") > 3 else ""

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import click
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax import quantity
 from minik8s.cli.options.installation import InstallFlags, split_program_command_lines
 from minik8s.cli.options.source_limits import parse_source_limits
@@ -17,7 +18,7 @@ from minik8s.cluster_copy.sources.live_cluster import read_live_cluster
 from minik8s.harness.cluster_setup import ClusterSetup
 from minik8s.harness.secret_redaction import SharedSecretRedactor, secrets_in
 from minik8s.install.helm_charts import HelmRelease, RenderedSource, api_versions_of
-from minik8s.install.manifest_rendering import Document, render
+from minik8s.install.manifest_rendering import render
 from minik8s.rehearsal.events.apply_chart import APPLY
 from minik8s.rehearsal.events.catalog import check_event_kind
 from minik8s.rehearsal.rehearsal import Rehearsal

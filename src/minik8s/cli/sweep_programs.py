@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.cli.options.installation import InstallFlags, split_program_command_lines
 from minik8s.cli.sweep_progress import print_once
 from minik8s.install.chart_dependencies import downloaded_dependencies
@@ -21,7 +22,6 @@ from minik8s.install.container_replacement import (
 from minik8s.install.errors import InstallError
 from minik8s.install.helm_charts import STAND_IN_VERSION, lacks_version
 from minik8s.install.local_pod import host_network_fallback_reason
-from minik8s.install.manifest_rendering import Document
 from minik8s.install.manifest_repair import (
     describe_invented_variables,
     repair_manifests,

@@ -12,6 +12,7 @@ from pathlib import Path
 import click
 from click.core import ParameterSource
 
+from minik8s.api.documents import Document
 from minik8s.cli.sweep_programs import ProjectUnderTest, with_programs
 from minik8s.cli.sweep_progress import print_once
 from minik8s.cli.sweep_trials import (
@@ -31,7 +32,7 @@ from minik8s.install.helm_charts import api_versions_of
 from minik8s.install.inferred_definitions import infer_definitions
 from minik8s.install.manifest_discovery import FoundManifests
 from minik8s.install.manifest_lookup import allows, is_built_in, kinds_defined_by_crds
-from minik8s.install.manifest_rendering import Document, render, render_installation
+from minik8s.install.manifest_rendering import render, render_installation
 from minik8s.install.olm_bundles import with_installed_objects
 from minik8s.install.program_discovery import find_program, is_operator_program
 from minik8s.install.project import generated_manifests_directory

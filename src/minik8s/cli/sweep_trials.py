@@ -9,6 +9,7 @@ from pathlib import Path
 
 import click
 
+from minik8s.api.documents import Document
 from minik8s.cli.sweep_programs import ProjectUnderTest, add_project_programs, with_programs
 from minik8s.cli.sweep_progress import print_once
 from minik8s.install import manifest_discovery
@@ -19,7 +20,7 @@ from minik8s.install.container_replacement import (
 from minik8s.install.errors import InstallError
 from minik8s.install.inferred_definitions import infer_definitions
 from minik8s.install.makefile import run_variables
-from minik8s.install.manifest_rendering import Document, render
+from minik8s.install.manifest_rendering import render
 from minik8s.install.manifest_repair import (
     invented_value,
     unset_variables,

@@ -11,8 +11,9 @@ from time import sleep
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.cluster.clients import health
-from minik8s.cluster.clients.api import ApiClient, Document, read_node_readiness
+from minik8s.cluster.clients.api import ApiClient, read_node_readiness
 from minik8s.cluster.clients.membership import member_urls
 from minik8s.cluster.clients.store_members import StoreMemberStatus, fetch_member_status
 from minik8s.cluster.directory.certificates import ClusterCertificates

@@ -2,10 +2,10 @@
 
 from collections.abc import Callable, Iterator
 
+from minik8s.api.documents import Document
 from minik8s.cluster_copy.copy_plan import CopyNote, note_on
 from minik8s.cluster_copy.documents import condition_of, has_ended, is_ready, is_terminating, node_of, phase_of
 from minik8s.cluster_copy.draft import CopyDraft
-from minik8s.cluster_copy.sources.contents import Document
 
 _ROLLOUT, _UNAVAILABLE = "a rollout is under way", "not all of its pods are ready"
 

@@ -4,7 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from minik8s.cluster_copy.sources.contents import Document, SourceContents, SourceKind
+from minik8s.api.documents import Document
+from minik8s.cluster_copy.sources.contents import SourceContents, SourceKind
 
 OWN_OBJECT = "the copy has its own"
 """The reason for leaving out an object that every cluster creates for itself. Users need not be told of these."""

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from minik8s.cluster_copy.sources.contents import Document
+from minik8s.api.documents import Document
 
 WORKLOAD_KINDS = ("Deployment", "ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet", "Job")
 

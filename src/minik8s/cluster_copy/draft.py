@@ -3,10 +3,11 @@
 from collections import defaultdict
 from collections.abc import Iterator
 
+from minik8s.api.documents import Document
 from minik8s.cluster_copy.copy_plan import CopyNote, note_on
 from minik8s.cluster_copy.documents import WORKLOAD_KINDS, controller_of, name_of, namespace_of
 from minik8s.cluster_copy.source_addresses import without_source_addresses
-from minik8s.cluster_copy.sources.contents import Document, SourceContents, SourceKind, kind_of
+from minik8s.cluster_copy.sources.contents import SourceContents, SourceKind, kind_of
 from minik8s.cluster_copy.stored_form import StoredForms, UnstorableObjectError
 from minik8s.control.apiserver import resources
 from minik8s.kit.time.clock import rfc3339

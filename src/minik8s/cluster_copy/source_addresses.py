@@ -8,7 +8,8 @@ from ipaddress import IPv4Address
 from itertools import count
 from typing import Any
 
-from minik8s.cluster_copy.sources.contents import Document, kind_of
+from minik8s.api.documents import Document
+from minik8s.cluster_copy.sources.contents import kind_of
 
 _ASSIGNED_FIELDS: dict[str, dict[str, tuple[str, ...]]] = {
     "Node": {"spec": ("podCIDR", "podCIDRs"), "status": ("addresses", "daemonEndpoints")},

@@ -9,9 +9,9 @@ import uuid
 from collections.abc import Iterable
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause, StatusError
 from minik8s.api.validation_causes import validate_until_cause_limit
-from minik8s.cluster_copy.sources.contents import Document
 from minik8s.control.apiserver import removed_versions, resources
 from minik8s.control.apiserver.bodies.decoding import check_document
 from minik8s.control.apiserver.extensions.conversion import NoConversion

@@ -14,6 +14,7 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.encoding.store_values import decompress
 from minik8s.cluster.clients import store_members
 from minik8s.cluster.clients.request_log import STARTED, LoggedRequest, parse_audit_event
@@ -23,7 +24,6 @@ from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.processes.component_locks import audit_log_path
 from minik8s.cluster.rewind import END, ROOT
 from minik8s.harness.kopf import PEERINGS
-from minik8s.install.manifest_lookup import Document
 
 BASE = "baseVersion"
 """The key under which an object that has existed before a run has its version of that time."""

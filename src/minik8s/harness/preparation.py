@@ -15,6 +15,7 @@ from pathlib import Path
 from time import monotonic, sleep
 
 from minik8s.api.denied_permissions import denied_permission
+from minik8s.api.documents import Document
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.harness.changes import ChangedObjects, RequestLogReader, watch_store
 from minik8s.harness.cluster_setup import ClusterSetup, namespace_flags
@@ -25,7 +26,7 @@ from minik8s.install import apply_objects
 from minik8s.install.errors import InstallError
 from minik8s.install.foreign_kinds import foreign_definitions, foreign_resources
 from minik8s.install.installation_plan import InstallationPlan, plan_installation
-from minik8s.install.manifest_lookup import CRD, Document, kinds_defined_by_crds
+from minik8s.install.manifest_lookup import CRD, kinds_defined_by_crds
 from minik8s.install.manifest_rendering import render
 from minik8s.install.operator_runner import RunningOperator, log_path_of, run_operators
 from minik8s.install.sample_references import selected_node_labels

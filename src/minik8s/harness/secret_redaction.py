@@ -9,8 +9,8 @@ from typing import Any
 
 import yaml
 
+from minik8s.api.documents import Document
 from minik8s.harness.finding_ids import redactions_to_wildcards
-from minik8s.install.manifest_lookup import Document
 from minik8s.kit.data.settings_yaml import parse_documents
 from minik8s.timeline.secret_collection import new_redactor
 

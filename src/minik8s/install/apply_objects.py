@@ -8,6 +8,7 @@ from http.client import HTTPException
 from pathlib import Path
 from typing import Protocol
 
+from minik8s.api.documents import Document
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.cluster.directory.cluster import Cluster
@@ -18,7 +19,6 @@ from minik8s.install.installation_plan import InstallationPlan
 from minik8s.install.manifest_lookup import (
     CRD,
     WEBHOOK_CONFIGURATIONS,
-    Document,
     has_repeated_list_keys,
     namespace_and_name,
     services_called_by_apiserver,

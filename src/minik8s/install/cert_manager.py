@@ -9,10 +9,10 @@ import copy
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
+from minik8s.api.documents import Document
 from minik8s.install.certificate_issuing import IssuedCertificate
 from minik8s.install.errors import InstallError
 from minik8s.install.manifest_lookup import (
-    Document,
     api_group_of,
     namespace_and_name,
     services_called_by_apiserver,

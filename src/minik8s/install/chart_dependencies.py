@@ -8,9 +8,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from minik8s.api.documents import Document
 from minik8s.install.errors import InstallError
 from minik8s.install.helm_charts import copy_chart
-from minik8s.install.manifest_lookup import Document
 from minik8s.kubectl.connection.yaml_text import dump_yaml, load_yaml
 
 _LOCAL = "file://"

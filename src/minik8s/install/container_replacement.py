@@ -6,8 +6,9 @@ from itertools import takewhile
 from pathlib import PurePosixPath
 from typing import NamedTuple
 
+from minik8s.api.documents import Document
 from minik8s.install.errors import InstallError
-from minik8s.install.manifest_lookup import CRD, Document, allows, granted_rules, workloads
+from minik8s.install.manifest_lookup import CRD, allows, granted_rules, workloads
 
 _SHELLS = ("sh", "bash", "ash", "dash")
 _INITS = ("tini", "dumb-init")

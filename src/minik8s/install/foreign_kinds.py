@@ -12,8 +12,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
+from minik8s.api.documents import Document
 from minik8s.install.installation_plan import InstallationPlan
-from minik8s.install.manifest_lookup import CRD, Document, granted_rules, kinds_defined_by_crds
+from minik8s.install.manifest_lookup import CRD, granted_rules, kinds_defined_by_crds
 from minik8s.install.repository_files import own_texts
 from minik8s.install.samples import MANIFEST_ENDINGS, parse_objects
 from minik8s.install.stand_ins import definitions_without_webhooks, plural_forms, schemaless_definition

@@ -12,9 +12,10 @@ from functools import lru_cache
 from pathlib import Path
 from typing import IO, NamedTuple
 
+from minik8s.api.documents import Document
 from minik8s.api.releases import NEWEST
 from minik8s.install.errors import InstallError
-from minik8s.install.manifest_lookup import CRD, Document
+from minik8s.install.manifest_lookup import CRD
 from minik8s.install.render_programs import run_renderer
 from minik8s.kubectl import manifests
 from minik8s.kubectl.connection.errors import CommandError

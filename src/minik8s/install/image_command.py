@@ -13,9 +13,9 @@ from functools import partial
 from itertools import dropwhile, pairwise, takewhile
 from pathlib import Path
 
+from minik8s.api.documents import Document
 from minik8s.install.container_replacement import container_words, name_words
 from minik8s.install.dockerfile import ImageContent, expand_variables, project_images, shell_words
-from minik8s.install.manifest_lookup import Document
 from minik8s.install.repository_files import own_files, own_texts
 
 NAMESPACE_VARIABLE = "MINIK8S_POD_NAMESPACE"

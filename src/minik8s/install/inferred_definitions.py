@@ -11,7 +11,8 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 
-from minik8s.install.manifest_lookup import CRD, Document
+from minik8s.api.documents import Document
+from minik8s.install.manifest_lookup import CRD
 from minik8s.install.repository_files import own_texts
 from minik8s.install.samples import MANIFEST_ENDINGS, parse_objects
 from minik8s.install.stand_ins import plural_forms, schemaless_definition

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.install.container_replacement import (
     WorkloadContainer,
     all_containers,
@@ -18,7 +19,7 @@ from minik8s.install.container_replacement import (
 )
 from minik8s.install.dockerfile import ImageContent
 from minik8s.install.errors import InstallError
-from minik8s.install.manifest_lookup import Document, namespace_and_name, services_called_by_apiserver, workloads
+from minik8s.install.manifest_lookup import namespace_and_name, services_called_by_apiserver, workloads
 
 _NAMESPACE = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?")
 

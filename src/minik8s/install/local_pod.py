@@ -19,6 +19,7 @@ from urllib.parse import quote, urlencode, urlsplit
 import msgspec
 
 from minik8s.api.core_v1 import ConfigMap, Probe, Secret, Service
+from minik8s.api.documents import Document
 from minik8s.cluster.directory.certificates import ClusterCertificates
 from minik8s.install import pod_files
 from minik8s.install.apply_objects import FOLDER, REQUEST_S, TargetCluster, admin_client
@@ -27,7 +28,7 @@ from minik8s.install.errors import InstallError
 from minik8s.install.helm_charts import helm_hooks
 from minik8s.install.image_command import NAMESPACE_VARIABLE, module_folders
 from minik8s.install.installation_plan import InstallationPlan, ReplacedContainer
-from minik8s.install.manifest_lookup import Document, jobs_naming
+from minik8s.install.manifest_lookup import jobs_naming
 from minik8s.install.sandbox import ProgramSandbox, open_sandbox, why_no_sandbox
 from minik8s.kit.crypto.tls import unverified_context
 from minik8s.kit.net.proxy_bypass import bypass_proxy

@@ -7,10 +7,11 @@ from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
+from minik8s.api.documents import Document
 from minik8s.install.container_replacement import all_containers
 from minik8s.install.errors import InstallError
 from minik8s.install.installation_plan import plan_installation
-from minik8s.install.manifest_lookup import CRD, Document, granted_rules, kinds_defined_by_crds, workloads
+from minik8s.install.manifest_lookup import CRD, granted_rules, kinds_defined_by_crds, workloads
 from minik8s.install.manifest_rendering import is_chart, is_kustomization, listed_resources, render, render_installation
 from minik8s.install.manifest_repair import is_in_removed_version
 from minik8s.install.olm_bundles import with_installed_objects

@@ -7,9 +7,9 @@ from typing import Any
 
 from msgspec import ValidationError
 
+from minik8s.api.documents import Document
 from minik8s.api.rbac_rules import ParsedPolicyRule, parse_rule_documents, uncovered_rules
 
-Document = dict[str, Any]
 CRD = "CustomResourceDefinition"
 WEBHOOK_CONFIGURATIONS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
 _LIST_KEYS = {"env": "name", "imagePullSecrets": "name", "hostAliases": "ip", "ports": "containerPort"}

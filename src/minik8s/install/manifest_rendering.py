@@ -7,8 +7,8 @@ what it cannot build in the same way. Charts need helm.
 from collections.abc import Collection, Sequence
 from contextlib import nullcontext, suppress
 from pathlib import Path
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.install.chart_dependencies import downloaded_dependencies, without_downloads
 from minik8s.install.errors import InstallError
 from minik8s.install.helm_charts import HelmRelease, RenderedSource, helm_hooks, render_chart, with_version
@@ -18,7 +18,6 @@ from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.yaml_text import load_yaml
 from minik8s.kubectl.kustomize.build import KUSTOMIZATIONS, build
 
-Document = dict[str, Any]
 _INSTALL_HOOKS = {"pre-install", "post-install", "crd-install"}
 
 

@@ -10,8 +10,9 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from typing import Any, NamedTuple
 
+from minik8s.api.documents import Document
 from minik8s.install.container_replacement import all_containers
-from minik8s.install.manifest_lookup import CRD, WEBHOOK_CONFIGURATIONS, Document, api_group_of, namespace_and_name
+from minik8s.install.manifest_lookup import CRD, WEBHOOK_CONFIGURATIONS, api_group_of, namespace_and_name
 
 _CONVERTED_GROUPS = ("apiextensions.k8s.io", "rbac.authorization.k8s.io", "admissionregistration.k8s.io")
 _MALFORMED = (AttributeError, KeyError, TypeError)

@@ -6,7 +6,8 @@ The operator is installed for all namespaces if it supports that, and otherwise 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
-from minik8s.install.manifest_lookup import Document, workloads
+from minik8s.api.documents import Document
+from minik8s.install.manifest_lookup import workloads
 
 _RBAC = "rbac.authorization.k8s.io"
 

@@ -9,9 +9,9 @@ from pathlib import Path
 import msgspec
 
 from minik8s.api.core_v1 import Container, Pod, Volume
+from minik8s.api.documents import Document
 from minik8s.install.dockerfile import ImageContent
 from minik8s.install.installation_plan import ReplacedContainer
-from minik8s.install.manifest_lookup import Document
 from minik8s.node.kubelet.volumes.volumes import sub_path_of
 
 ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")

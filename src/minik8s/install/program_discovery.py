@@ -8,11 +8,11 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from minik8s.api.documents import Document
 from minik8s.install.container_replacement import WorkloadContainer, all_containers, operator_containers
 from minik8s.install.dockerfile import project_images
 from minik8s.install.errors import InstallError
 from minik8s.install.image_command import interpreted_command
-from minik8s.install.manifest_lookup import Document
 from minik8s.install.stand_ins import operator_deployment
 from minik8s.install.usual_places import is_for_installation, matching_paths
 

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from minik8s.api.documents import Document
 from minik8s.cluster.directory.cluster import ClusterError, default_data_directory
 from minik8s.install.container_replacement import all_containers
 from minik8s.install.dockerfile import ImageContent, image_that_runs, ko_image
@@ -15,7 +16,7 @@ from minik8s.install.errors import InstallError
 from minik8s.install.helm_charts import api_versions_of
 from minik8s.install.installation_plan import InstallationPlan, ReplacedContainer, plan_installation
 from minik8s.install.manifest_lookup import workloads
-from minik8s.install.manifest_rendering import Document, is_chart, render_installation
+from minik8s.install.manifest_rendering import is_chart, render_installation
 from minik8s.install.olm_bundles import with_installed_objects
 from minik8s.install.stand_ins import operator_deployment
 

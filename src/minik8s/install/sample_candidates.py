@@ -8,8 +8,9 @@ from itertools import islice, permutations
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from minik8s.api.documents import Document
 from minik8s.install.errors import InstallError
-from minik8s.install.manifest_lookup import CRD, Document, api_group_of, is_built_in
+from minik8s.install.manifest_lookup import CRD, api_group_of, is_built_in
 from minik8s.install.manifest_rendering import render
 from minik8s.install.repository_files import own_texts
 from minik8s.install.sample_discovery import find_sample, is_outdated_sample, operator_names

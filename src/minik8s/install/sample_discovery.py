@@ -4,8 +4,9 @@ import re
 from collections.abc import Sequence
 from pathlib import Path
 
+from minik8s.api.documents import Document
 from minik8s.install.errors import InstallError
-from minik8s.install.manifest_lookup import Document, api_group_of, kinds_defined_by_crds, workloads
+from minik8s.install.manifest_lookup import api_group_of, kinds_defined_by_crds, workloads
 from minik8s.install.manifest_rendering import is_kustomization
 from minik8s.install.usual_places import matching_paths, read_objects
 

@@ -9,7 +9,8 @@ import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
-from minik8s.install.manifest_lookup import Document, is_built_in
+from minik8s.api.documents import Document
+from minik8s.install.manifest_lookup import is_built_in
 
 _WORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z0-9]+")
 _REFERENCE_WORDS = ("name", "names", "ref", "refs", "reference", "selector", "key")

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from minik8s.install.manifest_lookup import Document
+from minik8s.api.documents import Document
 
 _OWN_FIELDS = ("apiVersion", "kind", "metadata")
 _NAME = "sample"

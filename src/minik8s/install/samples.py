@@ -12,7 +12,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from minik8s.install.manifest_lookup import Document, api_group_of
+from minik8s.api.documents import Document
+from minik8s.install.manifest_lookup import api_group_of
 from minik8s.install.repository_files import own_texts
 from minik8s.kubectl import manifests
 from minik8s.kubectl.connection.errors import CommandError

@@ -3,7 +3,8 @@
 import re
 from collections.abc import Iterable, Sequence
 
-from minik8s.install.manifest_lookup import CRD, Document, is_built_in_group
+from minik8s.api.documents import Document
+from minik8s.install.manifest_lookup import CRD, is_built_in_group
 
 _NAME = "operator"
 ADMINISTRATOR_BINDING = "system:minik8s:operator"

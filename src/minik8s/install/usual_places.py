@@ -4,8 +4,8 @@ import re
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+from minik8s.api.documents import Document
 from minik8s.install.errors import InstallError
-from minik8s.install.manifest_lookup import Document
 from minik8s.install.manifest_rendering import render
 
 _NO_INSTALLATION = re.compile(

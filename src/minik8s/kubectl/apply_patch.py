@@ -6,7 +6,8 @@ JSON merge patch. As upstream: fields that were never applied stay, and fields t
 
 from typing import Any
 
-Document = dict[str, Any]
+from minik8s.api.documents import Document
+
 _PATCH, _DELETE, _ORDER, _RETAIN = "$patch", "$deleteFromPrimitiveList", "$setElementOrder", "$retainKeys"
 
 

@@ -4,6 +4,7 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.discovery import DiscoveredResource
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, ServerStatusError, go_quote
@@ -11,7 +12,6 @@ from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter, dry_run_strategy
 from minik8s.kubectl.resource_arguments import FILENAME, ResourceArgument, check_namespace, read_manifests
 
-Document = dict[str, Any]
 _GROUP = "rbac.authorization.k8s.io"
 _KINDS = {
     kind: DiscoveredResource(

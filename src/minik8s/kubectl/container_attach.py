@@ -1,8 +1,8 @@
 """Attaches to the first process of a container, for `kubectl attach` and `kubectl run -it`."""
 
 import sys
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl import remote_command
 from minik8s.kubectl.connection.command_line import FlagValues
 from minik8s.kubectl.connection.errors import CommandError
@@ -11,8 +11,6 @@ from minik8s.kubectl.create.generator import create_or_print
 from minik8s.kubectl.delete_flags import delete_options
 from minik8s.kubectl.resource_arguments import ResourceArgument
 from minik8s.kubectl.wait_for_object import Deadline, wait_until_deleted, watch_object_states
-
-Document = dict[str, Any]
 
 
 def attach(kubectl: CommandContext, pod: Document, container: str, flags: FlagValues) -> None:

@@ -2,11 +2,10 @@
 
 import copy
 from collections.abc import Mapping
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.errors import CommandError, go_quote
 
-Document = dict[str, Any]
 _ADDED = {"general": ["SYS_PTRACE"], "netadmin": ["NET_ADMIN", "NET_RAW"]}
 _SECURITY: Mapping[str, Document] = {
     "restricted": {

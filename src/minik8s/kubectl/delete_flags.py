@@ -1,12 +1,10 @@
 """Flags for the deletion of objects, shared by `delete`, `replace` and `run`, and the DeleteOptions made from them."""
 
-from typing import Any
-
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.command_line import FlagDefinition, FlagValues
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.output.printers import dry_run_strategy
 
-Document = dict[str, Any]
 _CASCADES = {"true": "Background", "background": "Background", "false": "Orphan", "orphan": "Orphan"}
 _CASCADES |= {"foreground": "Foreground"}
 DELETION = (

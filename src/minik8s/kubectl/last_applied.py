@@ -3,6 +3,7 @@
 import json
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector
 from minik8s.kubectl.connection.session import CommandContext
@@ -18,8 +19,6 @@ from minik8s.kubectl.resource_arguments import (
     objects_from_files,
 )
 from minik8s.kubectl.write_requests import LAST_APPLIED, field_manager_flag, patch, with_last_applied
-
-Document = dict[str, Any]
 
 
 def _view_last_applied(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:

@@ -8,11 +8,11 @@ from glob import glob
 from pathlib import Path
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kit.data.text_encoding import as_utf8, first_non_utf8_line
 from minik8s.kubectl.connection.errors import CommandError, ServerUnreachable, go_quote
 from minik8s.kubectl.connection.yaml_text import load_yaml
 
-Document = dict[str, Any]
 KUSTOMIZATION = "kustomization:"  # prefix of a directory that was given with -k; `resource_arguments` handles it
 _ENDINGS = (".json", ".yaml", ".yml")
 _SEPARATOR = re.compile(rb"(?m)^---(?=\s|$)[^\n]*\n?")  # separator of YAML documents

@@ -1,8 +1,8 @@
 """`kubectl label` and `kubectl annotate`: `KEY=VALUE` sets a label or annotation, `KEY-` removes it."""
 
 from collections.abc import Callable
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax.names import label_value_errors
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, go_quote
@@ -18,7 +18,6 @@ from minik8s.kubectl.resource_arguments import (
 )
 from minik8s.kubectl.write_requests import field_manager_flag, patch
 
-Document = dict[str, Any]
 DescribeOutcome = Callable[[Document, Document, bool], str]
 """(before, after, whether overwriting is allowed) → the result to print, such as `labeled`."""
 

@@ -1,15 +1,14 @@
 """Finds the pods of a workload or Service, and the container to use, for `logs`, `exec` and `port-forward`."""
 
 import sys
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax.selectors import from_label_selector
 from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.resource_arguments import parse_arguments
 from minik8s.kubectl.wait_for_object import Deadline, WaitTimeout
 
-Document = dict[str, Any]
 DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
 _PHASES = ("Running", "Unknown", "Pending")
 

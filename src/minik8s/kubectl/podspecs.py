@@ -1,11 +1,8 @@
 """Finds the pod spec in a Pod, a workload or a CronJob, and creates patches for it."""
 
-from typing import Any
-
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.resource_arguments import ResourceArgument
-
-Document = dict[str, Any]
 
 
 def pod_spec_path(item: ResourceArgument) -> tuple[str, ...]:

@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from minik8s.api import rbac_rules
+from minik8s.api.documents import Document
 from minik8s.api.encoding.go_format import format_go_value
 
-Document = dict[str, Any]
 _AUTOUPDATE = "rbac.authorization.kubernetes.io/autoupdate"
 _RULE = ("Verbs", "APIGroups", "Resources", "ResourceNames", "NonResourceURLs")
 _REF = ("APIGroup", "Kind", "Name")

@@ -19,6 +19,7 @@ from collections.abc import AsyncIterator, Iterator
 from dataclasses import dataclass
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kit.net import upgrade
 from minik8s.kit.spdy.connection import SpdyConnection
 from minik8s.kit.spdy.stream import SpdyStream
@@ -26,7 +27,6 @@ from minik8s.kubectl.connection.command_line import FlagValues
 from minik8s.kubectl.connection.errors import CommandError, ServerUnreachable
 from minik8s.kubectl.connection.rest import RestClient, failure_from_response
 
-Document = dict[str, Any]
 _CHUNK_BYTES = 64 * 1024
 _VERSIONS = ("v5.channel.k8s.io", "v4.channel.k8s.io")
 

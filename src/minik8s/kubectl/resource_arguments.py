@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl import manifests
 from minik8s.kubectl.connection.command_line import FlagDefinition, FlagValues
 from minik8s.kubectl.connection.discovery import DiscoveredResource
@@ -15,8 +16,6 @@ from minik8s.kubectl.connection.errors import (
     go_quote,
 )
 from minik8s.kubectl.connection.session import CommandContext
-
-Document = dict[str, Any]
 
 FILENAME = (
     FlagDefinition("filename", "f", kind="list", help="Filename, directory, or URL to files."),

@@ -1,12 +1,10 @@
 """Revisions and rollout progress of Deployments, DaemonSets and StatefulSets, for `kubectl rollout`."""
 
-from typing import Any
-
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.pod_selection import pod_selector_of
 
-Document = dict[str, Any]
 REVISION = "deployment.kubernetes.io/revision"
 CHANGE_CAUSE = "kubernetes.io/change-cause"
 

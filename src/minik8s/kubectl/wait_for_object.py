@@ -3,14 +3,13 @@
 from collections.abc import Callable, Iterator
 from math import ceil
 from time import sleep
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kit.time.clock import SystemClock
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.resource_arguments import ResourceArgument
 
-Document = dict[str, Any]
 WATCH_S_MAX = 300
 
 

@@ -5,6 +5,7 @@ Shared by `create`, `apply`, `patch` and other commands that change objects.
 
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.encoding.go_format import encode_go_json
 from minik8s.kubectl import apply_patch
 from minik8s.kubectl.connection import openapi
@@ -16,7 +17,6 @@ from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.output.printers import dry_run_strategy
 from minik8s.kubectl.resource_arguments import ResourceArgument
 
-Document = dict[str, Any]
 _STATUS = DiscoveredResource(group="", version="v1", kind="Status", plural="", singular="status", is_namespaced=False)
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 VALIDATE = FlagDefinition(

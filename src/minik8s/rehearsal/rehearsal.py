@@ -14,6 +14,7 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
+from minik8s.api.documents import Document
 from minik8s.cluster.clients.store_members import StoreCallError
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.cluster.faults.outage import FaultError
@@ -30,7 +31,7 @@ from minik8s.rehearsal.errors import RehearsalError
 from minik8s.rehearsal.events.apply_chart import APPLY
 from minik8s.rehearsal.events.catalog import describe_omitted_events, plan_events
 from minik8s.rehearsal.events.event import InstalledSource, PlannedEvent
-from minik8s.rehearsal.observation.cluster_state import ClusterState, Document, ObjectName
+from minik8s.rehearsal.observation.cluster_state import ClusterState, ObjectName
 from minik8s.rehearsal.observation.recording import StepKind
 from minik8s.rehearsal.reports.environment_redaction import hide_environment_in_problem
 from minik8s.rehearsal.reports.pages import record_timeline

@@ -6,9 +6,9 @@
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
+from minik8s.api.documents import Document
 from minik8s.harness.skipped_checks import SkippedCheck
 from minik8s.sweep.baseline_learning import LearnedBaseline
-from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.runs.sweep_cluster import BaseStateAdditions
 from minik8s.sweep.verdict.findings import Finding, describe_effect

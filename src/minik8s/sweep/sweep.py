@@ -12,6 +12,7 @@ from math import inf
 from pathlib import Path
 from time import monotonic
 
+from minik8s.api.documents import Document
 from minik8s.harness.cpu_times import CpuIdleMeter
 from minik8s.harness.finding_ids import WILDCARD, id_matches
 from minik8s.harness.secret_redaction import SharedSecretRedactor
@@ -31,7 +32,6 @@ from minik8s.sweep.disturbances.disturbance import CHANGED, KINDS, Disturbance, 
 from minik8s.sweep.disturbances.faults_during_recovery import SECOND_FAULT, RecoveryFaultPlanner
 from minik8s.sweep.disturbances.spec_plan import SPEC_KINDS
 from minik8s.sweep.observation.check import CHECKS_VERSION
-from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.differences import Exemptions
 from minik8s.sweep.observation.end_state_problems import UNFINISHED
 from minik8s.sweep.obstacles import ObstacleRemover, record_remaining_obstacle

@@ -7,17 +7,12 @@ from itertools import chain
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.harness.changes import resource_of
 from minik8s.install.sample_references import has_name_within_value
 from minik8s.sweep.observation.check import CHECKS_VERSION
-from minik8s.sweep.observation.comparable_objects import (
-    Document,
-    NamePatterns,
-    ObjectId,
-    object_id,
-    values_in_most_runs,
-)
+from minik8s.sweep.observation.comparable_objects import NamePatterns, ObjectId, object_id, values_in_most_runs
 from minik8s.sweep.observation.end_state_problems import custom_resources, is_custom_resource, is_ready
 from minik8s.sweep.observation.outcomes import RunOutcome
 from minik8s.sweep.observation.server_pods import is_server_pod, is_task_pod

@@ -5,6 +5,7 @@ import http.client
 from collections.abc import Iterator
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.redaction import Redactor
 from minik8s.cluster.clients.api import ApiClient
 
@@ -12,8 +13,6 @@ _EVENTS_MAX = 10
 _PODS_MAX = 5
 _LOG_LINES = 8
 _TIMEOUT_S = 5.0
-
-Document = dict[str, Any]
 
 
 def describe(api: ApiClient, namespace: str) -> str:

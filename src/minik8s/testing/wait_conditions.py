@@ -1,11 +1,8 @@
 """Converts the conditions that tests wait for into kubectl flags, and reports an object's actual state. Pure."""
 
-from typing import Any
-
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.output import jsonpath
-
-Document = dict[str, Any]
 
 
 def wait_flags(condition: str) -> list[str]:

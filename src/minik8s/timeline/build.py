@@ -1,10 +1,11 @@
 """Joins what the store, the audit logs and the components' logs contain to a timeline. Pure."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.cluster.clients.revisions import ObjectVersion
 from minik8s.timeline import revision_times
@@ -12,8 +13,6 @@ from minik8s.timeline.change_attribution import ChangeAuthorTracker, link_reques
 from minik8s.timeline.component_logs import ComponentHistory
 from minik8s.timeline.document import Timeline
 from minik8s.timeline.object_history import ObjectHistory, decode_version
-
-Document = dict[str, Any]
 
 
 class TimelineSources(msgspec.Struct, frozen=True, kw_only=True):

@@ -4,15 +4,13 @@ Heartbeats are left out: versions of a Lease that only renew it.
 """
 
 from collections.abc import Callable
-from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.cluster.clients.revisions import ObjectVersion
 from minik8s.timeline.document import ObjectIdentity, TimelineObjectChange
 from minik8s.timeline.merge_patch import NullNotPatchable, create_patch
-
-Document = dict[str, Any]
 
 _PLURALS = {"minions": "nodes", "specs": "services", "controllers": "replicationcontrollers", "ingress": "ingresses"}
 """The resources whose keys have other names, by the end of their prefix."""

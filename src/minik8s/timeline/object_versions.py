@@ -2,17 +2,16 @@
 
 import contextlib
 from collections.abc import Iterable, Iterator
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.cluster.clients.revisions import ObjectVersion
 from minik8s.timeline.build import TimelineSources, build_timeline, timed_versions
 from minik8s.timeline.document import ApiRequest, ObjectIdentity, TimelineObjectChange
 from minik8s.timeline.merge_patch import apply_patch
 from minik8s.timeline.object_history import decode_version, resource_of
-
-Document = dict[str, Any]
 
 
 class VersionWithPredecessor(NamedTuple):

@@ -1,15 +1,14 @@
 """Follows the objects that a user may read, and describes each change by its difference to the version before. Pure."""
 
 from collections.abc import Callable, Iterable
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.timeline.document import ObjectIdentity, Timeline, TimelineObjectChange, qualified_resource_name
 from minik8s.timeline.merge_patch import NullNotPatchable, apply_patch, create_patch
 from minik8s.timeline.object_history import displayed_fields, is_heartbeat
-
-Document = dict[str, Any]
 
 
 class ObjectKey(NamedTuple):

@@ -1,8 +1,8 @@
 """Finds out why a HorizontalPodAutoscaler does not scale its workload. Pure."""
 
 import re
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax.quantity import parse
 from minik8s.why.cluster_objects import (
     RESOURCES,
@@ -24,7 +24,6 @@ from minik8s.why.rejected_pods import DEFAULT_REQUESTS
 from minik8s.why.spec_edits import FieldEdit
 from minik8s.why.workloads import matching_pods
 
-Document = dict[str, Any]
 _METRICS_APIS = {
     "custom.metrics|custom metrics|unable to get metric ": "custom.metrics.k8s.io",
     "external.metrics|external metric": "external.metrics.k8s.io",

@@ -8,15 +8,15 @@ import copy
 import difflib
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, Self, TypeVar
+from typing import Self, TypeVar
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.encoding.decoding import model_decoder
 from minik8s.api.kinds import ALL
 from minik8s.why.diagnosis import Diagnosis
 
-Document = dict[str, Any]
 T = TypeVar("T")
 Key = tuple[str, str, str]
 """(resource such as `deployments.apps`, namespace or "", name). The name is "" for all objects in the namespace."""

@@ -6,10 +6,10 @@ This is the definition of «ready» for `minik8s why` and for sweeps.
 import re
 from typing import Any, NamedTuple
 
+from minik8s.api.documents import Document
 from minik8s.why.cluster_objects import display_name
 from minik8s.why.diagnosis import DetailsTable
 
-Document = dict[str, Any]
 GOOD = (
     *("Ready", "Available", "Synced", "Reconciled", "Succeeded", "Healthy", "Established"),
     *("Accepted", "Programmed", "ResolvedRefs"),

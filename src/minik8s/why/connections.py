@@ -6,8 +6,9 @@ that the objects prove are reported: a name that no Service has can be that of a
 
 import re
 from collections.abc import Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
+from minik8s.api.documents import Document
 from minik8s.why.addresses import (
     LOOPBACK,
     NetworkAddress,
@@ -25,7 +26,6 @@ from minik8s.why.network_policies import diagnose_connection, diagnose_name_look
 from minik8s.why.pod_template import template_of
 from minik8s.why.spec_edits import FieldEdit
 
-Document = dict[str, Any]
 _NETWORK = (
     r"connect|refused|resol|lookup|getaddrinfo|gaierror|name or service|ENOTFOUND|UnknownHost|no such host|nxdomain|"
     r"bad address|host name|unknown \w* ?\w* ?host|reachable|"

@@ -7,6 +7,7 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.why.cluster_objects import ClusterObjects
 from minik8s.why.diagnosis import ShellCommand
 from minik8s.why.images import container_of
@@ -15,7 +16,6 @@ from minik8s.why.pod_template import template_of
 from minik8s.why.reference_checks import keys_of, value_of
 from minik8s.why.spec_edits import FieldEdit, Path
 
-Document = dict[str, Any]
 _LINES_MAX, _LINE_LENGTH_MAX = 2000, 1000
 _FAILURE = re.compile(
     r"error|exception|fatal|panic|emerg|fail|denied|refused|forbidden|unauthorized|invalid|illegal|unknown|"

@@ -2,10 +2,10 @@
 
 import re
 import shlex
-from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax.quantity import parse
 from minik8s.control.scheduler.pod_info import MEMORY
 from minik8s.why import images
@@ -28,7 +28,6 @@ from minik8s.why.program_failures import diagnose_program
 from minik8s.why.program_starts import diagnose_command_words, early_end_reason
 from minik8s.why.spec_edits import REMOVE, FieldEdit
 
-Document = dict[str, Any]
 _NOT_STARTED = ("CreateContainerError", "RunContainerError", "StartError", "ContainerCannotRun")
 _KILLED = (137, 143)  # the exit codes after SIGKILL and SIGTERM
 _NO_PROGRAM = re.compile(r"no such file|not found|cannot find", re.IGNORECASE)

@@ -5,14 +5,13 @@ event, no change of a condition, and no write. The page of `minik8s ui` has the 
 """
 
 from datetime import datetime
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.why.cluster_objects import ClusterObjects, display_name
 from minik8s.why.conditions import conditions_of
 from minik8s.why.diagnosis import Diagnosis, unknown_diagnosis
 from minik8s.why.event_log import event_messages, events_of, last_seen
 
-Document = dict[str, Any]
 _CURRENT_S = 300  # Kubernetes writes a lasting warning at least this often.
 _FIRST_UNPRIVILEGED_PORT = 1024
 

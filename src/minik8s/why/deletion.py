@@ -2,13 +2,12 @@
 
 import json
 import re
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.why.cluster_objects import ClusterObjects, controller_of, display_name, find_condition, object_names
 from minik8s.why.diagnosis import Diagnosis, ShellCommand, kubectl_command, unknown_diagnosis
 from minik8s.why.volume_claims import pods_using
 
-Document = dict[str, Any]
 APISERVICES = "apiservices.apiregistration.k8s.io"
 _REMAINING = re.compile(r"([\w-]+)\.([\w.-]*) has \d+ resource instances")
 _FOREGROUND = "foregroundDeletion"

@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-Document = dict[str, Any]
+from minik8s.api.documents import Document
 
 
 class ShellCommand(msgspec.Struct, frozen=True):

@@ -1,8 +1,8 @@
 """Selects the function that finds the problem of an object, by its resource, such as pods or services. Pure."""
 
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.why.autoscalers import diagnose_autoscaler
 from minik8s.why.cluster_objects import (
     ClusterObjects,
@@ -30,7 +30,6 @@ from minik8s.why.volume_claims import diagnose_claim
 from minik8s.why.volumes import diagnose_volume
 from minik8s.why.workloads import diagnose_cronjob, diagnose_workload
 
-Document = dict[str, Any]
 Question = Callable[[Document, ClusterObjects], Diagnosis]
 
 QUESTIONS: Mapping[str, Question] = {

@@ -8,10 +8,10 @@ import re
 import secrets
 from collections.abc import Callable
 from functools import partial
-from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.redaction import Redactor
 from minik8s.kit.time.clock import MachineClock
 from minik8s.kubectl.connection.discovery import DiscoveredResource
@@ -23,7 +23,6 @@ from minik8s.why.diagnosis import DetailsTable, Diagnosis
 from minik8s.why.diagnosis_dispatch import diagnose
 from minik8s.why.permissions import UserAction, diagnose_permission
 
-Document = dict[str, Any]
 Known = dict[Key, list[Document] | None]
 """The objects that have been read."""
 

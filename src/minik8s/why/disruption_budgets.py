@@ -1,7 +1,6 @@
 """Finds out why a PodDisruptionBudget allows no eviction, so that nodes cannot be drained. Pure."""
 
-from typing import Any
-
+from minik8s.api.documents import Document
 from minik8s.api.syntax.selectors import format_label_selector, label_selector_matches
 from minik8s.why.cluster_objects import (
     ClusterObjects,
@@ -23,7 +22,6 @@ from minik8s.why.pod_template import template_of
 from minik8s.why.pods import diagnose_pod
 from minik8s.why.workloads import diagnose_workload, matching_pods
 
-Document = dict[str, Any]
 BUDGETS = "poddisruptionbudgets.policy"
 
 

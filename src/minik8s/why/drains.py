@@ -1,7 +1,6 @@
 """Finds out why the pods of a cordoned node cannot be evicted, so that its drain does not end. Pure."""
 
-from typing import Any
-
+from minik8s.api.documents import Document
 from minik8s.api.syntax.selectors import label_selector_matches
 from minik8s.why.cluster_objects import ClusterObjects, controller_of, is_condition_true, is_pod_active, object_names
 from minik8s.why.deletion import diagnose_deletion
@@ -9,7 +8,6 @@ from minik8s.why.diagnosis import DetailsTable, Diagnosis
 from minik8s.why.disruption_budgets import BUDGETS, diagnose_budget
 from minik8s.why.nodes import diagnose_node
 
-Document = dict[str, Any]
 _MIRROR = "kubernetes.io/config.mirror"
 _DIAGNOSED_MAX = 20
 

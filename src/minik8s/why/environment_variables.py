@@ -3,8 +3,8 @@
 import base64
 import binascii
 import re
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.why.cluster_objects import display_name
 from minik8s.why.container_settings import ContainerContext, ContainerSetting
 from minik8s.why.diagnosis import Diagnosis, kubectl_command
@@ -14,7 +14,6 @@ from minik8s.why.pod_template import template_of
 from minik8s.why.reference_checks import key_with_line, keys_of
 from minik8s.why.spec_edits import APPEND, FieldEdit
 
-Document = dict[str, Any]
 _NAME = re.compile(
     r"\b[A-Z][A-Z0-9]*(?:_[A-Z0-9]+)+\b|(?<=KeyError: ')\w+|\b[A-Z]{3,}(?=:? (?:is |not |must|param|unb))"
 )

@@ -1,13 +1,12 @@
 """Finds the Kubernetes events about an object, the newest first."""
 
 import re
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.why.cluster_objects import ClusterObjects, display_name
 from minik8s.why.diagnosis import DetailsTable
 from minik8s.why.output_redaction import OUTPUT_EVENTS, without_secrets
 
-Document = dict[str, Any]
 _SHOWN_MAX = 5
 _SECONDS_END = len("2000-01-01T00:00:00")
 

@@ -1,13 +1,11 @@
 """Finds out why a Gateway or a route of the Gateway API gets no traffic. Pure."""
 
-from typing import Any
-
+from minik8s.api.documents import Document
 from minik8s.why.cluster_objects import ClusterObjects, display_name, is_condition_true
 from minik8s.why.conditions import condition_table, conditions_of, first_failure_text, is_outdated
 from minik8s.why.diagnosis import Diagnosis, healthy_diagnosis, unknown_diagnosis
 from minik8s.why.services import diagnose_service
 
-Document = dict[str, Any]
 _GROUP = "gateway.networking.k8s.io"
 GATEWAYS = f"gateways.{_GROUP}"
 ROUTES = tuple(f"{protocol}routes.{_GROUP}" for protocol in ("http", "grpc", "tls", "tcp", "udp"))

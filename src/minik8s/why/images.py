@@ -2,8 +2,8 @@
 
 import fnmatch
 import re
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.why.cluster_objects import ClusterObjects, similar_name
 from minik8s.why.diagnosis import Diagnosis
 from minik8s.why.missing_references import diagnose_first_broken, find_references
@@ -12,7 +12,6 @@ from minik8s.why.previous_revision import rollout_undo_command
 from minik8s.why.reference_checks import DOCKER_KEYS, registries_of, registry_of
 from minik8s.why.spec_edits import APPEND, FieldEdit
 
-Document = dict[str, Any]
 ERRORS = ("ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull", "ImageInspectError")
 _DENIED = re.compile(r"unauthorized|authentication|denied|forbidden|no basic auth|\b40[13]\b", re.IGNORECASE)
 _SEARCHED = (

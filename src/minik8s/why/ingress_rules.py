@@ -2,14 +2,13 @@
 
 import re
 from collections.abc import Iterator
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.why.cluster_objects import LOG_END, ClusterObjects, display_name, is_pod_active
 from minik8s.why.diagnosis import Diagnosis, kubectl_command, replace_field_command
 from minik8s.why.event_log import event_messages
 from minik8s.why.label_selectors import has_labels
 
-Document = dict[str, Any]
 _NGINX = "nginx.ingress.kubernetes.io/"
 _OLD_PREFIXES = ("ingress.kubernetes.io/", "nginx.org/")
 _TLS_PORTS = (443, 8443, 9443)

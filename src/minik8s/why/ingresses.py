@@ -1,14 +1,13 @@
 """Finds out why requests to an Ingress fail. Pure."""
 
 from collections.abc import Iterator
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.why.cluster_objects import ClusterObjects, display_name, object_names, similar_name
 from minik8s.why.diagnosis import Diagnosis, healthy_diagnosis, json_patch_command, unknown_diagnosis
 from minik8s.why.ingress_rules import diagnose_constant_rewrite, diagnose_rules
 from minik8s.why.services import diagnose_service
 
-Document = dict[str, Any]
 CLASSES = "ingressclasses.networking.k8s.io"
 _INGRESSES = "ingresses.networking.k8s.io"
 _ROUTES_MAX = 5

@@ -1,15 +1,14 @@
 """Finds the pods that a selector of labels was meant for, if it selects none. Pure."""
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax.selectors import format_labels
 from minik8s.why.cluster_objects import ClusterObjects, display_name, is_pod_active, similar_name
 from minik8s.why.pod_template import template_of
 
-Document = dict[str, Any]
 Labels = Mapping[str, str]
 _OF_CONTROLLERS = ("pod-template-hash", "controller-revision-hash", "pod-template-generation")
 _OF_NODES = "topology.kubernetes.io/"  # The API server copies these labels from the node.

@@ -4,10 +4,10 @@
 """
 
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.why import reference_checks as checks
 from minik8s.why.cluster_objects import RESOURCES, ClusterObjects, controller_of, display_name, object_names
 from minik8s.why.diagnosis import Diagnosis, kubectl_command
@@ -17,7 +17,6 @@ from minik8s.why.pod_template import PodTemplate, template_of
 from minik8s.why.reference_fields import POD_SPEC, NamedReference, ReferenceField, find_fields
 from minik8s.why.spec_edits import FieldEdit, Path
 
-Document = dict[str, Any]
 _CONTAINER = "initContainers|containers *"
 _PROJECTED = "volumes * projected sources *"
 _ROUTES = "HTTPRoute GRPCRoute TLSRoute TCPRoute UDPRoute"

@@ -2,14 +2,13 @@
 
 from collections.abc import Sequence
 from ipaddress import ip_address, ip_network
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax.selectors import format_label_selector, format_labels, label_selector_matches
 from minik8s.why.cluster_objects import ClusterObjects, display_name, is_pod_active, object_names
 from minik8s.why.diagnosis import Diagnosis, unknown_diagnosis
 from minik8s.why.label_selectors import find_nearly_selected_pods, labels_of
 
-Document = dict[str, Any]
 POLICIES = "networkpolicies.networking.k8s.io"
 _PEERS = {"Ingress": "from", "Egress": "to"}
 _NAME = "kubernetes.io/metadata.name"

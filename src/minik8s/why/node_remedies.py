@@ -2,10 +2,10 @@
 
 import copy
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax.selectors import format_label_selector, label_selector_matches
 from minik8s.control.scheduler.plugins import (
     interpodaffinity,
@@ -25,7 +25,6 @@ from minik8s.why.near_misses import related_name
 from minik8s.why.nodes import NO_MAINTENANCE
 from minik8s.why.spec_edits import APPEND, REMOVE, FieldEdit, Path
 
-Document = dict[str, Any]
 _MEBIBYTE = 1024 * 1024
 STATE_TAINTS = "node.kubernetes.io/"  # Taints that describe the state of a node.
 _ANY_NODE = "the pod may run on other nodes"

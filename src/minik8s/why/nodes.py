@@ -1,12 +1,10 @@
 """Finds out why a node gets no pods. Pure."""
 
-from typing import Any
-
+from minik8s.api.documents import Document
 from minik8s.why.cluster_objects import ClusterObjects, find_condition
 from minik8s.why.diagnosis import Diagnosis, healthy_diagnosis, kubectl_command
 from minik8s.why.event_log import last_events_table
 
-Document = dict[str, Any]
 NO_MAINTENANCE = "its maintenance is over"
 _PRESSURES = {
     "MemoryPressure": "memory",

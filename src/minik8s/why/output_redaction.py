@@ -9,9 +9,9 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.why.cluster_objects import ClusterObjects
 
-Document = dict[str, Any]
 OUTPUT_EVENTS = ("Unhealthy", "ProbeWarning", "FailedPostStartHook", "FailedPreStopHook")
 """The reasons of events whose message can contain the output of a program."""
 

@@ -8,11 +8,11 @@ this action alone, and binds it to this user alone.
 import itertools
 import re
 from collections.abc import Iterator, Sequence
-from typing import Any
 
 import msgspec
 
 from minik8s.api import rbac_rules
+from minik8s.api.documents import Document
 from minik8s.why.cluster_objects import ClusterObjects, display_name, object_names, similar_name
 from minik8s.why.diagnosis import (
     DetailsTable,
@@ -23,7 +23,6 @@ from minik8s.why.diagnosis import (
 )
 from minik8s.why.near_misses import nearest_name, nearest_object
 
-Document = dict[str, Any]
 RBAC = "rbac.authorization.k8s.io"
 _ACCOUNT = "system:serviceaccount:"
 _KINDS = {"Role": f"roles.{RBAC}", "ClusterRole": f"clusterroles.{RBAC}"}

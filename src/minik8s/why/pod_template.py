@@ -11,12 +11,11 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.patches.json_patch import apply_json_patch
 from minik8s.why.cluster_objects import RESOURCES, ClusterObjects, controller_of
 from minik8s.why.diagnosis import ShellCommand, json_patch_command, kubectl_command
 from minik8s.why.spec_edits import APPEND, FieldEdit, Path, patch_operations
-
-Document = dict[str, Any]
 
 _TEMPLATES: dict[str, Path] = {
     "Pod": (),

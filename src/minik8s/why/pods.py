@@ -5,6 +5,7 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.why.cluster_objects import ClusterObjects, controller_of, display_name, find_condition, is_condition_true
 from minik8s.why.conditions import condition_table
 from minik8s.why.containers import diagnose_containers, diagnose_running_containers
@@ -24,7 +25,6 @@ from minik8s.why.unscheduled_pods import diagnose_unscheduled
 from minik8s.why.volume_attachments import diagnose_attachments
 from minik8s.why.volume_claims import diagnose_claims_of
 
-Document = dict[str, Any]
 _SETTINGS = "the names and addresses in its settings"
 _USED = re.compile(r"Container (\S+) was using (\w+), request is")
 

@@ -1,12 +1,10 @@
 """The command that returns a workload to its previous revision, if that revision worked."""
 
-from typing import Any
-
+from minik8s.api.documents import Document
 from minik8s.why.cluster_objects import ClusterObjects, owned_by
 from minik8s.why.diagnosis import ShellCommand, kubectl_command
 from minik8s.why.pod_template import PodTemplate
 
-Document = dict[str, Any]
 _REVISION = "deployment.kubernetes.io/revision"
 
 

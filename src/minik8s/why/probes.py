@@ -1,15 +1,14 @@
 """Finds out why a probe of a container fails, and which changes of its fields resolve it. Pure."""
 
 import re
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.why.addresses import LOOPBACK, listening_addresses
 from minik8s.why.container_settings import ContainerContext
 from minik8s.why.diagnosis import Diagnosis
 from minik8s.why.program_failures import diagnose_program
 from minik8s.why.spec_edits import REMOVE, SET, FieldEdit
 
-Document = dict[str, Any]
 _HANDLERS = ("httpGet", "tcpSocket", "grpc")
 FIELDS = {"Liveness": "livenessProbe", "Readiness": "readinessProbe", "Startup": "startupProbe"}
 

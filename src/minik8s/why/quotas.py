@@ -1,12 +1,9 @@
 """Finds out what a ResourceQuota refuses. Pure."""
 
-from typing import Any
-
+from minik8s.api.documents import Document
 from minik8s.api.syntax.quantity import parse
 from minik8s.why.cluster_objects import ClusterObjects, display_name
 from minik8s.why.diagnosis import Diagnosis, healthy_diagnosis, unknown_diagnosis
-
-Document = dict[str, Any]
 
 
 def diagnose_quota(quota: Document, objects: ClusterObjects) -> Diagnosis:

@@ -2,8 +2,8 @@
 
 import base64
 import json
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax import image_names
 from minik8s.why.cluster_objects import display_name
 from minik8s.why.diagnosis import Diagnosis
@@ -12,7 +12,6 @@ from minik8s.why.near_misses import nearest_name
 from minik8s.why.reference_fields import NamedReference
 from minik8s.why.spec_edits import FieldEdit, Path
 
-Document = dict[str, Any]
 DOCKER_KEYS = {"kubernetes.io/dockerconfigjson": ".dockerconfigjson", "kubernetes.io/dockercfg": ".dockercfg"}
 _SCALABLE = ("Deployment", "StatefulSet", "ReplicaSet", "ReplicationController")
 

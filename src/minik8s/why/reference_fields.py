@@ -8,13 +8,13 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.kinds import ALL
 from minik8s.why.cluster_objects import RESOURCES, ClusterObjects, resource_of
 from minik8s.why.diagnosis import Diagnosis, ShellCommand, json_patch_command
 from minik8s.why.pod_template import PodTemplate
 from minik8s.why.spec_edits import FieldEdit, Path, patch_operations
 
-Document = dict[str, Any]
 GATEWAY_API = "gateway.networking.k8s.io"
 POD_SPEC = "PodSpec"
 """Stands for the kind of a field in the spec of a pod or a pod template."""

@@ -1,12 +1,10 @@
 """The answer for kinds that work if what they name works, such as bindings and webhook configurations. Pure."""
 
-from typing import Any
-
+from minik8s.api.documents import Document
 from minik8s.why.cluster_objects import RESOURCES, ClusterObjects, display_name
 from minik8s.why.diagnosis import Diagnosis, healthy_diagnosis, unknown_diagnosis
 from minik8s.why.missing_references import find_references
 
-Document = dict[str, Any]
 REFERRING_KINDS = tuple(
     RESOURCES[kind]
     for kind in ("RoleBinding", "ClusterRoleBinding", "ValidatingWebhookConfiguration", "MutatingWebhookConfiguration")

@@ -3,7 +3,6 @@
 import json
 import re
 from collections.abc import Callable, Sequence
-from typing import Any
 
 import msgspec
 
@@ -16,7 +15,6 @@ from minik8s.why.pod_template import PodTemplate
 from minik8s.why.spec_edits import FieldEdit
 from minik8s.why.webhooks import diagnose_silent_webhook
 
-Document = dict[str, Any]
 DEFAULT_REQUESTS = {"cpu": "100m", "memory": "128Mi", "ephemeral-storage": "1Gi"}
 _RESTRICTED = re.compile(r"allowPrivilegeEscalation|unrestricted capabilities|runAsNonRoot|seccompProfile")
 

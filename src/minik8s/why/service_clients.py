@@ -1,8 +1,8 @@
 """Finds mistakes around a Service that has endpoints: in the pods behind it, and in those that name it. Pure."""
 
 import json
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.why.cluster_objects import ClusterObjects, controller_of, display_name, is_condition_true, is_pod_active
 from minik8s.why.connections import diagnose_configured_addresses
 from minik8s.why.container_settings import ContainerContext
@@ -13,7 +13,6 @@ from minik8s.why.pod_template import template_of
 from minik8s.why.pods import diagnose_pod
 from minik8s.why.services import diagnose_service
 
-Document = dict[str, Any]
 _CLIENTS_MAX = 20
 
 

@@ -5,16 +5,14 @@ and a declared one opens nothing. So what its log or its settings say about its 
 """
 
 from collections.abc import Sequence
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.why.addresses import LOOPBACK, NetworkAddress, listening_addresses
 from minik8s.why.cluster_objects import ClusterObjects, display_name, similar_name
 from minik8s.why.connections import target_port
 from minik8s.why.container_settings import ContainerContext
 from minik8s.why.diagnosis import Diagnosis, replace_field_command
 from minik8s.why.pod_template import template_of
-
-Document = dict[str, Any]
 
 
 def diagnose_ports(service: Document, pods: Sequence[Document], objects: ClusterObjects) -> Diagnosis | None:

@@ -2,8 +2,8 @@
 
 import re
 from collections.abc import Sequence
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.why.cluster_objects import (
     ClusterObjects,
     display_name,
@@ -29,7 +29,6 @@ from minik8s.why.pods import diagnose_pod
 from minik8s.why.service_ports import declares_ports, diagnose_ports
 from minik8s.why.workloads import diagnose_workload
 
-Document = dict[str, Any]
 _WORKLOADS = ("deployments.apps", "statefulsets.apps", "daemonsets.apps")
 _SERVICE_NAME = "kubernetes.io/service-name"
 _SHOWN_MAX = 20

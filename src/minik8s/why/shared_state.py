@@ -2,8 +2,8 @@
 
 import re
 from collections.abc import Iterator
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.why.addresses import configured_addresses
 from minik8s.why.cluster_objects import controller_of, display_name, is_pod_active
 from minik8s.why.container_settings import ContainerContext, ContainerSetting
@@ -12,7 +12,6 @@ from minik8s.why.label_selectors import has_labels
 from minik8s.why.pod_template import template_of
 from minik8s.why.volume_claims import CLAIMS, pods_using
 
-Document = dict[str, Any]
 _LOCKED = r"\block|flock|temporarily unavailable|already (running|in use)|another (\w+ )?(process|instance)|\.pid\b"
 _REFUSED_LOGIN = r"authentication fail|access denied|WRONGPASS|(invalid|wrong|incorrect) (\w+ )?password|login failed"
 

@@ -6,9 +6,9 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.patches.json_patch import apply_json_patch
 
-Document = dict[str, Any]
 Path = tuple[str | int, ...]
 """Field names from the root of a document. A name within a list selects the item with this `name`."""
 

@@ -12,6 +12,7 @@ from typing import Any, TypeVar, cast
 import msgspec
 
 from minik8s.api.core_v1 import Namespace, Node, PersistentVolume, PersistentVolumeClaim, Pod, Service
+from minik8s.api.documents import Document
 from minik8s.api.patches.json_patch import apply_json_patch
 from minik8s.api.resource_v1 import DeviceClass, ResourceClaim, ResourceSlice
 from minik8s.api.storage_v1 import CSIDriver, CSINode, CSIStorageCapacity, StorageClass, VolumeAttachment
@@ -51,7 +52,6 @@ from minik8s.why.spec_edits import FieldEdit, patch_operations
 from minik8s.why.volume_attachments import volume_locations
 from minik8s.why.volume_claims import diagnose_claims_of
 
-Document = dict[str, Any]
 T = TypeVar("T")
 
 _CHANGES_MAX = 4

@@ -1,8 +1,7 @@
 """Finds out why a pod cannot have its volume on a node: another node has it, or it is only in some zones. Pure."""
 
-from typing import Any
-
 from minik8s.api.core_v1 import Node, PersistentVolume
+from minik8s.api.documents import Document
 from minik8s.api.nodes.node_selectors import term_matches
 from minik8s.why.cluster_objects import (
     ClusterObjects,
@@ -17,7 +16,6 @@ from minik8s.why.event_log import event_messages
 from minik8s.why.pod_template import template_of
 from minik8s.why.volume_claims import bound_volumes_of, pods_using, waiting_volumes_of
 
-Document = dict[str, Any]
 _ATTACHMENTS = "volumeattachments.storage.k8s.io"
 _ZONE_LABELS = ("topology.kubernetes.io/zone", "failure-domain.beta.kubernetes.io/zone")
 _OUT_OF_SERVICE = "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"

@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.core_v1 import PersistentVolume, PersistentVolumeClaim
+from minik8s.api.documents import Document
 from minik8s.api.syntax import quantity
 from minik8s.api.syntax.selectors import format_label_selector, format_labels, label_selector_matches
 from minik8s.api.volumes import volume_matching
@@ -38,7 +39,6 @@ from minik8s.why.pod_template import replace_command, template_of
 from minik8s.why.spec_edits import REMOVE, FieldEdit
 from minik8s.why.volumes import diagnose_released, is_retained
 
-Document = dict[str, Any]
 CLAIMS, CLASSES = "persistentvolumeclaims", "storageclasses.storage.k8s.io"
 _IS_DEFAULT = "storageclass.kubernetes.io/is-default-class"
 _HOSTNAME = "kubernetes.io/hostname"

@@ -1,7 +1,6 @@
 """Finds out why a PersistentVolume cannot be bound. Pure."""
 
-from typing import Any
-
+from minik8s.api.documents import Document
 from minik8s.why.cluster_objects import ClusterObjects, display_name
 from minik8s.why.diagnosis import (
     Diagnosis,
@@ -10,8 +9,6 @@ from minik8s.why.diagnosis import (
     replace_field_command,
     unknown_diagnosis,
 )
-
-Document = dict[str, Any]
 
 
 def diagnose_volume(volume: Document, objects: ClusterObjects) -> Diagnosis:

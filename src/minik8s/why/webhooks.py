@@ -1,16 +1,14 @@
 """Finds out why an admission webhook does not respond, so that the API server refuses pods. Pure."""
 
-from typing import Any
-
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.why.cluster_objects import ClusterObjects, resource_of
 from minik8s.why.diagnosis import Diagnosis, json_patch_command, replace_field_command
 from minik8s.why.label_selectors import has_labels
 from minik8s.why.pod_template import PodTemplate
 from minik8s.why.spec_edits import APPEND, FieldEdit, patch_operations
 
-Document = dict[str, Any]
 CONFIGURATIONS = tuple(
     f"{kind}webhookconfigurations.admissionregistration.k8s.io" for kind in ("validating", "mutating")
 )

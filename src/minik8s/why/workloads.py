@@ -7,6 +7,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.core_v1 import Node, PodSpec, Taint
+from minik8s.api.documents import Document
 from minik8s.api.nodes import node_selectors
 from minik8s.api.nodes.taints import tolerates
 from minik8s.api.syntax.selectors import format_labels, label_selector_matches
@@ -39,7 +40,6 @@ from minik8s.why.pods import diagnose_pod
 from minik8s.why.previous_revision import replicasets_of
 from minik8s.why.rejected_pods import PodCreationRejection, diagnose_refusal
 
-Document = dict[str, Any]
 _PODS_MAX = 20
 _DEADLINE_MIN_S = 10  # The documentation of CronJobs warns of shorter ones.
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"

@@ -5,15 +5,13 @@ names of its DeviceClass, but for the part that its pod has been charged for alr
 """
 
 from collections.abc import Iterable, Mapping
-from typing import Any
 
 import msgspec
 
 from minik8s.api.compute_resources.extended_resources import CLAIM_ANNOTATION, IMPLICIT
 from minik8s.api.compute_resources.resource_lists import Amounts
+from minik8s.api.documents import Document
 from minik8s.api.syntax.quantity import integer_value
-
-Document = Mapping[str, Any]
 
 
 class ClaimUsageInputs(msgspec.Struct, frozen=True):

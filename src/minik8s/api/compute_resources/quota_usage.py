@@ -4,19 +4,17 @@ The apiserver, which charges a write, and the controller that counts existing ob
 As k8s.io/kubernetes/pkg/quota/v1/evaluator/core; kinds that are not named here only use `count/PLURAL[.GROUP]`.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from datetime import datetime
 from math import ceil
-from typing import Any
 
 from minik8s.api.compute_resources import device_quota, resource_lists
 from minik8s.api.compute_resources.device_quota import ClaimUsageInputs
 from minik8s.api.compute_resources.extended_resources import device_class_can_provide
 from minik8s.api.compute_resources.resource_lists import Amounts
+from minik8s.api.documents import Document
 from minik8s.api.syntax.quantity import format_quantity, notation_of, parse
 from minik8s.api.syntax.selectors import LabelRequirement
-
-Document = Mapping[str, Any]
 
 _COMPUTE = ("cpu", "memory", "ephemeral-storage")
 # As upstream: if a quota limits one of these, every container must specify it.

@@ -7,9 +7,10 @@ import base64
 import http.client
 from collections.abc import Callable
 
+from minik8s.api.documents import Document
 from minik8s.api.nodes import simulation
 from minik8s.cluster.addons import join_objects, metrics_roles
-from minik8s.cluster.clients.api import ApiClient, Document
+from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.directory.cluster import Cluster
 
 _DEVICE_CLASSES = "/apis/resource.k8s.io/v1/deviceclasses"

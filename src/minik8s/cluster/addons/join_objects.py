@@ -5,10 +5,10 @@ permissions of bootstrap tokens. default_objects.py creates them.
 """
 
 import json
-from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.directory.node_record import JoinConfig
 
@@ -17,8 +17,6 @@ TERMS_NAME = "minik8s-join"
 INFO = "/api/v1/namespaces/kube-public/configmaps"
 _NODES, _RBAC = "system:nodes", "rbac.authorization.k8s.io"
 _CSR = "system:certificates.k8s.io:certificatesigningrequests"
-
-Document = dict[str, Any]
 
 
 def build_join_config(cluster: Cluster) -> JoinConfig:

@@ -4,15 +4,13 @@ API servers get the address of the metrics server with a flag. The objects have 
 metrics-server's manifests, so that these can be installed, and replace ours.
 """
 
-from typing import Any
-
+from minik8s.api.documents import Document
 from minik8s.cluster.directory.certificates import METRICS_USER
 
 PATH = "/apis/metrics.k8s.io/v1beta1"
 NAMESPACE, NAME = "kube-system", "metrics-server"
 APISERVICES, APISERVICE = "/apis/apiregistration.k8s.io/v1/apiservices", "v1beta1.metrics.k8s.io"
 
-Document = dict[str, Any]
 
 _RBAC = "rbac.authorization.k8s.io"
 _ROLES = f"/apis/{_RBAC}/v1/clusterroles"

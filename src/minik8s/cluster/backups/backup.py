@@ -21,7 +21,7 @@ from minik8s.cluster.backups.contents import BackupMetadata
 from minik8s.cluster.clients import store_members
 from minik8s.cluster.directory.certificates import AUTHORITIES, ClusterCertificates
 from minik8s.cluster.directory.cluster import RECORD, Cluster, ClusterError
-from minik8s.kit.time.clock import SystemClock
+from minik8s.kit.time.clock import SystemClock, rfc3339
 
 SUFFIX = ".backup"
 
@@ -107,7 +107,7 @@ def _backup_archive_entries(
     cluster: Cluster, directory: Path, *, has_volumes: bool
 ) -> Iterator[tuple[str, Iterable[bytes]]]:
     now = datetime.fromtimestamp(SystemClock().now_s(), UTC)
-    about = BackupMetadata(made=f"{now:%Y-%m-%dT%H:%M:%SZ}", release=metadata.version("minik8s"))
+    about = BackupMetadata(made=rfc3339(now.timestamp()), release=metadata.version("minik8s"))
     yield contents.ABOUT, [msgspec.json.encode(about)]
     yield RECORD, [msgspec.json.encode(cluster)]
     pki = directory / "pki"

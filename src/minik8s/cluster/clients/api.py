@@ -4,13 +4,11 @@ import contextlib
 import http.client
 import json
 from collections.abc import Iterator, Mapping
-from typing import Any
 from urllib.parse import quote, urlsplit
 
+from minik8s.api.documents import Document
 from minik8s.kit.crypto.tls import Identity, client_context
 from minik8s.kit.net.blocking_client import BlockingClient
-
-Document = dict[str, Any]
 
 _PAGE_NODES = 500
 

@@ -6,7 +6,6 @@ Failed requests raise the exceptions of ApiClient.
 import base64
 import hashlib
 import string
-from datetime import UTC, datetime
 from time import sleep
 
 import msgspec
@@ -17,7 +16,7 @@ from minik8s.cluster.addons.join_objects import NEWCOMERS, object_with_reader_ro
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.machines.control_plane_bundle import ControlPlaneBundle, encrypt_bundle, new_key
 from minik8s.kit.data import ids
-from minik8s.kit.time.clock import SystemClock
+from minik8s.kit.time.clock import SystemClock, rfc3339
 
 _SECRETS = "/api/v1/namespaces/kube-system/secrets"
 _CLUSTER_INFO = "/api/v1/namespaces/kube-public/configmaps/cluster-info"
@@ -51,8 +50,7 @@ def create(api: ApiClient, *, ttl_s: float, description: str) -> str:
         "description": description,
     }
     if ttl_s:
-        end = datetime.fromtimestamp(SystemClock().now_s() + ttl_s, UTC)
-        data["expiration"] = end.strftime("%Y-%m-%dT%H:%M:%SZ")
+        data["expiration"] = rfc3339(SystemClock().now_s() + ttl_s)
     document = {
         "metadata": {"name": f"bootstrap-token-{identifier}"},
         "type": _TYPE,

@@ -7,15 +7,13 @@ comes from the supervisor's state file.
 from collections.abc import AsyncIterator, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.cluster.processes.process_identity import cpu_and_memory_usage
 from minik8s.cluster.processes.supervisor_state import ProcessExit, TaskState, log_path, read_state
 from minik8s.kit.process.rename_watcher import watch_for_renames
 from minik8s.kit.time.clock import rfc3339
 from minik8s.node.kubelet.pods.host_component import HostProcessShownAsPod
-
-Document = dict[str, Any]
 
 _CONTROL_PLANE = {
     "store": "etcd",

@@ -7,9 +7,9 @@ A dump may lack the revision, and the template of an older release has fewer def
 import msgspec
 
 from minik8s.api.apps_v1 import DaemonSet, StatefulSet
+from minik8s.api.documents import Document
 from minik8s.cluster_copy.documents import annotations_of, controller_reference, labels_of, name_of, namespace_of
 from minik8s.cluster_copy.draft import CopyDraft
-from minik8s.cluster_copy.sources.contents import Document
 from minik8s.control.controllers.workloads.revision_history import HASH, template_restore_patch
 
 

@@ -2,9 +2,9 @@
 
 from collections import defaultdict
 
+from minik8s.api.documents import Document
 from minik8s.cluster_copy.documents import is_active, node_of
 from minik8s.cluster_copy.draft import CopyDraft
-from minik8s.cluster_copy.sources.contents import Document
 
 UNLIMITED_CAPACITY = {"cpu": "1k", "memory": "10Ti", "ephemeral-storage": "100Ti", "pods": "250"}
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 
+from minik8s.api.documents import Document
 from minik8s.api.nodes.simulation import COPIED
 from minik8s.cluster_copy.documents import (
     annotations_of,
@@ -14,7 +15,7 @@ from minik8s.cluster_copy.documents import (
     node_of,
 )
 from minik8s.cluster_copy.draft import BUILT_IN_KINDS, CopyDraft
-from minik8s.cluster_copy.sources.contents import Document, kind_of
+from minik8s.cluster_copy.sources.contents import kind_of
 from minik8s.kit.data.json_tree import deep_copy
 
 _HASH, _HOSTNAME = "pod-template-hash", "kubernetes.io/hostname"

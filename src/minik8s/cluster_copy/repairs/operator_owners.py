@@ -3,10 +3,11 @@
 Without its owner, a pod would be collected, and a budget could not tell how many pods to expect.
 """
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax.selectors import label_selector_matches
 from minik8s.cluster_copy.documents import controller_of, is_active, labels_of, namespace_of
 from minik8s.cluster_copy.draft import BUILT_IN_KINDS, CopyDraft
-from minik8s.cluster_copy.sources.contents import Document, kind_of
+from minik8s.cluster_copy.sources.contents import kind_of
 
 _SCALE = {"specReplicasPath": ".spec.replicas", "statusReplicasPath": ".status.replicas"}
 _ANY_OBJECT = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}

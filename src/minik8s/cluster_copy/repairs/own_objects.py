@@ -1,9 +1,9 @@
 """Leaves out the objects that describe the servers of the source, and those that a copy creates for itself."""
 
+from minik8s.api.documents import Document
 from minik8s.cluster_copy.copy_plan import OWN_OBJECT
 from minik8s.cluster_copy.documents import labels_of, name_of, namespace_of
 from minik8s.cluster_copy.draft import CopyDraft
-from minik8s.cluster_copy.sources.contents import Document
 
 _OWN_KINDS = (
     *("Lease", "Event", "Secret", "CertificateSigningRequest"),

@@ -2,10 +2,10 @@
 
 from datetime import datetime, timedelta
 
+from minik8s.api.documents import Document
 from minik8s.api.nodes.simulation import COPIED, CopiedState
 from minik8s.cluster_copy.documents import annotate, condition_of, is_ready, is_terminating, node_of, phase_of
 from minik8s.cluster_copy.draft import CopyDraft
-from minik8s.cluster_copy.sources.contents import Document
 
 _START = timedelta(minutes=2)
 _REASONS_OF_A_START = (None, "ContainerCreating", "PodInitializing")

@@ -1,10 +1,10 @@
 """Keeps the simulated provisioner from doing what the real one had not done: creating and deleting volumes."""
 
+from minik8s.api.documents import Document
 from minik8s.api.nodes.simulation import COPIED, CopiedState
 from minik8s.api.volumes.volume_matching import SELECTED_NODE
 from minik8s.cluster_copy.documents import annotate, annotations_of, phase_of
 from minik8s.cluster_copy.draft import CopyDraft
-from minik8s.cluster_copy.sources.contents import Document
 
 
 def keep_unused_volumes_and_claims(draft: CopyDraft) -> None:

@@ -7,8 +7,9 @@ from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.cluster_copy.errors import CopyError
-from minik8s.cluster_copy.sources.contents import Document, SkippedInput, SourceContents, SourceKind, kind_of
+from minik8s.cluster_copy.sources.contents import SkippedInput, SourceContents, SourceKind, kind_of
 from minik8s.cluster_copy.sources.copied_kinds import NAMESPACE, NODE, POD, is_left_out
 from minik8s.cluster_copy.sources.dump_text import DumpText
 from minik8s.cluster_copy.sources.formats.dump_format import ALL_NAMESPACES, DumpFormat, FileRole

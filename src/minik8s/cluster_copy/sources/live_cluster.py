@@ -12,8 +12,9 @@ from datetime import UTC, datetime
 from http import HTTPStatus
 from pathlib import Path
 
+from minik8s.api.documents import Document
 from minik8s.cluster_copy.errors import CopyError
-from minik8s.cluster_copy.sources.contents import Document, SkippedInput, SourceContents, SourceKind, kind_of
+from minik8s.cluster_copy.sources.contents import SkippedInput, SourceContents, SourceKind, kind_of
 from minik8s.cluster_copy.sources.copied_kinds import (
     CONFIG_MAP,
     COPIED_RESOURCES,

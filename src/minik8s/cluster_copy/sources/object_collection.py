@@ -9,8 +9,9 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.cluster_copy.errors import CopyError
-from minik8s.cluster_copy.sources.contents import Document, SourceKind, kind_of
+from minik8s.cluster_copy.sources.contents import SourceKind, kind_of
 from minik8s.cluster_copy.sources.copied_kinds import CONFIG_MAP, HELM_RELEASE_LABELS, NAMESPACE, NODE, is_left_out
 from minik8s.cluster_copy.sources.limits import SourceLimits
 

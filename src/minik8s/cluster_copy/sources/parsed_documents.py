@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from minik8s.cluster_copy.sources.contents import Document
+from minik8s.api.documents import Document
 
 CUT_OFF = "the file is cut off here"
 # After so many damaged items, the rest of a file is given up.

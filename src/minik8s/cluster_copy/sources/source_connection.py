@@ -7,8 +7,8 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.cluster_copy.errors import CopyError
-from minik8s.cluster_copy.sources.contents import Document
 from minik8s.cluster_copy.sources.limits import SourceLimits
 from minik8s.kubectl.connection.clientconfig import ApiServerAccess
 from minik8s.kubectl.connection.errors import ServerStatusError, ServerUnreachable

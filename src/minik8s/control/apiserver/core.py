@@ -15,6 +15,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api import releases
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.control.apiserver import resources
 from minik8s.control.apiserver.admission import chain_builder as admission
@@ -43,7 +44,7 @@ from minik8s.control.apiserver.handler import KubernetesApi
 from minik8s.control.apiserver.reads.reader import Reader
 from minik8s.control.apiserver.reads.watch_cache import WatchCache, WatchCacheConfig
 from minik8s.control.apiserver.request.users import SERVER
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.resource_registry import ServedResources
 from minik8s.control.apiserver.resources.apiservice import APISERVICES
 from minik8s.control.apiserver.resources.flowschema import FLOWSCHEMAS

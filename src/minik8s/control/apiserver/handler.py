@@ -15,6 +15,7 @@ import msgspec
 from msgspec.structs import replace
 
 from minik8s.api import errors
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request, Response
 from minik8s.control.apiserver import version_conversion
@@ -28,7 +29,7 @@ from minik8s.control.apiserver.request import endpoints_and_verbs, options
 from minik8s.control.apiserver.request.authorization import Authorizer
 from minik8s.control.apiserver.request.subresource_views import OBJECT, SubresourceView
 from minik8s.control.apiserver.request.users import SERVER, User
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.resource_registry import ServedResources
 from minik8s.control.apiserver.writes import subresources
 from minik8s.control.apiserver.writes.pipeline import WriteCall, WritePipeline, success_status

@@ -10,13 +10,12 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.kind import Kind
 from minik8s.api.syntax.names import subdomain_name_error
 from minik8s.control.apiserver.table_columns import CREATED_AT, NAME, Column
 from minik8s.kit.data.json_tree import deep_copy
-
-Document = dict[str, Any]
 
 CLIENT_METADATA = ("annotations", "finalizers", "labels", "ownerReferences")
 """The fields of the metadata that clients can change."""

@@ -6,10 +6,9 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax.duration import format_object_age
 from minik8s.api.syntax.selectors import format_label_selector, format_labels
-
-_Document = dict[str, Any]
 
 NONE = "<none>"
 UNSET = "<unset>"
@@ -24,10 +23,10 @@ class Column(msgspec.Struct, frozen=True):
     priority: int = 0
     description: str = ""
     # Returns the cell of an object, given the time in seconds. None: `Resource.cells` returns it.
-    cell: Callable[[_Document, float], Any] | None = None
+    cell: Callable[[Document, float], Any] | None = None
 
 
-def _name_cell(document: _Document, now_s: float) -> str:
+def _name_cell(document: Document, now_s: float) -> str:
     name: str = document["metadata"]["name"]
     return name
 
@@ -59,10 +58,10 @@ LABELS_SELECTOR = replace(  # for kinds with a plain map of labels as selector
 def template_columns(*steps: str, priority: int = 1) -> tuple[Column, Column]:
     """The columns Containers and Images of a kind with a pod template, which is at the field path `steps`."""
 
-    def containers(document: _Document) -> list[_Document]:
+    def containers(document: Document) -> list[Document]:
         for step in (*steps, "spec"):
             document = document.get(step, {})
-        result: list[_Document] = document.get("containers", [])
+        result: list[Document] = document.get("containers", [])
         return result
 
     return (

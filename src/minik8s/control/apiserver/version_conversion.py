@@ -13,10 +13,11 @@ from collections.abc import Iterable, Sequence
 import msgspec
 from msgspec.structs import replace
 
+from minik8s.api.documents import Document
 from minik8s.api.request import JSON, Request, Response
 from minik8s.control.apiserver.bodies import decoding
 from minik8s.control.apiserver.request.subresource_views import SubresourceView
-from minik8s.control.apiserver.resource import CustomKindDetails, Document, Resource, VersionConversion
+from minik8s.control.apiserver.resource import CustomKindDetails, Resource, VersionConversion
 from minik8s.control.apiserver.storage.registry import ObjectChangedSinceRead, Registry, RelatedObjectWrite
 from minik8s.control.apiserver.storage.stored_object import RevisionGuard, StoredObject
 

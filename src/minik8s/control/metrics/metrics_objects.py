@@ -2,8 +2,8 @@
 
 from collections.abc import Mapping, Sequence
 from fractions import Fraction
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax.duration import format_duration
 from minik8s.api.syntax.quantity import format_quantity, parse
 from minik8s.client.unstructured import PartialObject
@@ -14,7 +14,6 @@ GROUP, VERSION = "metrics.k8s.io", "v1beta1"
 API_VERSION = f"{GROUP}/{VERSION}"
 KINDS = {"nodes": "NodeMetrics", "pods": "PodMetrics"}
 
-Document = dict[str, Any]
 
 _GROUP_VERSION = {"groupVersion": API_VERSION, "version": VERSION}
 _GROUP = {"name": GROUP, "versions": [_GROUP_VERSION], "preferredVersion": _GROUP_VERSION}

@@ -18,6 +18,7 @@ from prometheus_client import CollectorRegistry
 
 from minik8s.api import errors
 from minik8s.api.core_v1 import NODES, PODS
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.client.client import Client
 from minik8s.client.delegated_access import AuthenticatedUser, DelegatingAuthorizer
@@ -149,7 +150,7 @@ class MetricsServer:
 
     async def _list_metrics(
         self, resource: str, namespace: str, *, labels: str = "", fields: str = ""
-    ) -> list[metrics_objects.Document]:
+    ) -> list[Document]:
         """Lists nodes or pods, and returns the metrics of those whose usage is known."""
         await self._scraper.wait_for_fresh_usage()
         kind = metadata_kind(PODS if resource == "pods" else NODES)
@@ -157,11 +158,11 @@ class MetricsServer:
         objects = sorted(answer.items, key=lambda obj: (obj.metadata.namespace or "", obj.metadata.name or ""))
         return self._node_metrics(objects) if resource == "nodes" else self._pod_metrics(objects)
 
-    def _node_metrics(self, nodes: list[PartialObject]) -> list[metrics_objects.Document]:
+    def _node_metrics(self, nodes: list[PartialObject]) -> list[Document]:
         pairs = [(node, self._usages.node_usage(node.metadata.name or "")) for node in nodes]
         return [metrics_objects.node_metrics(node, usage, self._clock.now_s()) for node, usage in pairs if usage]
 
-    def _pod_metrics(self, pods: list[PartialObject]) -> list[metrics_objects.Document]:
+    def _pod_metrics(self, pods: list[PartialObject]) -> list[Document]:
         usages = self._usages.pod_usages()
         pairs = [(pod, usages.get((pod.metadata.namespace or "", pod.metadata.name or ""))) for pod in pods]
         return [metrics_objects.pod_metrics(pod, usage, self._clock.now_s()) for pod, usage in pairs if usage]
@@ -191,9 +192,7 @@ async def _serve_discovery(request: web.Request) -> web.Response:
     return web.json_response(metrics_objects.DISCOVERY[request.path])
 
 
-def _build_response(
-    request: web.Request, document: metrics_objects.Document, items: list[metrics_objects.Document]
-) -> web.Response:
+def _build_response(request: web.Request, document: Document, items: list[Document]) -> web.Response:
     wants_table = "as=Table" in request.headers.get("Accept", "").partition(",")[0]
     return web.json_response(metrics_objects.metrics_table(items) if wants_table else document)
 

@@ -85,7 +85,7 @@ def rfc3339(at_s: float) -> str:
     return _format_timestamp(int(at_s))
 
 
-@lru_cache(maxsize=16)  # hundreds of objects may be written within one second
+@lru_cache(maxsize=4096)  # Many objects are written in one second, and a kubelet repeats its containers' times.
 def _format_timestamp(at_s: int) -> str:
     return datetime.fromtimestamp(at_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 

@@ -2,8 +2,8 @@
 
 import sys
 from itertools import product
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl import auth_reconcile
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError
@@ -12,7 +12,6 @@ from minik8s.kubectl.output.printers import OUTPUT, printer_for_flags
 from minik8s.kubectl.output.tabwriter import align_columns
 from minik8s.kubectl.resource_arguments import ALL_NAMESPACES
 
-Document = dict[str, Any]
 _REVIEWS = "/apis/authorization.k8s.io/v1"
 
 

@@ -1,15 +1,14 @@
 """`kubectl cluster-info`: prints the addresses of the control plane; `dump` saves objects and logs for debugging."""
 
 from pathlib import Path
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ServerStatusError
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.output.printers import OUTPUT, printer_for_flags, to_json
 from minik8s.kubectl.resource_arguments import ALL_NAMESPACES
 
-Document = dict[str, Any]
 # File name → URL path of the list within each namespace.
 _LISTS = {
     "events": "/api/v1/namespaces/{}/events",

@@ -3,8 +3,8 @@
 import base64
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection import clientconfig
 from minik8s.kubectl.connection.clientconfig import SECTIONS
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
@@ -14,7 +14,6 @@ from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.output.printers import OUTPUT, format_as_kind_and_name, printer_for_flags
 from minik8s.kubectl.output.tabwriter import align_columns
 
-Document = dict[str, Any]
 _SECRETS = {"certificate-authority-data": "DATA+OMITTED", "client-certificate-data": "DATA+OMITTED"}
 _SECRETS |= {"client-key-data": "DATA+OMITTED", "token": "REDACTED", "password": "REDACTED"}
 _FILES = ("certificate-authority", "client-certificate", "client-key")

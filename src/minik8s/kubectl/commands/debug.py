@@ -1,8 +1,8 @@
 """`kubectl debug`: a debugging container in a running pod, in a copy of a pod, or on a node."""
 
 import secrets
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl import debug_pods
 from minik8s.kubectl.commands.exec import STREAMING
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
@@ -13,7 +13,6 @@ from minik8s.kubectl.create.generator import parse_key_value_pairs
 from minik8s.kubectl.resource_arguments import ResourceArgument, parse_arguments
 from minik8s.kubectl.wait_for_object import Deadline, watch_object_states
 
-Document = dict[str, Any]
 _ALPHABET = "bcdfghjklmnpqrstvwxz2456789"  # as for generateName, so that names contain no words
 _STATUSES = ("ephemeralContainerStatuses", "containerStatuses")
 

@@ -3,8 +3,8 @@
 import importlib
 import sys
 from collections.abc import Iterator
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, ServerStatusError
 from minik8s.kubectl.connection.session import CommandContext
@@ -21,7 +21,6 @@ from minik8s.kubectl.resource_arguments import (
     parse_arguments,
 )
 
-Document = dict[str, Any]
 _RBAC = "rbac.authorization.k8s.io"
 _WITHOUT_EVENTS = (
     *("secrets", "namespaces", "resourcequotas", "limitranges", "networkpolicies.networking.k8s.io"),

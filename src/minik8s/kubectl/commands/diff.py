@@ -8,8 +8,8 @@ import shlex
 import subprocess
 import tempfile
 from pathlib import Path
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, ServerStatusError
 from minik8s.kubectl.connection.rest import APPLY_PATCH
@@ -18,8 +18,6 @@ from minik8s.kubectl.connection.yaml_text import dump_yaml
 from minik8s.kubectl.output.printers import without_managed_fields
 from minik8s.kubectl.resource_arguments import FILENAME, SELECTOR, ResourceArgument, objects_from_files
 from minik8s.kubectl.write_requests import LAST_APPLIED, compute_patch, field_manager_flag, with_last_applied
-
-Document = dict[str, Any]
 
 
 def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> int:

@@ -1,8 +1,8 @@
 """`kubectl drain`: cordons nodes and evicts their pods, within the limits of PodDisruptionBudgets."""
 
 import sys
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import (
     CommandError,
@@ -17,7 +17,6 @@ from minik8s.kubectl.output.printers import DRY_RUN, dry_run_strategy
 from minik8s.kubectl.resource_arguments import SELECTOR, ResourceArgument
 from minik8s.kubectl.wait_for_object import Deadline, wait_until_deleted
 
-Document = dict[str, Any]
 _RETRY_S = 5.0
 _MIRROR = "kubernetes.io/config.mirror"
 _ALONE = "Pods that declare no controller"

@@ -1,7 +1,6 @@
 """`kubectl events`: prints events sorted by time, optionally of one object, and optionally as they occur."""
 
-from typing import Any
-
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import CommandContext
@@ -9,8 +8,6 @@ from minik8s.kubectl.describers.description_writer import format_event_age
 from minik8s.kubectl.output.printers import OUTPUT, printer_for_flags
 from minik8s.kubectl.output.tabwriter import align_columns
 from minik8s.kubectl.resource_arguments import ALL_NAMESPACES, parse_arguments
-
-Document = dict[str, Any]
 
 
 def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:

@@ -1,7 +1,6 @@
 """`kubectl expose`: creates a Service for the pods of a workload, Pod or Service."""
 
-from typing import Any
-
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector
 from minik8s.kubectl.connection.session import CommandContext
@@ -10,7 +9,6 @@ from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT
 from minik8s.kubectl.resource_arguments import FILENAME, ResourceArgument, fetch_live_objects
 from minik8s.kubectl.write_requests import SAVE_CONFIG, field_manager_flag
 
-Document = dict[str, Any]
 _EXPOSABLE = ("Pod", "Service", "Deployment", "ReplicaSet", "ReplicationController")
 
 

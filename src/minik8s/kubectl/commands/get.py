@@ -4,6 +4,7 @@ import sys
 from collections.abc import Iterator
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.discovery import DiscoveredResource
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, ErrorWithoutPrefix, ServerStatusError
@@ -22,7 +23,6 @@ from minik8s.kubectl.resource_arguments import (
     parse_arguments,
 )
 
-Document = dict[str, Any]
 Target = tuple[DiscoveredResource, str, str]  # (resource, namespace, name), with "" for all objects
 
 

@@ -3,15 +3,13 @@
 import sys
 import threading
 from collections.abc import Iterator
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, ServerStatusError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.pod_selection import pods_for_argument, select_container
 from minik8s.kubectl.resource_arguments import SELECTOR
-
-Document = dict[str, Any]
 
 
 def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:

@@ -9,13 +9,13 @@ from ipaddress import ip_address
 from itertools import count
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.pod_selection import wait_for_pod
 from minik8s.kubectl.resource_arguments import parse_arguments
 
-Document = dict[str, Any]
 _CHUNK_BYTES = 64 * 1024
 _VERSION = ("portforward.k8s.io",)
 

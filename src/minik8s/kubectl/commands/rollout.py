@@ -2,8 +2,8 @@
 
 from collections.abc import Callable
 from datetime import datetime
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, go_quote
 from minik8s.kubectl.connection.rest import JSON_PATCH, MERGE_PATCH, STRATEGIC_PATCH
@@ -21,7 +21,6 @@ from minik8s.kubectl.rollouts import (
 from minik8s.kubectl.wait_for_object import Deadline, WaitTimeout, watch_object_states
 from minik8s.kubectl.write_requests import field_manager_flag, patch
 
-Document = dict[str, Any]
 _KINDS = ("Deployment", "DaemonSet", "StatefulSet")
 _HASH = "pod-template-hash"
 

@@ -1,8 +1,8 @@
 """`kubectl run`: creates a pod, and optionally attaches to it and deletes it after its end."""
 
 import json
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax import image_names
 from minik8s.kubectl.apply_patch import apply_merge_patch
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
@@ -12,8 +12,6 @@ from minik8s.kubectl.create.generator import create_or_print, new_object_metadat
 from minik8s.kubectl.delete_flags import DELETION
 from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, dry_run_strategy
 from minik8s.kubectl.write_requests import SAVE_CONFIG, field_manager_flag
-
-Document = dict[str, Any]
 
 
 def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> int:

@@ -2,8 +2,8 @@
 
 import sys
 from collections.abc import Callable
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl import podspecs
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector
@@ -23,7 +23,6 @@ from minik8s.kubectl.resource_arguments import (
 )
 from minik8s.kubectl.write_requests import field_manager_flag, patch
 
-Document = dict[str, Any]
 _CONTAINERS = FlagDefinition(
     "containers", "c", default="*", help="The names of the containers to change; * matches all."
 )

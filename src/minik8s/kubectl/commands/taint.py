@@ -1,7 +1,6 @@
 """`kubectl taint`: sets and removes taints of nodes."""
 
-from typing import Any
-
+from minik8s.api.documents import Document
 from minik8s.api.syntax.names import label_key_errors, label_value_errors
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector
@@ -10,7 +9,6 @@ from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter
 from minik8s.kubectl.resource_arguments import ALL, SELECTOR, fetch_live_objects
 from minik8s.kubectl.write_requests import VALIDATE, field_manager_flag, patch
 
-Document = dict[str, Any]
 _OVERWRITE = " taint(s) with same effect(s) and --overwrite is false"
 _EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 _USAGE = "\nSee 'kubectl taint -h' for help and examples"

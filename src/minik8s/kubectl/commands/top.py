@@ -3,6 +3,7 @@
 from math import ceil
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax.quantity import parse
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ServerStatusError
@@ -10,7 +11,6 @@ from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.output.tabwriter import align_columns
 from minik8s.kubectl.resource_arguments import ALL_NAMESPACES, SELECTOR
 
-Document = dict[str, Any]
 _METRICS = "/apis/metrics.k8s.io/v1beta1"
 _MIB = 1 << 20
 

@@ -1,8 +1,8 @@
 """`kubectl wait`: waits for a condition, a field value, or the creation or deletion of objects."""
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.encoding.go_format import format_go_value
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, ServerStatusError
@@ -20,7 +20,6 @@ from minik8s.kubectl.resource_arguments import (
 )
 from minik8s.kubectl.wait_for_object import Deadline, WaitTimeout, wait_until
 
-Document = dict[str, Any]
 Holds = Callable[[Document | None], bool]
 _LOOK_EVERY_S = 0.1  # for objects that do not exist yet
 

@@ -6,13 +6,12 @@ Command line flags take precedence. In a pod without a kubeconfig, the pod's Ser
 import os
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.command_line import FlagValues
 from minik8s.kubectl.connection.errors import CommandError, ErrorWithoutPrefix, go_quote
 from minik8s.kubectl.connection.yaml_text import load_yaml
 
-Document = dict[str, Any]
 SECTIONS = {"clusters": "cluster", "users": "user", "contexts": "context"}
 _PATHS = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
 ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")

@@ -10,13 +10,13 @@ from datetime import datetime
 from typing import Any
 from urllib.parse import quote
 
+from minik8s.api.documents import Document
 from minik8s.kit.crypto.pem import use_in_memory_certificate
 from minik8s.kit.time.clock import MachineClock
 from minik8s.kubectl.connection.clientconfig import ApiServerAccess
 from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.yaml_text import load_yaml
 
-Document = dict[str, Any]
 _EXEC_TIMEOUT_S = 120.0  # long enough for a user to log in
 _EXPIRY = "expires-at-s"  # a key that `resolve_user` adds
 _V1, _V1BETA1 = "client.authentication.k8s.io/v1", "client.authentication.k8s.io/v1beta1"

@@ -2,14 +2,13 @@
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Any
 from urllib.parse import quote
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax.names import path_segment_name_error
 from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.rest import RestClient
 
-Document = dict[str, Any]
 _ACCEPT = ",".join(
     f"application/json;g=apidiscovery.k8s.io;v={version};as=APIGroupDiscoveryList" for version in ("v2", "v2beta1")
 )

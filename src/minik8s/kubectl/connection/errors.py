@@ -2,9 +2,8 @@
 
 import contextlib
 from collections.abc import Iterator
-from typing import Any
 
-Document = dict[str, Any]
+from minik8s.api.documents import Document
 
 
 class CommandError(Exception):

@@ -10,18 +10,16 @@ import os
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from time import sleep
-from typing import Any
 
 import yaml
 
+from minik8s.api.documents import Document
 from minik8s.kit.crypto.tls import Identity, reencode_key, write_private_file
 from minik8s.kit.data.settings_yaml import parse_documents
 from minik8s.kit.time.clock import SystemClock
 
 _LOCK_WAIT_S = 5.0
 _SECTIONS = ("clusters", "users", "contexts")
-
-Document = dict[str, Any]
 
 
 class KubeconfigError(Exception):

@@ -2,14 +2,13 @@
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection import clientconfig
 from minik8s.kubectl.connection.clientconfig import SECTIONS
 from minik8s.kubectl.connection.command_line import FlagValues
 from minik8s.kubectl.connection.errors import CommandError, go_quote
 
-Document = dict[str, Any]
 _BOOLEANS = ("insecure-skip-tls-verify", "disable-compression")  # fields that client-go does not accept as text
 
 

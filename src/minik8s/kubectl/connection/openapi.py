@@ -1,12 +1,9 @@
 """Reads the server's OpenAPI v3 documents, for merge keys in `apply` and field descriptions in `explain`."""
 
-from typing import Any
-
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.discovery import DiscoveredResource
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.rest import STRATEGIC_PATCH, RestClient
-
-Document = dict[str, Any]
 
 
 def fetch_openapi(rest: RestClient, resource: DiscoveredResource) -> Document:

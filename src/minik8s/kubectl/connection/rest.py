@@ -14,13 +14,13 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 from urllib.parse import SplitResult, quote, urlencode, urljoin, urlsplit
 
+from minik8s.api.documents import Document
 from minik8s.kit.net import retry_after
 from minik8s.kit.net.blocking_client import BlockingClient
 from minik8s.kubectl.connection import credentials, proxy_connection
 from minik8s.kubectl.connection.clientconfig import ApiServerAccess
 from minik8s.kubectl.connection.errors import CommandError, ServerStatusError, ServerUnreachable, go_quote
 
-Document = dict[str, Any]
 JSON, MERGE_PATCH, JSON_PATCH = "application/json", "application/merge-patch+json", "application/json-patch+json"
 STRATEGIC_PATCH, APPLY_PATCH = "application/strategic-merge-patch+json", "application/apply-patch+yaml"
 TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"

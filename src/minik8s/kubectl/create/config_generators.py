@@ -4,15 +4,13 @@ import base64
 import json
 import os
 from pathlib import Path
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl.configmap_secret_data import configmap_data, parse_env_file, strip_quotes
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues
 from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.create.generator import make_create_subcommand, new_object_metadata, parse_key_value_pairs
-
-Document = dict[str, Any]
 
 
 def _generate_configmap(kubectl: CommandContext, name: str, words: list[str], flags: FlagValues) -> Document:

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl import write_requests
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ServerStatusError, go_quote
@@ -10,7 +11,6 @@ from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter, dry_run_strategy
 from minik8s.kubectl.resource_arguments import ResourceArgument, resource_argument_from_manifest
 
-Document = dict[str, Any]
 _PLAIN = ("Namespace", "Role", "ClusterRole")  # kinds whose errors kubectl prints without a prefix
 Build = Callable[[CommandContext, str, list[str], FlagValues], Document]
 """Function that makes the object from (kubectl, name, other arguments, flags)."""

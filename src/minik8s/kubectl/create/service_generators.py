@@ -3,12 +3,12 @@
 import re
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues
 from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.create.generator import make_create_subcommand, new_object_metadata
 
-Document = dict[str, Any]
 _RULE = re.compile(r"([^/=]*)(/[^=*]*)?(\*)?=([^:,]+):([^,]+)(?:,tls(?:=(.*))?)?")
 
 

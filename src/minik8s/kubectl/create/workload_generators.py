@@ -1,14 +1,11 @@
 """`kubectl create deployment`, `kubectl create job` and `kubectl create cronjob`."""
 
-from typing import Any
-
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.command_line import FlagDefinition, FlagValues
 from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.create.generator import make_create_subcommand, new_object_metadata
 from minik8s.kubectl.resource_arguments import parse_arguments
-
-Document = dict[str, Any]
 
 
 def _generate_deployment(kubectl: CommandContext, name: str, command: list[str], flags: FlagValues) -> Document:

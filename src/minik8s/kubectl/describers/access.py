@@ -1,11 +1,8 @@
 """Describes RBAC roles and bindings for `kubectl describe`."""
 
-from typing import Any
-
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.describers.description_writer import DescriptionWriter
-
-Document = dict[str, Any]
 
 
 def role(kubectl: CommandContext, page: DescriptionWriter, document: Document) -> None:

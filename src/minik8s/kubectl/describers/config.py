@@ -1,13 +1,12 @@
 """Describes ConfigMaps, Secrets, ServiceAccounts, Namespaces and PersistentVolumeClaims for `kubectl describe`."""
 
 import base64
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.describers.description_writer import DescriptionWriter
 from minik8s.kubectl.describers.limits import write_limit_rows
 
-Document = dict[str, Any]
 _MODES = {"ReadWriteOnce": "RWO", "ReadOnlyMany": "ROX", "ReadWriteMany": "RWX", "ReadWriteOncePod": "RWOP"}
 
 

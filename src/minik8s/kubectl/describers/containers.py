@@ -3,11 +3,9 @@
 import json
 from collections.abc import Iterator
 from math import ceil
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl.describers.description_writer import DescriptionWriter, format_timestamp, resource_amount
-
-Document = dict[str, Any]
 
 
 def write_pod_template(page: DescriptionWriter, pod_template: Document) -> None:

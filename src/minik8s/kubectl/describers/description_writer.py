@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax.duration import human_duration, timestamp_to_epoch_s
 from minik8s.api.syntax.quantity import parse
 from minik8s.api.syntax.selectors import from_label_selector
@@ -9,7 +10,6 @@ from minik8s.kit.time.clock import SystemClock
 from minik8s.kubectl.output.tabwriter import align_columns
 from minik8s.kubectl.write_requests import LAST_APPLIED
 
-Document = dict[str, Any]
 _ANNOTATION_MAX = 140
 
 

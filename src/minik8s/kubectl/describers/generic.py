@@ -3,10 +3,10 @@
 import re
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.describers.description_writer import DescriptionWriter
 
-Document = dict[str, Any]
 _ACRONYMS = {"API", "URL", "UID", "OSB", "GUID"}
 _SHOWN_IN_HEADER = {f".metadata.{key}" for key in ("managedFields", "name", "namespace", "labels", "annotations")}
 

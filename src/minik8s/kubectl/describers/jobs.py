@@ -1,15 +1,13 @@
 """Describes Jobs and CronJobs for `kubectl describe`."""
 
 from datetime import datetime
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax.duration import human_duration
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.describers import containers
 from minik8s.kubectl.describers.description_writer import DescriptionWriter, format_timestamp
 from minik8s.kubectl.pod_selection import pod_selector_of
-
-Document = dict[str, Any]
 
 
 def job(kubectl: CommandContext, page: DescriptionWriter, document: Document) -> None:

@@ -1,11 +1,9 @@
 """Describes ResourceQuotas, LimitRanges and PodDisruptionBudgets for `kubectl describe`."""
 
-from typing import Any
-
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.describers.description_writer import DescriptionWriter, format_selector
 
-Document = dict[str, Any]
 _LIMITS = (
     ("Min", "min"),
     ("Max", "max"),

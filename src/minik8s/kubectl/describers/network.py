@@ -1,12 +1,10 @@
 """Describes Services and Ingresses for `kubectl describe`, with their endpoints."""
 
-from typing import Any
-
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.errors import ServerStatusError
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.describers.description_writer import DescriptionWriter
 
-Document = dict[str, Any]
 _SHOWN_MAX = 3
 
 

@@ -1,12 +1,11 @@
 """Describes NetworkPolicies for `kubectl describe`: which connections they allow."""
 
 from datetime import datetime
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.describers.description_writer import DescriptionWriter, format_selector
 
-Document = dict[str, Any]
 _DIRECTIONS = (("Ingress", "From", "source"), ("Egress", "To", "destination"))
 
 

@@ -1,8 +1,8 @@
 """Describes Nodes for `kubectl describe`, with the resource requests and limits of their pods."""
 
 from fractions import Fraction
-from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax.quantity import format_quantity
 from minik8s.kubectl.connection.errors import ServerStatusError
 from minik8s.kubectl.connection.session import CommandContext
@@ -13,7 +13,6 @@ from minik8s.kubectl.describers.description_writer import (
     resource_amount,
 )
 
-Document = dict[str, Any]
 _ROLE = "node-role.kubernetes.io/"
 _SYSTEM = (
     ("Machine ID", "machineID"),

@@ -1,12 +1,9 @@
 """Describes Pods for `kubectl describe`."""
 
-from typing import Any
-
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.describers import containers
 from minik8s.kubectl.describers.description_writer import DescriptionWriter, format_time_since, format_timestamp
-
-Document = dict[str, Any]
 
 
 def pod(kubectl: CommandContext, page: DescriptionWriter, document: Document) -> None:

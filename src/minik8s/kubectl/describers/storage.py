@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.describers.config import format_access_modes
 from minik8s.kubectl.describers.description_writer import DescriptionWriter
 
-Document = dict[str, Any]
 _TYPES = {
     # Volume source → kubectl's description of it, and the fields that are shown.
     "csi": (

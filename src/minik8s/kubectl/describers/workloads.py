@@ -1,14 +1,11 @@
 """Describes Deployments, ReplicaSets, StatefulSets and DaemonSets for `kubectl describe`."""
 
-from typing import Any
-
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.describers import containers
 from minik8s.kubectl.describers.description_writer import DescriptionWriter, format_timestamp
 from minik8s.kubectl.pod_selection import list_matching_pods, pod_selector_of
 from minik8s.kubectl.rollouts import replicasets_of, revision_of
-
-Document = dict[str, Any]
 
 
 def deployment(kubectl: CommandContext, page: DescriptionWriter, document: Document) -> None:

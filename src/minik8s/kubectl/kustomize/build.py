@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl.configmap_secret_data import configmap_data, parse_env_file, strip_quotes
 from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.yaml_text import load_yaml
@@ -17,7 +18,6 @@ from minik8s.kubectl.kustomize.references import rename_objects, update_referenc
 from minik8s.kubectl.kustomize.resource_files import LOCAL_CONFIG, parse_resources, write_annotations_as_text
 from minik8s.kubectl.manifests import read_text
 
-Document = dict[str, Any]
 KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 _TEXTS = [str]
 _OPTIONS = {"labels": dict, "annotations": dict, "disableNameSuffixHash": bool, "immutable": bool}

@@ -3,7 +3,8 @@
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-Document = dict[str, Any]
+from minik8s.api.documents import Document
+
 FieldPaths = Mapping[str, str]
 """Kinds → paths, each separated by spaces. A kind is `KIND`, `GROUP/KIND`, or `v1/KIND` for a version; `*` is any.
 

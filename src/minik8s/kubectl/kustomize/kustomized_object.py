@@ -3,13 +3,13 @@
 import hashlib
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
+from minik8s.api.documents import Document
 from minik8s.api.encoding.go_format import encode_go_json
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.kustomize.field_paths import FieldPaths
 
-Document = dict[str, Any]
 _CLUSTER_WIDE = {
     "v1": "Namespace Node PersistentVolume ComponentStatus",
     "admissionregistration.k8s.io": "ValidatingWebhookConfiguration MutatingWebhookConfiguration",

@@ -8,9 +8,9 @@ import copy
 from collections.abc import Collection
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.patches.strategic_merge import field_rule_and_model
 
-Document = dict[str, Any]
 _MISSING: Any = object()
 _DIRECTIVE = "$patch"
 _OTHER_DIRECTIVES = ("$setElementOrder", "$retainKeys", "$deleteFromPrimitiveList")

@@ -6,6 +6,7 @@ import re
 from pathlib import Path
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.patches.json_patch import PatchFailed, apply_json_patch
 from minik8s.api.syntax.selectors import parse_label_selector
@@ -17,7 +18,6 @@ from minik8s.kubectl.kustomize.merge_patches import UnsupportedPatch, merge_patc
 from minik8s.kubectl.kustomize.resource_files import with_quoted_words
 from minik8s.kubectl.manifests import parse
 
-Document = dict[str, Any]
 _SELECTORS = {"labelSelector": "labels", "annotationSelector": "annotations"}
 
 

@@ -10,7 +10,6 @@ from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.kustomize.field_paths import FieldPaths, fields_of, has_kind
 from minik8s.kubectl.kustomize.kustomized_object import KustomizedObject
 
-Document = dict[str, Any]
 _RBAC, _ADMISSION = "rbac.authorization.k8s.io", "admissionregistration.k8s.io"
 _BINDINGS = f"{_RBAC}/RoleBinding {_RBAC}/ClusterRoleBinding"
 _WORKLOADS = "Deployment StatefulSet DaemonSet Job"

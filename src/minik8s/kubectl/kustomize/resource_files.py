@@ -2,13 +2,11 @@
 
 import json
 import re
-from typing import Any
 
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.kustomize.kustomized_object import KustomizedObject
 from minik8s.kubectl.manifests import parse
 
-Document = dict[str, Any]
 LOCAL_CONFIG = "config.kubernetes.io/local-config"
 _OLD_BOOLEAN = "y|Y|yes|Yes|YES|n|N|no|No|NO|on|On|ON|off|Off|OFF"
 _DATE = r"\d{4}-\d\d?-\d\d?"

@@ -7,11 +7,11 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.kustomize.field_paths import FieldPaths, fields_of
 from minik8s.kubectl.kustomize.kustomized_object import KustomizedObject
 
-Document = dict[str, Any]
 _NAMESPACES = {
     "v1/Namespace": "+metadata/name",
     "apiregistration.k8s.io/APIService": "+spec/service/namespace",

@@ -4,6 +4,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.encoding.go_format import encode_go_json, format_go_value
 from minik8s.kit.data.text_encoding import as_utf8
 from minik8s.kubectl.connection.command_line import FlagDefinition, FlagValues
@@ -13,7 +14,6 @@ from minik8s.kubectl.output import jsonpath
 from minik8s.kubectl.output.tabwriter import align_columns
 from minik8s.kubectl.resource_arguments import ResourceArgument
 
-Document = dict[str, Any]
 Printer = Callable[[Document], str]
 
 OUTPUT = (

@@ -3,11 +3,10 @@
 from functools import cmp_to_key
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax.quantity import parse
 from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.output import jsonpath
-
-Document = dict[str, Any]
 
 
 def sorted_indices(path: str, documents: list[Document]) -> list[int]:

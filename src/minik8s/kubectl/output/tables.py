@@ -2,10 +2,9 @@
 
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.kubectl.connection.command_line import FlagValues
 from minik8s.kubectl.output.tabwriter import align_columns
-
-Document = dict[str, Any]
 
 
 class TableWriter:

@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 from functools import partial
 
+from minik8s.api.documents import Document
 from minik8s.rehearsal.events.event import EventKind, InstalledSource, PlannedEvent
-from minik8s.rehearsal.observation.cluster_state import Document
 from minik8s.rehearsal.runs.node_actions import drain
 from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
 

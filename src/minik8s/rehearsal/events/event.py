@@ -4,7 +4,8 @@ from collections import Counter
 from collections.abc import Callable, Collection, Hashable, Iterable
 from typing import NamedTuple
 
-from minik8s.rehearsal.observation.cluster_state import ClusterState, Document, ObjectName
+from minik8s.api.documents import Document
+from minik8s.rehearsal.observation.cluster_state import ClusterState, ObjectName
 from minik8s.rehearsal.observation.workloads import is_lost
 from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
 from minik8s.rehearsal.setup.source import SourceVersions

@@ -3,9 +3,10 @@
 from collections.abc import Hashable, Iterator, Sequence
 from functools import partial
 
+from minik8s.api.documents import Document
 from minik8s.api.volumes.volume_matching import PROVISIONED_BY
 from minik8s.rehearsal.events.event import EventKind, InstalledSource, PlannedEvent
-from minik8s.rehearsal.observation.cluster_state import ClusterState, Document, annotation_of
+from minik8s.rehearsal.observation.cluster_state import ClusterState, annotation_of
 from minik8s.rehearsal.observation.recording import StepKind
 from minik8s.rehearsal.observation.workloads import has_ended, workload_of
 from minik8s.rehearsal.runs.node_actions import delete_node, set_lost, start_replacement

@@ -3,9 +3,10 @@
 from collections.abc import Iterator
 from functools import partial
 
+from minik8s.api.documents import Document
 from minik8s.rehearsal.errors import RehearsalError
 from minik8s.rehearsal.events.event import EventKind, InstalledSource, PlannedEvent, target_names
-from minik8s.rehearsal.observation.cluster_state import Document, ObjectName, reference_to
+from minik8s.rehearsal.observation.cluster_state import ObjectName, reference_to
 from minik8s.rehearsal.observation.recording import FailedAction, StepKind
 from minik8s.rehearsal.observation.workloads import workloads_of
 from minik8s.rehearsal.runs.node_actions import add_nodes_while_they_help

@@ -1,12 +1,12 @@
 """The objects of a cluster at one moment, which the changes of a recording bring up to date. Pure."""
 
 from collections.abc import Callable, Collection, Hashable, Iterator, Mapping
-from typing import Any, NamedTuple, TypeVar, cast
+from typing import NamedTuple, TypeVar, cast
 
+from minik8s.api.documents import Document
 from minik8s.install.manifest_lookup import is_built_in
 from minik8s.why.cluster_objects import controller_of
 
-Document = dict[str, Any]
 Changes = Mapping[str, Document | None]
 """The key of an object in the store → its new version, or None if it was deleted."""
 T = TypeVar("T")

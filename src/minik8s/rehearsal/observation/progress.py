@@ -2,7 +2,8 @@
 
 from collections.abc import Hashable, Iterable
 
-from minik8s.rehearsal.observation.cluster_state import ClusterState, Document, ObjectVersions, node_of
+from minik8s.api.documents import Document
+from minik8s.rehearsal.observation.cluster_state import ClusterState, ObjectVersions, node_of
 from minik8s.rehearsal.observation.workloads import Workload, has_ended, is_terminating, workload_of
 from minik8s.why.cluster_objects import is_condition_true
 

@@ -8,7 +8,8 @@ from enum import Enum, auto
 
 import msgspec
 
-from minik8s.rehearsal.observation.cluster_state import Changes, Document, ObjectName
+from minik8s.api.documents import Document
+from minik8s.rehearsal.observation.cluster_state import Changes, ObjectName
 
 
 class StepKind(Enum):

@@ -2,7 +2,8 @@
 
 from collections.abc import Iterable, Iterator
 
-from minik8s.rehearsal.observation.cluster_state import ClusterState, Document, ObjectName, reference_to
+from minik8s.api.documents import Document
+from minik8s.rehearsal.observation.cluster_state import ClusterState, ObjectName, reference_to
 from minik8s.rehearsal.observation.workloads import lost_nodes
 
 

@@ -3,10 +3,10 @@
 from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
+from minik8s.api.documents import Document
 from minik8s.rehearsal.observation.cluster_state import (
     Changes,
     ClusterState,
-    Document,
     ObjectName,
     node_of,
     owner_of,

@@ -3,10 +3,10 @@
 from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
+from minik8s.api.documents import Document
 from minik8s.api.nodes.simulation import LOST
 from minik8s.rehearsal.observation.cluster_state import (
     ClusterState,
-    Document,
     ObjectName,
     annotation_of,
     node_of,

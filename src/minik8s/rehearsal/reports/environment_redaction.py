@@ -6,8 +6,8 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from minik8s.api.documents import Document
 from minik8s.api.nodes.simulation import LOST, SIMULATED
-from minik8s.rehearsal.observation.cluster_state import Document
 from minik8s.rehearsal.observation.workloads import Workloads
 from minik8s.rehearsal.verdict.problems import Explanation, Problem
 

@@ -8,6 +8,7 @@ from time import monotonic, sleep
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.clients.revisions import read_key_range
 from minik8s.cluster.directory.certificates import ClusterCertificates
@@ -21,7 +22,7 @@ from minik8s.harness.leases import ProgramLeases
 from minik8s.harness.program import ProgramSupervisor
 from minik8s.kit.crypto import tls
 from minik8s.rehearsal.errors import RehearsalError
-from minik8s.rehearsal.observation.cluster_state import Changes, Document
+from minik8s.rehearsal.observation.cluster_state import Changes
 from minik8s.rehearsal.runs.idle_wait import wait_until_idle
 from minik8s.rehearsal.runs.object_writer import REQUEST_S
 from minik8s.testing.cluster_handle import ClusterHandle

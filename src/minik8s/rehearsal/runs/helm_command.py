@@ -13,10 +13,11 @@ from pathlib import Path
 from queue import Empty
 from time import monotonic
 
+from minik8s.api.documents import Document
 from minik8s.install.helm_charts import find_helm, helm_hooks
 from minik8s.install.manifest_lookup import CRD, WEBHOOK_CONFIGURATIONS, is_built_in
 from minik8s.rehearsal.errors import RehearsalError
-from minik8s.rehearsal.observation.cluster_state import Document, ObjectName, reference_to
+from minik8s.rehearsal.observation.cluster_state import ObjectName, reference_to
 from minik8s.rehearsal.observation.recording import FailedAction
 from minik8s.rehearsal.observation.workloads import has_ended
 from minik8s.rehearsal.runs.helm_proxy import JSON, HelmProxy, HelmRequest, HelmResponse, forward

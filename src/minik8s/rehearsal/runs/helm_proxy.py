@@ -17,7 +17,7 @@ from socketserver import ThreadingTCPServer
 from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
-from minik8s.rehearsal.observation.cluster_state import Document
+from minik8s.api.documents import Document
 
 JSON = "application/json"
 _FORWARDED_HEADERS = ("Accept", "Content-Type", "User-Agent")

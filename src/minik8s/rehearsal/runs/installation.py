@@ -2,8 +2,9 @@
 
 from collections.abc import Sequence
 
+from minik8s.api.documents import Document
 from minik8s.rehearsal.errors import RehearsalError
-from minik8s.rehearsal.observation.cluster_state import Document, ObjectName
+from minik8s.rehearsal.observation.cluster_state import ObjectName
 from minik8s.rehearsal.runs.node_actions import add_nodes_while_they_help
 from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
 from minik8s.rehearsal.runs.release_actions import install

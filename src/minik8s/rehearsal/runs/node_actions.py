@@ -2,9 +2,10 @@
 
 from collections.abc import Sequence
 
+from minik8s.api.documents import Document
 from minik8s.api.nodes.simulation import LOST
 from minik8s.rehearsal.errors import RehearsalError
-from minik8s.rehearsal.observation.cluster_state import Document, ObjectName, reference_to
+from minik8s.rehearsal.observation.cluster_state import ObjectName, reference_to
 from minik8s.rehearsal.observation.recording import FailedAction, StepKind
 from minik8s.rehearsal.observation.workloads import has_ended, is_mirror_pod, is_terminating
 from minik8s.rehearsal.runs.object_writer import require_success

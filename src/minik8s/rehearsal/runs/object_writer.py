@@ -1,11 +1,12 @@
 """Creates, changes and deletes objects in a fork, and returns the API server's refusals instead of raising them."""
 
+from minik8s.api.documents import Document
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.install.manifest_lookup import is_built_in
 from minik8s.kubectl import apply_patch
 from minik8s.kubectl.connection.openapi import kind_schema, takes_strategic_patches
 from minik8s.rehearsal.errors import RehearsalError
-from minik8s.rehearsal.observation.cluster_state import Document, reference_to
+from minik8s.rehearsal.observation.cluster_state import reference_to
 from minik8s.rehearsal.setup.versions import ServedKinds, object_path
 
 REQUEST_S = 60.0

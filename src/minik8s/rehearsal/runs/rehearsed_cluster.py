@@ -3,8 +3,9 @@
 from collections.abc import Callable, Sequence
 from math import inf
 
+from minik8s.api.documents import Document
 from minik8s.rehearsal.errors import RehearsalError
-from minik8s.rehearsal.observation.cluster_state import ClusterState, Document
+from minik8s.rehearsal.observation.cluster_state import ClusterState
 from minik8s.rehearsal.observation.progress import patience_s
 from minik8s.rehearsal.observation.recording import FailedAction, Moment, RecordedStep, Recording, StepKind
 from minik8s.rehearsal.observation.workload_tracker import WorkloadTracker

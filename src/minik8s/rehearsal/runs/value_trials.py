@@ -9,11 +9,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from minik8s.api.documents import Document
 from minik8s.install.errors import InstallError
 from minik8s.install.helm_charts import HelmRelease, is_refusal_by_chart, render_templates
 from minik8s.install.manifest_lookup import CRD, api_group_of
 from minik8s.rehearsal.errors import RehearsalError
-from minik8s.rehearsal.observation.cluster_state import Document, ObjectName, reference_to
+from minik8s.rehearsal.observation.cluster_state import ObjectName, reference_to
 from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
 from minik8s.rehearsal.setup.chart import FieldPath, HelmChart, duplicate_keys_of, fields_of
 from minik8s.rehearsal.setup.field_examples import OUTSIDE

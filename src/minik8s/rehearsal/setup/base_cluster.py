@@ -5,6 +5,7 @@ from contextlib import ExitStack, contextmanager
 from typing import NamedTuple
 from urllib.parse import quote
 
+from minik8s.api.documents import Document
 from minik8s.api.kinds import ALL
 from minik8s.api.nodes.simulation import DISKS
 from minik8s.cluster.clients.api import ApiClient
@@ -17,7 +18,7 @@ from minik8s.install.helm_charts import HelmRelease, api_versions_of
 from minik8s.install.manifest_lookup import CRD
 from minik8s.kubectl.connection.discovery import DiscoveredResource
 from minik8s.rehearsal.errors import RehearsalError
-from minik8s.rehearsal.observation.cluster_state import Document, reference_to
+from minik8s.rehearsal.observation.cluster_state import reference_to
 from minik8s.rehearsal.setup.source import RenderedVersions, SourceVersions
 from minik8s.rehearsal.setup.versions import (
     ServedKinds,

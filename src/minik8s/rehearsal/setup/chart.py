@@ -8,6 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from minik8s.api.documents import Document
 from minik8s.api.encoding.duplicate_keys import find_duplicate_keys
 from minik8s.install.helm_charts import (
     HelmRelease,
@@ -18,7 +19,7 @@ from minik8s.install.helm_charts import (
     render_templates,
 )
 from minik8s.install.render_programs import run_renderer
-from minik8s.rehearsal.observation.cluster_state import Document, ObjectName
+from minik8s.rehearsal.observation.cluster_state import ObjectName
 
 FieldPath = tuple[str, ...]
 _PATCH_VERSION = re.compile(rb"""(?m)^((?:version|appVersion):[ \t]*["']?v?(?:\d+\.){0,2})(\d+)""")

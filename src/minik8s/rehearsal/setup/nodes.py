@@ -3,10 +3,11 @@
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import count
 
+from minik8s.api.documents import Document
 from minik8s.api.nodes.simulation import SIMULATED
 from minik8s.api.syntax import quantity
 from minik8s.rehearsal.errors import RehearsalError
-from minik8s.rehearsal.observation.cluster_state import Document, labels_of
+from minik8s.rehearsal.observation.cluster_state import labels_of
 
 ZONE_LABEL, HOSTNAME_LABEL = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
 DEFAULT_ZONES = ("local-a", "local-b", "local-c")

@@ -8,6 +8,7 @@ from itertools import combinations
 from pathlib import Path
 from typing import NamedTuple
 
+from minik8s.api.documents import Document
 from minik8s.install.helm_charts import (
     HelmRelease,
     RenderedSource,
@@ -16,7 +17,6 @@ from minik8s.install.helm_charts import (
 )
 from minik8s.install.manifest_rendering import is_chart, render_source
 from minik8s.rehearsal.errors import RehearsalError
-from minik8s.rehearsal.observation.cluster_state import Document
 from minik8s.rehearsal.setup.chart import HelmChart, inspect_chart
 from minik8s.rehearsal.setup.versions import (
     SourceVersion,

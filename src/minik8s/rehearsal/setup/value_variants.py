@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from minik8s.api.documents import Document
 from minik8s.install.helm_charts import find_helm, render_templates
 from minik8s.install.render_programs import run_renderer
 from minik8s.kubectl.connection.yaml_text import load_yaml
-from minik8s.rehearsal.observation.cluster_state import Document
 from minik8s.rehearsal.setup.chart import FieldPath, HelmChart, leaves
 from minik8s.rehearsal.setup.field_examples import example_for
 

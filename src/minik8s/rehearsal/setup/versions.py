@@ -5,12 +5,13 @@ from copy import deepcopy
 from typing import NamedTuple
 from urllib.parse import quote
 
+from minik8s.api.documents import Document
 from minik8s.api.kinds import ALL
 from minik8s.install.helm_charts import RenderedSource, helm_hooks
 from minik8s.install.manifest_lookup import CRD, WEBHOOK_CONFIGURATIONS, api_group_of, is_built_in
 from minik8s.kubectl.connection.discovery import DiscoveredResource
 from minik8s.rehearsal.errors import RehearsalError
-from minik8s.rehearsal.observation.cluster_state import Document, reference_to
+from minik8s.rehearsal.observation.cluster_state import reference_to
 from minik8s.rehearsal.setup.chart import HelmChart
 from minik8s.rehearsal.setup.outside_servers import without_outside_servers
 

@@ -3,9 +3,9 @@
 from collections.abc import Iterable
 from pathlib import Path
 
+from minik8s.api.documents import Document
 from minik8s.install.manifest_lookup import api_group_of
 from minik8s.rehearsal.errors import RehearsalError
-from minik8s.rehearsal.observation.cluster_state import Document
 
 _RENDERED_BY = {
     ("argoproj.io", "Application"): "argocd app manifests {name}",

@@ -2,7 +2,8 @@
 
 from collections.abc import Iterator
 
-from minik8s.rehearsal.observation.cluster_state import Document, ObjectName, labels_of
+from minik8s.api.documents import Document
+from minik8s.rehearsal.observation.cluster_state import ObjectName, labels_of
 from minik8s.rehearsal.observation.recording import StepKind
 from minik8s.rehearsal.observation.workloads import is_lost
 from minik8s.rehearsal.verdict.judged_moment import JudgedMoment

@@ -2,8 +2,9 @@
 
 from collections.abc import Collection, Iterator, Sequence
 
+from minik8s.api.documents import Document
 from minik8s.install.manifest_lookup import WEBHOOK_CONFIGURATIONS, is_built_in
-from minik8s.rehearsal.observation.cluster_state import ClusterState, Document, reference_to
+from minik8s.rehearsal.observation.cluster_state import ClusterState, reference_to
 from minik8s.rehearsal.observation.service_endpoints import ready_endpoints
 from minik8s.rehearsal.observation.workloads import workloads_of
 from minik8s.rehearsal.setup.source import SKIP_SCHEMA, SourceVersions

@@ -5,7 +5,8 @@ None of these is a finding. A chart may renew a certificate on purpose, and a pr
 
 from collections.abc import Iterator, Sequence
 
-from minik8s.rehearsal.observation.cluster_state import Document, ObjectName, reference_to
+from minik8s.api.documents import Document
+from minik8s.rehearsal.observation.cluster_state import ObjectName, reference_to
 from minik8s.rehearsal.setup.chart import kind_and_name
 from minik8s.rehearsal.setup.versions import SourceVersion
 from minik8s.rehearsal.verdict.judged_moment import JudgedMoment

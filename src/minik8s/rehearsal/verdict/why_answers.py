@@ -4,7 +4,8 @@ import json
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from minik8s.rehearsal.observation.cluster_state import ClusterState, Document
+from minik8s.api.documents import Document
+from minik8s.rehearsal.observation.cluster_state import ClusterState
 from minik8s.rehearsal.verdict.problems import Explanation
 from minik8s.why.cluster_objects import cluster_objects_from_documents, resource_of
 from minik8s.why.diagnosis import Diagnosis

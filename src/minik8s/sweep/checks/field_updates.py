@@ -7,14 +7,9 @@ many fields hides that. No second creation is needed as a reference: a value tha
 import re
 from collections.abc import Collection, Iterator, Sequence
 
+from minik8s.api.documents import Document
 from minik8s.sweep.checks.update_differences import HISTORY_KINDS, IMMUTABLE_PATHS
-from minik8s.sweep.observation.comparable_objects import (
-    Document,
-    NamePatterns,
-    ObjectId,
-    comparable_state,
-    object_id,
-)
+from minik8s.sweep.observation.comparable_objects import NamePatterns, ObjectId, comparable_state, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.server_pods import is_task_pod

@@ -3,7 +3,8 @@
 import json
 from collections.abc import Iterator, Sequence
 
-from minik8s.sweep.observation.comparable_objects import Document, ObjectId
+from minik8s.api.documents import Document
+from minik8s.sweep.observation.comparable_objects import ObjectId
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.specs.invented_values import invented_values_in

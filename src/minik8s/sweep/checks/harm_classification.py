@@ -3,7 +3,8 @@
 import re
 from collections.abc import Sequence
 
-from minik8s.sweep.observation.comparable_objects import Document, ObjectId
+from minik8s.api.documents import Document
+from minik8s.sweep.observation.comparable_objects import ObjectId
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, is_harmful, is_health_field
 from minik8s.sweep.observation.workloads import POD_OWNERS

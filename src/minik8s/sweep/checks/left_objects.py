@@ -3,8 +3,9 @@
 import re
 from collections.abc import Iterator
 
+from minik8s.api.documents import Document
 from minik8s.sweep.observation.check import Basis, Check, Trait
-from minik8s.sweep.observation.comparable_objects import Document, object_id
+from minik8s.sweep.observation.comparable_objects import object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import is_custom_resource

@@ -6,17 +6,11 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from minik8s.api.documents import Document
 from minik8s.sweep.checks.expectation import NotedProblems, SettledStep
 from minik8s.sweep.checks.harm_classification import is_derived_object
 from minik8s.sweep.checks.update_differences import HISTORY_KINDS
-from minik8s.sweep.observation.comparable_objects import (
-    Document,
-    NamePatterns,
-    ObjectId,
-    State,
-    comparable_state,
-    object_id,
-)
+from minik8s.sweep.observation.comparable_objects import NamePatterns, ObjectId, State, comparable_state, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, is_harmful
 from minik8s.sweep.observation.end_state_problems import custom_resources, is_ready, status_text

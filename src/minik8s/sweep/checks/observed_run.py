@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 from typing import Protocol
 
+from minik8s.api.documents import Document
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.harness.changes import StoreChange
-from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.outcomes import RunOutcome, StateAfterStep
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns

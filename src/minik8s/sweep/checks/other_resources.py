@@ -2,12 +2,13 @@
 
 from collections.abc import Iterator, Sequence
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax.selectors import label_selector_matches
 from minik8s.sweep.checks.expectation import NotedProblems, SettledStep, WorkingObjects
 from minik8s.sweep.checks.harm_classification import changes_overall_health
 from minik8s.sweep.checks.readiness_claims import dependents, owned_objects
 from minik8s.sweep.checks.replaced_objects import replaced_pods, rewritten_objects
-from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, object_id
+from minik8s.sweep.observation.comparable_objects import NamePatterns, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import custom_resources

@@ -4,8 +4,9 @@ import json
 import re
 from collections.abc import Iterator, Sequence
 
+from minik8s.api.documents import Document
 from minik8s.sweep.checks.expectation import NotedProblems, SettledStep, WorkingObjects
-from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, object_id
+from minik8s.sweep.observation.comparable_objects import NamePatterns, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.outcomes import StateAfterStep

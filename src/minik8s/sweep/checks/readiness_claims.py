@@ -4,9 +4,10 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.harness.changes import BASE
 from minik8s.sweep.checks.expectation import Expectation, SettledStep
-from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, ObjectId, object_id
+from minik8s.sweep.observation.comparable_objects import NamePatterns, ObjectId, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import custom_resources, is_custom_resource, is_ready, stuck_deletions

@@ -3,12 +3,13 @@
 import json
 from collections.abc import Iterator, Sequence
 
+from minik8s.api.documents import Document
 from minik8s.harness.failures import error_lines, has_error_level
 from minik8s.sweep.checks.expectation import Expectation, SettledStep
 from minik8s.sweep.checks.observed_run import ObservedRun
 from minik8s.sweep.checks.readiness_claims import TruthfulStatus, claiming_words, dependents
 from minik8s.sweep.checks.reported_failures import reported_failures
-from minik8s.sweep.observation.comparable_objects import Document, object_id
+from minik8s.sweep.observation.comparable_objects import object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, is_harmful
 from minik8s.sweep.observation.end_state_problems import custom_resources, is_custom_resource

@@ -3,10 +3,11 @@
 from collections import Counter
 from collections.abc import Sequence
 
+from minik8s.api.documents import Document
 from minik8s.harness.failures import is_refused
 from minik8s.sweep.checks.expectation import Expectation, SettledStep, WorkingObjects
 from minik8s.sweep.checks.harm_classification import passes_on_refusal
-from minik8s.sweep.observation.comparable_objects import Document, ObjectId
+from minik8s.sweep.observation.comparable_objects import ObjectId
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import stuck_deletion

@@ -2,9 +2,10 @@
 
 from collections.abc import Iterator, Sequence
 
+from minik8s.api.documents import Document
 from minik8s.sweep.checks.expectation import Expectation, SettledStep, WorkingObjects
 from minik8s.sweep.observation.check import Check
-from minik8s.sweep.observation.comparable_objects import Document, comparable_fields, object_id
+from minik8s.sweep.observation.comparable_objects import comparable_fields, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.outcomes import StateAfterStep

@@ -6,8 +6,9 @@ The wording of a reason or a message does not matter.
 import re
 from collections.abc import Iterable, Iterator, Sequence
 
+from minik8s.api.documents import Document
 from minik8s.harness.finding_ids import error_signature
-from minik8s.sweep.observation.comparable_objects import Document, object_id
+from minik8s.sweep.observation.comparable_objects import object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.outcomes import StateAfterStep

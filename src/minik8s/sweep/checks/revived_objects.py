@@ -2,8 +2,8 @@
 
 from collections import Counter
 
+from minik8s.api.documents import Document
 from minik8s.sweep.checks.expectation import SettledStep, WorkingObjects
-from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.outcomes import StateAfterStep

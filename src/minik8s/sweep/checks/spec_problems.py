@@ -9,13 +9,14 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from minik8s.api.denied_permissions import denied_permission
+from minik8s.api.documents import Document
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.harness.failure_words import separate_words
 from minik8s.harness.failures import error_lines, is_refused, message_of_json_log_line
 from minik8s.harness.finding_ids import error_signature
 from minik8s.install.sample_references import invented_inputs
 from minik8s.sweep.checks.reported_failures import reported_failures
-from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, ObjectId, object_id
+from minik8s.sweep.observation.comparable_objects import NamePatterns, ObjectId, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import (

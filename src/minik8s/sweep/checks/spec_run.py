@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from functools import cached_property
 from itertools import chain
 
+from minik8s.api.documents import Document
 from minik8s.harness.failures import error_lines, has_error_level, message_of_json_log_line
 from minik8s.harness.stack_traces import is_crash
 from minik8s.sweep.checks.followed_values import reset_defaults, unused_values
@@ -32,7 +33,7 @@ from minik8s.sweep.checks.update_differences import (
     unobserved_generation,
     with_whole_names,
 )
-from minik8s.sweep.observation.comparable_objects import Document, ObjectId, State, comparable_state, object_id
+from minik8s.sweep.observation.comparable_objects import ObjectId, State, comparable_state, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.server_pods import is_task_pod

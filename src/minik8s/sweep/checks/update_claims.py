@@ -3,10 +3,11 @@
 import re
 from collections.abc import Iterator, Sequence
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax.selectors import label_selector_matches
 from minik8s.sweep.checks.readiness_claims import TruthfulStatus, claiming_words, pods_of, serving_workloads
 from minik8s.sweep.checks.refused_creations import is_refusal_reported
-from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, object_id
+from minik8s.sweep.observation.comparable_objects import NamePatterns, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import is_ready

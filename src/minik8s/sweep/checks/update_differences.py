@@ -7,15 +7,10 @@ from collections.abc import Iterable, Iterator, Sequence
 import msgspec
 from msgspec.structs import replace
 
+from minik8s.api.documents import Document
 from minik8s.harness.changes import StoreChange
 from minik8s.sweep.checks.expectation import WorkingObjects
-from minik8s.sweep.observation.comparable_objects import (
-    Document,
-    NamePatterns,
-    ObjectId,
-    State,
-    object_id,
-)
+from minik8s.sweep.observation.comparable_objects import NamePatterns, ObjectId, State, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, is_harmful, is_health_field, is_number_change
 from minik8s.sweep.observation.outcomes import StateAfterStep

@@ -4,13 +4,14 @@ import json
 from collections.abc import Callable, Sequence
 from functools import cached_property, partial
 
+from minik8s.api.documents import Document
 from minik8s.sweep.checks.expectation import NotedProblems, SettledStep
 from minik8s.sweep.checks.field_updates import lost_marks, outdated_fields, updated_objects
 from minik8s.sweep.checks.harm_classification import is_derived_object
 from minik8s.sweep.checks.spec_problems import own_failures
 from minik8s.sweep.checks.spec_run import SpecRun
 from minik8s.sweep.checks.update_differences import reordered_templates
-from minik8s.sweep.observation.comparable_objects import Document, State
+from minik8s.sweep.observation.comparable_objects import State
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.outcomes import StateAfterStep

@@ -4,12 +4,12 @@ from collections.abc import Iterator, Sequence
 from time import monotonic, sleep
 from typing import ClassVar
 
+from minik8s.api.documents import Document
 from minik8s.install.apply_objects import REQUEST_S
 from minik8s.sweep.checks.overwritten_fields import WorkingDespiteAdmission
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import ObjectClient, RequestDeniedByCluster
-from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.workloads import WORKLOADS, resources_of
 from minik8s.sweep.setup.scenario import has_created_object
 from minik8s.sweep.specs.field_values import MARK

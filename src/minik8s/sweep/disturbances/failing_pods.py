@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from typing import ClassVar
 
+from minik8s.api.documents import Document
 from minik8s.sweep.checks.expectation import UnchangedHealth
 from minik8s.sweep.checks.unrepaired_objects import (
     ReplacedLostPods,
@@ -15,7 +16,6 @@ from minik8s.sweep.disturbances.admission_mutations import (
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
-from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.end_state_problems import custom_resources, is_ready
 from minik8s.sweep.observation.server_pods import is_server_pod_cel
 from minik8s.sweep.specs.field_values import MARK

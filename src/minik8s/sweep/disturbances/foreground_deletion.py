@@ -4,11 +4,11 @@ from collections.abc import Callable, Iterator
 from time import monotonic
 from typing import ClassVar
 
+from minik8s.api.documents import Document
 from minik8s.sweep.checks.revived_objects import CompletedDeletion, blocks_owner_deletion
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
-from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.specs.field_values import MARK
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import ClassVar
 
+from minik8s.api.documents import Document
 from minik8s.sweep.checks.expectation import Expectation
 from minik8s.sweep.checks.overwritten_fields import (
     FOREIGN_KEY,
@@ -15,7 +16,7 @@ from minik8s.sweep.checks.overwritten_fields import (
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.injection import DisturbedRun, ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
-from minik8s.sweep.observation.comparable_objects import Document, object_id
+from minik8s.sweep.observation.comparable_objects import object_id
 from minik8s.sweep.observation.workloads import WORKLOADS
 from minik8s.sweep.specs.pod_changes import ANNOTATIONS, additions, template_changes
 from minik8s.sweep.specs.schema_changes import (

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from typing import ClassVar
 
+from minik8s.api.documents import Document
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.cluster.faults.api_faults import ApiFault
 from minik8s.sweep.checks.expectation import Expectation
@@ -24,7 +25,7 @@ from minik8s.sweep.disturbances.denied_requests import DeniedCreation
 from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget
 from minik8s.sweep.disturbances.injection import DisturbedRun, ExternalChangeInjection, Nature
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
-from minik8s.sweep.observation.comparable_objects import Document, object_id
+from minik8s.sweep.observation.comparable_objects import object_id
 from minik8s.sweep.observation.end_state_problems import custom_resources
 from minik8s.sweep.observation.server_pods import is_server_pod_cel
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns, is_long_running_pod

@@ -8,6 +8,7 @@ from contextlib import suppress
 from time import monotonic, sleep
 from typing import ClassVar
 
+from minik8s.api.documents import Document
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.api.fault_injection.request_filter import RequestFilter
 from minik8s.install.apply_objects import REQUEST_S
@@ -19,7 +20,6 @@ from minik8s.sweep.checks.update_claims import (
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.held_faults import HeldFault
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
-from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.server_pods import is_server_pod_cel
 from minik8s.sweep.observation.workloads import WORKLOADS, resources_of
 from minik8s.sweep.specs.field_values import MARK

@@ -13,6 +13,7 @@ from typing import ClassVar, Protocol
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.cluster.faults.api_faults import ApiFault
 from minik8s.harness.changes import StoreChange
+from minik8s.kit.time.clock import micro_rfc3339
 from minik8s.sweep.checks.expectation import Expectation, SettledStep, WorkingObjects
 from minik8s.sweep.checks.observed_run import ObservedRun
 from minik8s.sweep.disturbances.disturbance import Disturbance
@@ -133,5 +134,5 @@ class ExternalChangeInjection(DisturbanceInjection):
     def mark_disturbed(self) -> None:
         """Note that the disturbance takes effect. Earlier requests and Events are no reaction to it."""
         outcome = self.run.outcome
-        outcome.disturbed_at = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
+        outcome.disturbed_at = micro_rfc3339(datetime.now(UTC).timestamp())
         outcome.earlier_requests, outcome.earlier_events = len(self.run.requests), len(self.run.events())

@@ -9,12 +9,12 @@ from contextlib import ExitStack
 from functools import cached_property
 from typing import ClassVar
 
+from minik8s.api.documents import Document
 from minik8s.cluster.faults.api_faults import ApiFault
 from minik8s.sweep.checks.missed_updates import CompleteUpdate, Update, missed_effects
 from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget, writes_as_disturbance_targets
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection, Nature
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
-from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.end_state_problems import custom_resources
 from minik8s.sweep.specs.pod_changes import settings_changes, template_changes
 from minik8s.sweep.specs.schema_changes import (

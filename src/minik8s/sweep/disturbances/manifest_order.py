@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from functools import cached_property
 from typing import ClassVar
 
+from minik8s.api.documents import Document
 from minik8s.install.apply_objects import kubectl_input
 from minik8s.install.sample_references import refers_to
 from minik8s.sweep.checks.expectation import SettledStep
@@ -16,7 +17,7 @@ from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarge
 from minik8s.sweep.disturbances.external_changes import first_of_each_kind
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection, Nature
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
-from minik8s.sweep.observation.comparable_objects import Document, ObjectId, object_id
+from minik8s.sweep.observation.comparable_objects import ObjectId, object_id
 from minik8s.sweep.observation.end_state_problems import custom_resources
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 from minik8s.testing.cluster_handle import KubectlError

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import ClassVar
 
+from minik8s.api.documents import Document
 from minik8s.harness.stack_traces import is_crash
 from minik8s.install.sample_references import with_reference_renamed, with_references_moved
 from minik8s.sweep.checks.renamed_resources import (
@@ -14,7 +15,6 @@ from minik8s.sweep.checks.renamed_resources import (
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
-from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.specs.field_values import MARK
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from typing import Any, ClassVar
 
+from minik8s.api.documents import Document
 from minik8s.sweep.checks.other_resources import UntouchedObjects
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.namespaces_and_long_names import (
@@ -15,7 +16,7 @@ from minik8s.sweep.disturbances.namespaces_and_long_names import (
     renamed_copy,
 )
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
-from minik8s.sweep.observation.comparable_objects import Document, object_id
+from minik8s.sweep.observation.comparable_objects import object_id
 from minik8s.sweep.observation.end_state_problems import is_custom_resource
 from minik8s.sweep.specs.field_values import MARK
 from minik8s.sweep.specs.schema_changes import (

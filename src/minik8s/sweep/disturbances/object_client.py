@@ -3,9 +3,9 @@
 from functools import cached_property
 from http.client import HTTPException
 
+from minik8s.api.documents import Document
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.install.apply_objects import REQUEST_S, TargetCluster, admin_client
-from minik8s.sweep.observation.comparable_objects import Document
 
 
 class RequestDeniedByCluster(Exception):

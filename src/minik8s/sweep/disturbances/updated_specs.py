@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import chain, zip_longest
 from typing import ClassVar
 
+from minik8s.api.documents import Document
 from minik8s.install.apply_objects import kubectl_input
 from minik8s.sweep.checks.expectation import Expectation
 from minik8s.sweep.checks.spec_problems import (
@@ -17,7 +18,6 @@ from minik8s.sweep.disturbances.injection import DisturbedRun, ExternalChangeInj
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
 from minik8s.sweep.disturbances.spec_inputs import label_selected_nodes, missing_inputs, provide_storage_classes
 from minik8s.sweep.disturbances.spec_plan import CREATED, UPDATED, UPDATED_TO, plan_specs
-from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.stuck_workloads import stuck_objects
 from minik8s.sweep.specs.schema_changes import (
     apply_changes,

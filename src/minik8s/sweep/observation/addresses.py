@@ -8,8 +8,9 @@ from itertools import takewhile
 import msgspec
 from msgspec.structs import replace
 
+from minik8s.api.documents import Document
 from minik8s.harness.changes import StoreChange
-from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, object_id
+from minik8s.sweep.observation.comparable_objects import NamePatterns, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 

@@ -13,11 +13,11 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.harness.changes import BASE
 from minik8s.harness.finding_ids import TEMPLATE_HASH
 from minik8s.sweep.observation.ignored_fields import is_ignored_field
 
-Document = dict[str, Any]
 Fields = Mapping[str, str]
 """The fields of an object by their path, each with its value as JSON."""
 

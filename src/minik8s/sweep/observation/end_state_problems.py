@@ -7,12 +7,13 @@ import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
+from minik8s.api.documents import Document
 from minik8s.api.kinds import ALL
 from minik8s.harness.failures import is_passed_to_pod, message_of_json_log_line
 from minik8s.harness.finding_ids import error_signature
 from minik8s.install.manifest_lookup import is_built_in_group
 from minik8s.sweep.observation.check import Basis, Check
-from minik8s.sweep.observation.comparable_objects import Document, NamePatterns, ObjectId, object_id
+from minik8s.sweep.observation.comparable_objects import NamePatterns, ObjectId, object_id
 from minik8s.sweep.observation.difference_kinds import CHECKS, DifferenceKind
 from minik8s.sweep.observation.differences import Difference, Exemptions
 from minik8s.sweep.observation.outcomes import RunOutcome, StateAfterStep

@@ -13,6 +13,7 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from minik8s.api.documents import Document
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.harness.changes import StoreChange
 from minik8s.harness.failures import last_error
@@ -21,7 +22,6 @@ from minik8s.harness.stack_traces import StackTrace
 from minik8s.sweep.observation.addresses import lost_addresses, with_exchanged_addresses_as_remarks
 from minik8s.sweep.observation.check import Check
 from minik8s.sweep.observation.comparable_objects import (
-    Document,
     Fields,
     NamePatterns,
     ObjectId,

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterable, Sequence
 
+from minik8s.api.documents import Document
 from minik8s.harness.kopf import retry_times_s
-from minik8s.sweep.observation.comparable_objects import Document
 
 _FAILED_RECONCILIATION = "Reconciler error"
 _FIRST_PAUSE_S, _PAUSE_MAX_S, _DOUBLINGS_MAX = 0.005, 1000.0, 20

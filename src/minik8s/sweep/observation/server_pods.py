@@ -5,8 +5,8 @@ The restart policy usually says which is which. But some programs run a server i
 
 from collections.abc import Sequence
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax.selectors import label_selector_matches
-from minik8s.sweep.observation.comparable_objects import Document
 
 COMPLETION = "fake.minik8s.io/completion"
 """With the value `never`, this annotation keeps a simulated pod running."""

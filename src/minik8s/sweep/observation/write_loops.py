@@ -8,9 +8,9 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.harness.changes import StoreChange
 from minik8s.sweep.observation.comparable_objects import (
-    Document,
     NamePatterns,
     ObjectId,
     comparable_fields,

@@ -13,6 +13,7 @@ from time import monotonic, sleep, time
 
 from msgspec.structs import replace
 
+from minik8s.api.documents import Document
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.cluster.faults.api_faults import ApiFault, inject_api_fault
@@ -26,7 +27,7 @@ from minik8s.sweep.disturbances.disturbance import USER, Disturbance, watches_an
 from minik8s.sweep.disturbances.injection import DisturbanceInjection
 from minik8s.sweep.disturbances.object_client import ObjectClient
 from minik8s.sweep.observation.check import Trait
-from minik8s.sweep.observation.comparable_objects import Document, NamePatterns
+from minik8s.sweep.observation.comparable_objects import NamePatterns
 from minik8s.sweep.observation.differences import Difference, is_harmful, main_difference
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome, StateAfterStep, write_loop_differences
 from minik8s.sweep.observation.pending_retries import PendingRetries

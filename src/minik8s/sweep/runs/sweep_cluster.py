@@ -11,6 +11,7 @@ from typing import Self
 import msgspec
 from msgspec.structs import replace
 
+from minik8s.api.documents import Document
 from minik8s.cluster import rewind
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.clients.request_log import LoggedRequest
@@ -25,7 +26,6 @@ from minik8s.install import apply_objects
 from minik8s.sweep.checks.catalog import check_disturbed_run
 from minik8s.sweep.disturbances.disturbance import Disturbance, is_ignored_resource
 from minik8s.sweep.disturbances.object_client import ObjectClient
-from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.observation.differences import Exemptions, is_harmful
 from minik8s.sweep.observation.outcomes import Baseline, RunOutcome
 from minik8s.sweep.observation.stuck_workloads import explain_stuck_objects, stuck_objects

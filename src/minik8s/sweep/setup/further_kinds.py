@@ -8,8 +8,9 @@ from dataclasses import replace
 from pathlib import Path
 from time import monotonic, sleep
 
+from minik8s.api.documents import Document
 from minik8s.install.foreign_kinds import foreign_definitions, foreign_resources
-from minik8s.install.manifest_lookup import Document, is_built_in
+from minik8s.install.manifest_lookup import is_built_in
 from minik8s.install.sample_candidates import SampleCandidate
 from minik8s.install.sample_references import tied_to
 from minik8s.sweep.setup.operator_trial import OperatorStartError, OperatorTrial, TrialOutcome, operator_trial

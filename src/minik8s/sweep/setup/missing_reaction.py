@@ -3,8 +3,9 @@
 from collections import Counter
 from collections.abc import Sequence
 
+from minik8s.api.documents import Document
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.install.manifest_lookup import Document, api_group_of, is_built_in
+from minik8s.install.manifest_lookup import api_group_of, is_built_in
 
 _REPEATED = 2
 

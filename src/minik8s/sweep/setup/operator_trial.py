@@ -12,6 +12,7 @@ from enum import IntEnum
 from time import monotonic, sleep
 from typing import NamedTuple
 
+from minik8s.api.documents import Document
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.harness.cluster_setup import namespace_flags
 from minik8s.harness.failures import error_lines, is_routine_error
@@ -25,7 +26,7 @@ from minik8s.harness.preparation import (
 )
 from minik8s.install import apply_objects
 from minik8s.install.errors import InstallError
-from minik8s.install.manifest_lookup import CRD, Document, api_group_of
+from minik8s.install.manifest_lookup import CRD, api_group_of
 from minik8s.install.sample_references import (
     invented_inputs,
     labels_named_by,

@@ -11,16 +11,11 @@ from pathlib import Path
 from time import monotonic
 from typing import NamedTuple
 
+from minik8s.api.documents import Document
 from minik8s.harness.preparation import kubectl_message
 from minik8s.install import apply_objects
 from minik8s.install.errors import InstallError
-from minik8s.install.manifest_lookup import (
-    Document,
-    api_group_of,
-    is_built_in,
-    kinds_defined_by_crds,
-    namespace_and_name,
-)
+from minik8s.install.manifest_lookup import api_group_of, is_built_in, kinds_defined_by_crds, namespace_and_name
 from minik8s.install.sample_candidates import SampleCandidate, larger_samples, sample_candidates, samples_of_same_kinds
 from minik8s.install.sample_references import labels_named_by, spec_texts
 from minik8s.install.sample_repair import filled_samples, least_samples, repaired

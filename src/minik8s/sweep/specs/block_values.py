@@ -7,7 +7,7 @@ So a block has a least value, which the schema accepts, and a working one, which
 import re
 from typing import Any
 
-from minik8s.sweep.observation.comparable_objects import Document
+from minik8s.api.documents import Document
 from minik8s.sweep.specs.invented_values import invented_name
 from minik8s.sweep.specs.kubernetes_values import claim_value
 from minik8s.sweep.specs.scalar_values import other_values, reference_value, required_string

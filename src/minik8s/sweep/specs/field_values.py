@@ -1,6 +1,6 @@
 """The mark of invented values, and other values for the strings that a sample sets. Pure."""
 
-from minik8s.sweep.observation.comparable_objects import Document
+from minik8s.api.documents import Document
 
 MARK = "minik8s-sweep"
 """Is part of each name and value that a sweep invents."""

@@ -12,8 +12,8 @@ from enum import IntEnum
 from itertools import chain, groupby, zip_longest
 from typing import Any, NamedTuple
 
+from minik8s.api.documents import Document
 from minik8s.harness.failure_words import separate_words
-from minik8s.sweep.observation.comparable_objects import Document
 from minik8s.sweep.specs.block_values import SWITCH, essential_fields, least_value, working_value
 from minik8s.sweep.specs.invented_values import invented_name, invented_values_in
 from minik8s.sweep.specs.kubernetes_values import (

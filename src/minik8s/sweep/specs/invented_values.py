@@ -8,7 +8,7 @@ import zlib
 from base64 import b64encode
 from collections.abc import Iterable, Sequence
 
-from minik8s.sweep.observation.comparable_objects import Document
+from minik8s.api.documents import Document
 from minik8s.sweep.specs.field_values import MARK
 
 REFERENCE_KEY = "key"

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from msgspec import Struct
 
 from minik8s.api import autoscaling_v2, core_v1
-from minik8s.sweep.observation.comparable_objects import Document
+from minik8s.api.documents import Document
 from minik8s.sweep.specs.field_values import MARK
 from minik8s.sweep.specs.invented_values import (
     invented_memory,

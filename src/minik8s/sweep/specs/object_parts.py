@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from minik8s.sweep.observation.comparable_objects import Document
+from minik8s.api.documents import Document
 from minik8s.sweep.observation.end_state_problems import is_custom_resource
 from minik8s.sweep.specs.schema_changes import Path, apply_change, format_change, value_at
 

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from minik8s.sweep.observation.comparable_objects import Document
+from minik8s.api.documents import Document
 from minik8s.sweep.specs.field_values import alternative_string
 from minik8s.sweep.specs.kubernetes_values import kubernetes_value
 from minik8s.sweep.specs.schema_changes import (

@@ -9,7 +9,7 @@ from typing import Any
 
 import re2
 
-from minik8s.sweep.observation.comparable_objects import Document
+from minik8s.api.documents import Document
 from minik8s.sweep.specs.field_values import alternative_string, is_image_field
 from minik8s.sweep.specs.invented_values import REFERENCE_KEY, invented_name, invented_port, with_other_names
 from minik8s.sweep.specs.schema_changes import Path

@@ -10,13 +10,13 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from functools import reduce
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.sweep.specs.field_values import (
     BROKEN_IMAGE,
     alternative_string,
     is_image_field,
 )
 
-Document = dict[str, Any]
 Path = tuple[str, ...]
 _SEPARATORS = frozenset(".=")
 """Keys of maps with these characters cannot be part of a path."""

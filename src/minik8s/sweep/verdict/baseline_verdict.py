@@ -6,8 +6,9 @@ Comparisons with them mean nothing if the programs do not work there.
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
+from minik8s.api.documents import Document
 from minik8s.harness.failures import is_refused
-from minik8s.sweep.observation.comparable_objects import Document, qualified_name, values_in_most_runs
+from minik8s.sweep.observation.comparable_objects import qualified_name, values_in_most_runs
 from minik8s.sweep.observation.difference_kinds import SURVIVED_PANIC, DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import (

@@ -3,8 +3,9 @@
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
+from minik8s.api.documents import Document
 from minik8s.sweep.disturbances.disturbance import Disturbance, DisturbanceTarget
-from minik8s.sweep.observation.comparable_objects import Document, object_id
+from minik8s.sweep.observation.comparable_objects import object_id
 from minik8s.sweep.specs.generated_specs import is_passed_on
 from minik8s.sweep.specs.kubernetes_values import claim_value, kubernetes_value, own_fields
 from minik8s.sweep.specs.schema_changes import Path, apply_changes, desired_state, object_schema, split_changes

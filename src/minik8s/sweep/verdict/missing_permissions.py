@@ -6,8 +6,9 @@ An operator that may not read its resource in an update would otherwise fail eac
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from minik8s.api.documents import Document
 from minik8s.sweep.disturbances.disturbance import Disturbance
-from minik8s.sweep.observation.comparable_objects import Document, ObjectId
+from minik8s.sweep.observation.comparable_objects import ObjectId
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, Exemptions
 from minik8s.sweep.observation.outcomes import RunOutcome

@@ -11,8 +11,9 @@ from typing import NamedTuple
 import msgspec
 
 from minik8s.api.denied_permissions import denied_permission
+from minik8s.api.documents import Document
 from minik8s.cluster.clients.request_log import LoggedRequest
-from minik8s.sweep.observation.comparable_objects import Document, ObjectId
+from minik8s.sweep.observation.comparable_objects import ObjectId
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.outcomes import RunOutcome

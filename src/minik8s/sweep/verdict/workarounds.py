@@ -10,10 +10,11 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from minik8s.api.denied_permissions import DeniedPermission, denied_permission
+from minik8s.api.documents import Document
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.install.stand_ins import all_permissions_binding, missing_definitions
 from minik8s.sweep.disturbances.admission_mutations import label_or_annotation_patch_cel, mutating_policy
-from minik8s.sweep.observation.comparable_objects import Document, ObjectId, values_in_most_runs
+from minik8s.sweep.observation.comparable_objects import ObjectId, values_in_most_runs
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, Exemptions
 from minik8s.sweep.observation.end_state_problems import UNFINISHED

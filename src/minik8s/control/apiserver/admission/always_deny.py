@@ -1,7 +1,7 @@
 """The admission plugin AlwaysDeny: rejects every write. Only useful for tests of clients."""
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.request.admission import EVERYTHING, AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 
 
 class AlwaysDeny(AdmissionPlugin):

@@ -1,7 +1,7 @@
 """The admission plugin CertificateRequester: records the user who creates a CertificateSigningRequest."""
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 
 
 class CertificateRequester(AdmissionPlugin):

@@ -3,8 +3,8 @@
 import base64
 import binascii
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 
 _SIGNER = "kubernetes.io/kube-apiserver-client"
 _MASTERS = "system:masters"

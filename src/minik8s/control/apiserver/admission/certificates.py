@@ -4,9 +4,9 @@ Approving a CertificateSigningRequest needs the verb `approve` on the signer, si
 `signers` of certificates.k8s.io, with the signer's name or `DOMAIN/*`).
 """
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.admission.authorizing_plugin import AuthorizingPlugin
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
-from minik8s.control.apiserver.resource import Document
 
 _GROUP = "certificates.k8s.io"
 

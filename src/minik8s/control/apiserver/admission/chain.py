@@ -5,8 +5,8 @@ Created by `chain_builder`, called by `writes.admission_pipeline`.
 
 from collections.abc import Iterable, Sequence
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.request.admission import EVERYTHING, AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 
 _Place = tuple[str, str, str]  # group, plural, subresource
 

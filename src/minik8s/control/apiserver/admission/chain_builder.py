@@ -9,6 +9,7 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.request import Request
 from minik8s.control.apiserver.admission.chain import AdmissionChain
 from minik8s.control.apiserver.admission.device_access import DeviceAccessCheck
@@ -36,7 +37,7 @@ from minik8s.control.apiserver.authz.rbac import RbacPolicy
 from minik8s.control.apiserver.reads.watch_cache import WatchCache
 from minik8s.control.apiserver.request.admission import AdmissionPlugin
 from minik8s.control.apiserver.request.authorization import Authorizer
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.resource_registry import ServedResources
 from minik8s.control.apiserver.resources.mutatingadmissionpolicy import MUTATINGADMISSIONPOLICIES
 from minik8s.control.apiserver.resources.mutatingadmissionpolicybinding import MUTATINGADMISSIONPOLICYBINDINGS

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterable
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 
 _STORAGE_MARKS = (
     "storageclass.kubernetes.io/is-default-class",

@@ -1,7 +1,7 @@
 """The admission plugin DefaultTolerationSeconds: by default, pods stay on a failed node for five minutes."""
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 
 _SECONDS = 300
 _TAINTS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")

@@ -1,7 +1,7 @@
 """The admission plugin DenyServiceExternalIPs: rejects new external IPs of Services (CVE-2020-8554)."""
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 
 
 class DenyServiceExternalIPs(AdmissionPlugin):

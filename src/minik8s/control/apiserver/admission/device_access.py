@@ -11,10 +11,10 @@ Changing the state of devices needs a permission for `resourceclaims/driver` and
 from collections.abc import Iterable
 
 from minik8s.api import errors
+from minik8s.api.documents import Document
 from minik8s.api.validation_causes import forbidden
 from minik8s.control.apiserver.admission.authorizing_plugin import AuthorizingPlugin
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
-from minik8s.control.apiserver.resource import Document
 
 _LABEL = "resource.kubernetes.io/admin-access"
 _NODE_NAME = "authentication.kubernetes.io/node-name"

@@ -8,12 +8,12 @@ in upstream's storage, this check runs last, after the webhooks.
 
 from minik8s.api import errors
 from minik8s.api import rbac_rules as rules
+from minik8s.api.documents import Document
 from minik8s.api.rbac_rules import ParsedPolicyRule, format_go_list
 from minik8s.control.apiserver.authz.chain import MASTERS
 from minik8s.control.apiserver.authz.rbac import RbacPolicy
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
 from minik8s.control.apiserver.request.authorization import Attributes, Authorizer
-from minik8s.control.apiserver.resource import Document
 
 _GROUP = "rbac.authorization.k8s.io"
 _ROLES = ("roles", "clusterroles")

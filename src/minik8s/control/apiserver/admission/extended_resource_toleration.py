@@ -1,7 +1,7 @@
 """The admission plugin ExtendedResourceToleration: pods that request a device tolerate the taint of its nodes."""
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.resourcenames import is_extended
 from minik8s.kit.data.json_tree import to_hashable
 

@@ -10,9 +10,9 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.encoding.json_text import json_type_name
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.webhooks.kubeconfig_webhook import KubeconfigWebhook, WebhookConfig, WebhookUnavailable
 from minik8s.kit.data.bounded_cache import ExpiringCache
 from minik8s.kit.process.log import get_logger

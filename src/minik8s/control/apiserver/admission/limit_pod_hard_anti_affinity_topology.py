@@ -1,7 +1,7 @@
 """The admission plugin LimitPodHardAntiAffinityTopology: allows required pod anti-affinity only between nodes."""
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 
 _HOST = "kubernetes.io/hostname"
 

@@ -4,9 +4,9 @@ from collections.abc import Callable, Iterable, Mapping
 from fractions import Fraction
 
 from minik8s.api.compute_resources.resource_lists import Amounts, pod_requests_or_limits
+from minik8s.api.documents import Document
 from minik8s.api.syntax.quantity import parse
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 
 ANNOTATION = "kubernetes.io/limit-ranger"
 

@@ -6,10 +6,10 @@ from typing import NotRequired, TypedDict
 import msgspec
 
 from minik8s.api.compute_resources import quota_usage, resource_lists
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.syntax.quantity import parse
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
-from minik8s.control.apiserver.resource import Document
 
 
 class QuotaScope(TypedDict):

@@ -5,10 +5,10 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.control.apiserver.request.admission import EVERYTHING, AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 
 
 class NamespaceAutoProvision(AdmissionPlugin):

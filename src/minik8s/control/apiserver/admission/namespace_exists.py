@@ -3,9 +3,9 @@
 NamespaceLifecycle, which is enabled by default, checks more.
 """
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import not_found
 from minik8s.control.apiserver.request.admission import EVERYTHING, AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 
 
 class NamespaceExists(AdmissionPlugin):

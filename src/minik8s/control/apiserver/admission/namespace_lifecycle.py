@@ -3,9 +3,9 @@
 It also rejects the deletion of the namespaces default, kube-system and kube-public.
 """
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import NAMESPACE_TERMINATING, Cause, not_found
 from minik8s.control.apiserver.request.admission import EVERYTHING, AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.namespace import NAMESPACES
 from minik8s.control.apiserver.storage.stored_object import RevisionGuard, StoredObject, object_key
 

@@ -3,8 +3,8 @@
 `chain_builder` adds it if pods have loopback addresses: they share the network of their machine, which nothing divides.
 """
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 
 WARNING = (
     "this NetworkPolicy has no effect, because the pods of this cluster share the network of their machine. "

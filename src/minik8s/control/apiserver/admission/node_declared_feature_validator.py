@@ -5,8 +5,8 @@ Nodes list optional features in `status.declaredFeatures`. For new pods, the sch
 
 from collections.abc import Iterator
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 
 
 class NodeDeclaredFeatureValidator(AdmissionPlugin):

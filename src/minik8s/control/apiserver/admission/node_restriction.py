@@ -9,13 +9,13 @@ from collections.abc import Iterator, Sequence
 from typing import Protocol
 
 from minik8s.api import errors
+from minik8s.api.documents import Document
 from minik8s.api.nodes.node_labels import is_forbidden_for_kubelet
 from minik8s.control.apiserver.authz.node import LEASE_NAMESPACE, node_name_of_user
 from minik8s.control.apiserver.authz.node_graph import MIRROR, pod_references
 from minik8s.control.apiserver.request.admission import EVERYTHING, AdmissionAttributes, AdmissionPlugin
 from minik8s.control.apiserver.request.authorization import Attributes, Authorizer
 from minik8s.control.apiserver.request.users import User
-from minik8s.control.apiserver.resource import Document
 
 _CLAIM_STATUS = ("capacity", "conditions", "allocatedResources", "allocatedResourceStatuses")
 # The misspelling is upstream's.

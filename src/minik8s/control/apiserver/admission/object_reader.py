@@ -10,9 +10,10 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.reads.read_coalescing import CoalescedReadsByKey
 from minik8s.control.apiserver.reads.watch_cache import WatchCache
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.storage.registry import Registry
 from minik8s.control.apiserver.storage.stored_object import StoredObject, object_key
 

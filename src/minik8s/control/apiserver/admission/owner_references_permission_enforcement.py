@@ -5,11 +5,11 @@ An owner reference lets the garbage collector delete the object.
 
 from collections.abc import Sequence
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver import resources
 from minik8s.control.apiserver.admission.authorizing_plugin import AuthorizingPlugin
 from minik8s.control.apiserver.request.admission import EVERYTHING, AdmissionAttributes
 from minik8s.control.apiserver.request.authorization import Attributes, Authorizer
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resource_registry import ServedResources
 
 

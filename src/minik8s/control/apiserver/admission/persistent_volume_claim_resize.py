@@ -1,8 +1,8 @@
 """The admission plugin PersistentVolumeClaimResize: claims may only grow if their StorageClass allows it."""
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax.quantity import parse
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 
 _OLD_CLASS = "volume.beta.kubernetes.io/storage-class"
 

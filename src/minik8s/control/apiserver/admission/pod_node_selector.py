@@ -6,10 +6,10 @@ which labels the node selectors of pods may use.
 
 from collections.abc import Mapping
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError, not_found
 from minik8s.api.syntax.names import label_key_errors, label_value_errors
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 
 ANNOTATION = "scheduler.alpha.kubernetes.io/node-selector"
 _DEFAULT = "clusterDefaultNodeSelector"

@@ -3,10 +3,10 @@
 from collections.abc import Mapping
 
 from minik8s.api.compute_resources.resource_lists import add, pod_requests_or_limits
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.quantity import integer_value, milli_value
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 
 _OS_LABEL = "kubernetes.io/os"
 _COUNTED = {"cpu": milli_value, "memory": integer_value}

@@ -15,11 +15,11 @@ from collections.abc import Mapping, Sequence
 import msgspec
 
 from minik8s.api import errors
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.admission.pod_security_standards import LATEST, find_pod_violations
 from minik8s.control.apiserver.bodies.validation_causes import invalid
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 
 PREFIX = "pod-security.kubernetes.io/"

@@ -7,9 +7,9 @@ from collections.abc import Iterable
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError, not_found
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.qos import qos_class
 
 DEFAULTS = "scheduler.alpha.kubernetes.io/defaultTolerations"

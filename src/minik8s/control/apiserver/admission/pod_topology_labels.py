@@ -3,8 +3,8 @@
 Containers can read the labels by the downward API.
 """
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 
 _LABELS = ("topology.kubernetes.io/zone", "topology.kubernetes.io/region")
 

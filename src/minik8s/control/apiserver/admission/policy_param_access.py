@@ -5,11 +5,11 @@ storage of these kinds, a policy needs `get` on all objects of its `paramKind`, 
 """
 
 from minik8s.api import errors
+from minik8s.api.documents import Document
 from minik8s.api.validation_causes import forbidden
 from minik8s.control.apiserver.admission.authorizing_plugin import AuthorizingPlugin
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
 from minik8s.control.apiserver.request.authorization import Attributes, Authorizer
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resource_registry import ServedResources
 
 _GROUP = "admissionregistration.k8s.io"

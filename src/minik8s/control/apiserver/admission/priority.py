@@ -3,8 +3,8 @@
 Pods without a class get those of the default class, or priority 0.
 """
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.priorityclass import SYSTEM_CLASSES
 
 _PREEMPTS = "PreemptLowerPriority"

@@ -18,12 +18,12 @@ from weakref import WeakValueDictionary
 from minik8s.api.compute_resources import device_quota, quota_usage, resource_lists
 from minik8s.api.compute_resources.device_quota import ClaimUsageInputs
 from minik8s.api.compute_resources.resource_lists import Amounts
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.syntax.quantity import parse
 from minik8s.control.apiserver.admission import limited_resources
 from minik8s.control.apiserver.admission.limited_resources import LimitedResource
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.resourcequota import RESOURCEQUOTAS
 from minik8s.control.apiserver.storage.registry import RelatedObjectWrite
 from minik8s.control.apiserver.storage.stored_object import object_key

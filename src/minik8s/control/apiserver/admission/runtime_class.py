@@ -1,7 +1,7 @@
 """The admission plugin RuntimeClass: sets overhead, node selector and tolerations of pods from their RuntimeClass."""
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 
 _MISMATCH = "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead"
 

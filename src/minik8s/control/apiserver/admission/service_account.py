@@ -8,9 +8,9 @@ import hashlib
 from asyncio import sleep
 from functools import lru_cache
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules import mountable_secrets
 
 DEFAULT = "default"

@@ -4,8 +4,8 @@ Adds a finalizer to new PersistentVolumes, PersistentVolumeClaims and VolumeAttr
 `pvcprotection`, `pvprotection` and `vacprotection` remove it when a deleted object is not in use.
 """
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 
 FINALIZERS = {
     "persistentvolumes": "kubernetes.io/pv-protection",

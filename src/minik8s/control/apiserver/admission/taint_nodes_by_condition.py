@@ -3,8 +3,8 @@
 The node lifecycle controller removes the taint when the node is ready.
 """
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 
 NOT_READY = {"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}
 

@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from minik8s.control.apiserver.resource import Document
+from minik8s.api.documents import Document
 
 _OPTIONAL = ("shortNames", "categories")
 

@@ -17,10 +17,10 @@ import aiohttp
 import msgspec
 from yarl import URL
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.aggregation.default_backends import DefaultBackend
 from minik8s.control.apiserver.reads.watch_cache import WatchCache
 from minik8s.control.apiserver.request.users import User
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resource_registry import version_sort_key
 from minik8s.control.apiserver.resources.apiservice import APISERVICES, find_available_condition
 from minik8s.control.apiserver.streams.forwarded_headers import UNSAID, forwarded_request_headers

@@ -16,6 +16,7 @@ import msgspec
 from msgspec.structs import replace
 from yarl import URL
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.request import JSON, MERGE_PATCH, Request
 from minik8s.control.apiserver.aggregation.aggregated_discovery import AggregatedDiscovery, AggregatedGroupVersion
@@ -28,7 +29,6 @@ from minik8s.control.apiserver.aggregation.aggregator import (
 from minik8s.control.apiserver.extensions.crd_name_status import set_condition
 from minik8s.control.apiserver.handler import UserRequestHandler
 from minik8s.control.apiserver.request.users import SERVER
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resource_registry import ServedResources, version_sort_key
 from minik8s.control.apiserver.resources.apiservice import APISERVICES, AVAILABLE, find_available_condition
 from minik8s.control.apiserver.webhooks.webhook_client import ServiceReader, WebhookFailed, read_bounded_body

@@ -13,12 +13,12 @@ from typing import Any, Protocol
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.api.syntax.duration import timestamp_to_epoch_s
 from minik8s.control.apiserver.authn.authentication_methods import InvalidCredentials, VerifiedToken
 from minik8s.control.apiserver.request.users import CREDENTIAL_ID, User
-from minik8s.control.apiserver.resource import Document
 from minik8s.kit.crypto import jws
 from minik8s.kit.crypto.jws import BadToken, SignedToken, SigningKey, VerificationKey
 from minik8s.kit.data.dataclass_compat import DataclassCompatible

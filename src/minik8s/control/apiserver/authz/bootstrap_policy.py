@@ -9,9 +9,9 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.authz.bootstrap_roles import BINDINGS, CLUSTER_ROLES, ROLES, VERBS
 from minik8s.control.apiserver.authz.controller_roles import CONTROLLER_ROLES
-from minik8s.control.apiserver.resource import Document
 
 AUTOUPDATE = "rbac.authorization.kubernetes.io/autoupdate"
 GROUP = "rbac.authorization.k8s.io"

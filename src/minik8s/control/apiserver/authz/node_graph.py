@@ -12,10 +12,11 @@ from collections.abc import Iterator
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.authz.cache_changes import CacheChangeNotifier
 from minik8s.control.apiserver.reads.watch_cache import WatchCache
 from minik8s.control.apiserver.reads.watchers import CachedObject
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.resources.persistentvolume import PERSISTENTVOLUMES
 from minik8s.control.apiserver.resources.persistentvolumeclaim import PERSISTENTVOLUMECLAIMS
 from minik8s.control.apiserver.resources.pod import PODS

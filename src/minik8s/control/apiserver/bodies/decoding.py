@@ -11,6 +11,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api import kinds
+from minik8s.api.documents import Document
 from minik8s.api.encoding import json_text
 from minik8s.api.errors import StatusError, bad_request, invalid
 from minik8s.control.apiserver.bodies import null_handling, validation_causes
@@ -20,7 +21,7 @@ from minik8s.control.apiserver.bodies.strict_decoding import (
     check_and_prune_fields,
     conforms_to_model,
 )
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.kit.data.json_tree import deep_copy
 
 JSON_TYPES = ("", "application/json")  # Some clients send no Content-Type.

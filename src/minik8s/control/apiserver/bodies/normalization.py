@@ -16,10 +16,10 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax import quantity
 from minik8s.control.apiserver.bodies.field_types import Field, FieldType, fields_of_model
 from minik8s.control.apiserver.bodies.optional_empty_fields import is_kept_when_empty
-from minik8s.control.apiserver.resource import Document
 
 _FORMS = frozenset({"quantity", "time", "microtime", "bytes"})
 # The zero values of required fields. Objects and times have none.

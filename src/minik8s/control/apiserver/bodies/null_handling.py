@@ -7,8 +7,8 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.bodies.field_types import FieldType, fields_of_model
-from minik8s.control.apiserver.resource import Document
 
 _ZEROS = {"string": "", "bytes": "", "bool": False, "quantity": "0", "int-or-string": 0, "int32": 0, "int64": 0}
 

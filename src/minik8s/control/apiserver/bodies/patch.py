@@ -14,6 +14,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api import errors
+from minik8s.api.documents import Document
 from minik8s.api.encoding import duplicate_keys, json_text, yaml_body
 from minik8s.api.encoding.go_format import format_go_value
 from minik8s.api.errors import Cause, StatusError
@@ -22,7 +23,7 @@ from minik8s.api.patches.json_patch import MEMBERS, OPERATIONS_MAX, PatchFailed,
 from minik8s.api.request import APPLY_PATCH, JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, Request
 from minik8s.control.apiserver.bodies.decoding import DEPTH_MAX, Refusal, exceeds_max_depth
 from minik8s.control.apiserver.bodies.strict_decoding import TypeMismatch
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.kit.data.json_tree import deep_copy
 
 __all__ = [

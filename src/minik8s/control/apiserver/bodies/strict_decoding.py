@@ -14,12 +14,12 @@ from typing import Annotated, Any
 import msgspec
 from lightkube.models.apiextensions_v1 import JSONSchemaProps
 
+from minik8s.api.documents import Document
 from minik8s.api.encoding import json_text
 from minik8s.api.encoding.duplicate_keys import ObjectWithDuplicateKeys
 from minik8s.control.apiserver.bodies.field_types import FieldType, fields_of_model, go_type_name
 from minik8s.control.apiserver.bodies.normalization import MICRO_LAYOUT, defaults_to_zero_value
 from minik8s.control.apiserver.bodies.null_handling import zero_value
-from minik8s.control.apiserver.resource import Document
 
 _RANGES = {"int32": 1 << 31, "int64": 1 << 63}
 _TYPES: dict[str, Any] = {

@@ -12,13 +12,13 @@ import msgspec
 
 from minik8s.api import errors
 from minik8s.api import rbac_rules as rules
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.client.transport import Transport
 from minik8s.control.apiserver.authz import bootstrap_policy
 from minik8s.control.apiserver.authz.bootstrap_policy import AUTOUPDATE, GROUP
 from minik8s.control.apiserver.builtin_objects.initial_objects import InitialObject, create_in_batches
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.clusterrole import CLUSTERROLES
 from minik8s.control.apiserver.resources.clusterrolebinding import CLUSTERROLEBINDINGS
 from minik8s.control.apiserver.resources.role import ROLES

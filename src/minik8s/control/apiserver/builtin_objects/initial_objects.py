@@ -9,13 +9,14 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.request import Request
 from minik8s.control.apiserver.aggregation import availability
 from minik8s.control.apiserver.bodies.normalization import canonicalize
 from minik8s.control.apiserver.fairness import flow_schema_controller as fairness
 from minik8s.control.apiserver.fairness.defaults import LEVELS, SCHEMAS
 from minik8s.control.apiserver.fields import ownership
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.resource_registry import ServedResources
 from minik8s.control.apiserver.resources.apiservice import APISERVICES
 from minik8s.control.apiserver.resources.flowschema import FLOWSCHEMAS

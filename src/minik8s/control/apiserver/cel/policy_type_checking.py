@@ -12,13 +12,13 @@ from typing import Any
 from lightkube.models.apiextensions_v1 import CustomResourceDefinition
 
 from minik8s.api import kinds
+from minik8s.api.documents import Document
 from minik8s.api.kind import Kind
 from minik8s.control.apiserver.cel import CelError
 from minik8s.control.apiserver.cel.checker import check_expression as check_types
 from minik8s.control.apiserver.cel.environments import CONDITION_NAMES, POLICY_NAMES, variable_types
 from minik8s.control.apiserver.cel.model_types import model_cel_type
 from minik8s.control.apiserver.cel.types import DYN, CelType, object_of
-from minik8s.control.apiserver.resource import Document
 
 _KINDS_MAX = 10
 _CHECKS_MAX = 5000  # kinds × expressions

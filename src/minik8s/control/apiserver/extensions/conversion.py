@@ -12,8 +12,8 @@ from typing import Any, Protocol
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.webhooks.webhook_client import PodsNotRunning, WebhookClient, WebhookFailed
 from minik8s.kit.data import ids
 

@@ -12,6 +12,7 @@ import random
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.client.transport import Transport
@@ -19,7 +20,6 @@ from minik8s.client.workqueue import WorkQueue
 from minik8s.control.apiserver.extensions import crd_name_status
 from minik8s.control.apiserver.extensions.crd_finalizer import DeletionFailed, delete_custom_objects
 from minik8s.control.apiserver.extensions.definitions import CrdTracker
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.customresourcedefinition import (
     CLEANUP_FINALIZER,
     CUSTOMRESOURCEDEFINITIONS,

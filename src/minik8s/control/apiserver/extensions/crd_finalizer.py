@@ -9,10 +9,11 @@ from collections.abc import AsyncIterator
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.control.apiserver import version_conversion
 from minik8s.control.apiserver.request.delete_options import DeleteOptions
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.resources.customresourcedefinition import CUSTOMRESOURCEDEFINITIONS
 from minik8s.control.apiserver.storage.registry import ObjectChangedSinceRead, Registry, RelatedObjectChanged
 from minik8s.control.apiserver.storage.stored_object import RevisionGuard, StoredObject, key_prefix, object_key

@@ -11,7 +11,7 @@ only if the definition is unchanged. So API servers agree on who gets a name, ho
 import copy
 from collections.abc import Iterable
 
-from minik8s.control.apiserver.resource import Document
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.resources.customresourcedefinition import ESTABLISHED, NAMES_ACCEPTED, find_condition
 from minik8s.control.apiserver.schemas.definition_validation import api_approval, has_invalid_ca_bundle
 

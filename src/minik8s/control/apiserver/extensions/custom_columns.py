@@ -6,9 +6,9 @@ As the tableconvertor of k8s.io/apiextensions-apiserver: a cell with no value, o
 from collections.abc import Sequence
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax import jsonpath
 from minik8s.api.syntax.duration import format_time_since
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 _VALUES_MAX = 10_000  # values that one step of a JSONPath may return

@@ -6,6 +6,7 @@ definition that passed validation. One that did not (written to the store direct
 
 from collections.abc import Awaitable, Callable, Mapping
 
+from minik8s.api.documents import Document
 from minik8s.api.encoding.go_format import format_go_value
 from minik8s.api.kind import Kind
 from minik8s.api.syntax.jsonpath import find
@@ -14,7 +15,7 @@ from minik8s.control.apiserver.extensions.conversion import Converter
 from minik8s.control.apiserver.extensions.custom_columns import printer_columns
 from minik8s.control.apiserver.extensions.custom_object_decoding import ConversionCache, CustomObjectDecoder
 from minik8s.control.apiserver.extensions.custom_validation import CustomObjectValidator, finalizer_warnings
-from minik8s.control.apiserver.resource import CustomKindDetails, Document, Resource
+from minik8s.control.apiserver.resource import CustomKindDetails, Resource
 from minik8s.control.apiserver.resource_registry import version_sort_key
 from minik8s.control.apiserver.schemas import embedded_objects, pruning, structural
 from minik8s.control.apiserver.schemas.custom_object import CustomObject

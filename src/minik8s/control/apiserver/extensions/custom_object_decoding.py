@@ -11,11 +11,11 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.bodies.background_processing import run_in_thread_if_large
 from minik8s.control.apiserver.extensions import defaulting
 from minik8s.control.apiserver.extensions.conversion import Converter
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.schemas import pruning
 from minik8s.control.apiserver.schemas.structural import SchemaNode
 from minik8s.control.apiserver.storage.stored_object import encode

@@ -11,13 +11,13 @@ from functools import partial
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import label_key_errors
 from minik8s.control.apiserver.bodies.background_processing import run_in_thread_if_large
 from minik8s.control.apiserver.cel.background_evaluation import evaluate_in_thread_if_slow
 from minik8s.control.apiserver.cel.errors import REQUEST_COST_MAX, CelError, CostBudget
 from minik8s.control.apiserver.extensions.subresources import replicas_errors
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.objectmeta import STANDARD_FINALIZERS
 from minik8s.control.apiserver.schemas import cel_rule_evaluation, validation
 from minik8s.control.apiserver.schemas.embedded_objects import embedded_object_errors

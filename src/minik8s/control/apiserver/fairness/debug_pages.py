@@ -4,10 +4,10 @@ As kube-apiserver's, but they list only queued requests, and only queues that ar
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from datetime import UTC, datetime
 
 from minik8s.control.apiserver.fairness.dispatcher import Dispatcher
 from minik8s.control.apiserver.fairness.priority_level import PriorityLevel, QueuedRequest
+from minik8s.kit.time.clock import micro_rfc3339
 
 PATH = "/debug/api_priority_and_fairness/"
 
@@ -52,7 +52,7 @@ def _request_rows(dispatcher: Dispatcher, began_s: float, *, is_detailed: bool) 
     yield *head, "InitialSeats", *(details if is_detailed else ())
     for level, number, tickets in _waiting_requests_by_queue(dispatcher):
         for index, ticket in enumerate(tickets):
-            arrived = datetime.fromtimestamp(began_s + ticket.arrived_s, UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+            arrived = micro_rfc3339(began_s + ticket.arrived_s)
             place = (level.name, ticket.flow.schema.name, number, index, ticket.flow.key, arrived, ticket.seats)
             yield *place, *(_request_detail_cells(ticket) if is_detailed else ())
 

@@ -4,7 +4,7 @@ Read by `priority_and_fairness` and `flow_schema_controller`. Changes that users
 reverted. The others are suggestions, which users may change.
 """
 
-from minik8s.control.apiserver.resource import Document
+from minik8s.api.documents import Document
 
 AUTOUPDATE = "apf.kubernetes.io/autoupdate-spec"
 

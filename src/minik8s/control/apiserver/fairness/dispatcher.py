@@ -14,6 +14,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.fairness import defaults, flood_detector, seat_shares
 from minik8s.control.apiserver.fairness.counters import FlowCounters
 from minik8s.control.apiserver.fairness.flood_detector import FloodDetector
@@ -26,7 +27,6 @@ from minik8s.control.apiserver.fairness.flow_schema import (
 )
 from minik8s.control.apiserver.fairness.priority_level import Flow, PriorityLevel, QueuedRequest
 from minik8s.control.apiserver.request.authorization import Attributes
-from minik8s.control.apiserver.resource import Document
 from minik8s.kit.data.bounded_cache import BoundedCache
 
 ADJUSTMENT_S = 10.0

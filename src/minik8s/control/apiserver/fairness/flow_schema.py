@@ -5,9 +5,9 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.request.authorization import Attributes
 from minik8s.control.apiserver.request.users import User
-from minik8s.control.apiserver.resource import Document
 
 CATCH_ALL, EXEMPT = "catch-all", "exempt"
 """The mandatory objects, each of which exists both as a FlowSchema and as a priority level."""

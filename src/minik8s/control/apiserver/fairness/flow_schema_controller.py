@@ -11,11 +11,11 @@ from collections.abc import Collection, Iterable, Mapping
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.request import MERGE_PATCH, Request
 from minik8s.client.transport import Transport
 from minik8s.control.apiserver.fairness.defaults import AUTOUPDATE, LEVELS, MANDATORY, SCHEMAS
-from minik8s.control.apiserver.resource import Document
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock, timestamp
 

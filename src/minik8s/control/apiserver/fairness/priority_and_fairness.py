@@ -23,6 +23,7 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.control.apiserver.authz.cache_changes import CacheChangeNotifier
@@ -36,7 +37,6 @@ from minik8s.control.apiserver.fairness.rejection_pacer import RejectionPacer
 from minik8s.control.apiserver.reads.watch_cache import WatchCache
 from minik8s.control.apiserver.reads.watchers import CachedObject
 from minik8s.control.apiserver.request.authorization import Attributes
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resource_registry import ServedResources
 from minik8s.control.apiserver.resources.flowschema import FLOWSCHEMAS
 from minik8s.control.apiserver.resources.prioritylevelconfiguration import PRIORITYLEVELCONFIGURATIONS

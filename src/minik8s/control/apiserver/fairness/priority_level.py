@@ -11,6 +11,7 @@ from collections import Counter, deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.fairness.counters import FlowCounters
 from minik8s.control.apiserver.fairness.flood_detector import FloodDetector
@@ -18,7 +19,6 @@ from minik8s.control.apiserver.fairness.flow_schema import FlowSchemaMatcher
 from minik8s.control.apiserver.fairness.seat_demand import SeatDemandTracker
 from minik8s.control.apiserver.fairness.seat_shares import SeatBounds
 from minik8s.control.apiserver.request.authorization import Attributes
-from minik8s.control.apiserver.resource import Document
 
 
 @dataclass(slots=True)

@@ -8,8 +8,8 @@ import math
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.fairness.seat_demand import SeatDemandTracker
-from minik8s.control.apiserver.resource import Document
 
 
 class SeatBounds(NamedTuple):

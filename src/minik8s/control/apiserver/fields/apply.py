@@ -12,12 +12,12 @@ from typing import Any
 from msgspec.structs import replace
 
 from minik8s.api import errors
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause, StatusError
 from minik8s.control.apiserver.fields import field_set, managed_fields, typed_values
 from minik8s.control.apiserver.fields.field_set import FieldSet, difference, intersection, recursive_difference, union
 from minik8s.control.apiserver.fields.managed_fields import ChangedFields, Entry, FieldManager, FieldTrackingRules
 from minik8s.control.apiserver.fields.topology import MissingListKey
-from minik8s.control.apiserver.resource import Document
 from minik8s.kit.data import json_tree
 
 LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"

@@ -10,10 +10,10 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.fields import field_set
 from minik8s.control.apiserver.fields.field_set import FieldSet, difference, recursive_difference, union
 from minik8s.control.apiserver.fields.topology import IDENTITY, FieldDiff, MissingListKey, ObjectTopology
-from minik8s.control.apiserver.resource import Document
 from minik8s.kit.data.document_result_cache import DocumentResultCache
 from minik8s.kit.data.json_tree import is_same_json
 

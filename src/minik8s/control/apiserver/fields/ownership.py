@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from functools import cache, partial
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import qualified
 from minik8s.api.request import Request
 from minik8s.control.apiserver.bodies import decoding
@@ -18,7 +19,7 @@ from minik8s.control.apiserver.fields.field_set import FieldSet
 from minik8s.control.apiserver.fields.managed_fields import Entry, FieldManager, FieldTrackingRules
 from minik8s.control.apiserver.fields.topology import ObjectTopology
 from minik8s.control.apiserver.request.options import MANAGER_LENGTH_MAX
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 
 _ALL: FieldSet = {}
 # Fields that a subresource cannot change, as upstream's resetFields. The main resource cannot change the status.

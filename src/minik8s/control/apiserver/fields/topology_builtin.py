@@ -10,6 +10,7 @@ from typing import Any
 import msgspec
 from lightkube.models.meta_v1 import ObjectMeta
 
+from minik8s.api.documents import Document
 from minik8s.api.patches.merge_strategies import RULES
 from minik8s.control.apiserver.bodies.field_types import Field, FieldType, fields_of_model
 from minik8s.control.apiserver.bodies.normalization import canonicalize
@@ -22,7 +23,6 @@ from minik8s.control.apiserver.fields.topology import (
     ObjectTopology,
     root_topology,
 )
-from minik8s.control.apiserver.resource import Document
 
 _FORMS = {
     "string": "string",

@@ -8,6 +8,7 @@ from typing import Any
 
 from lightkube.models.meta_v1 import ObjectMeta
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.fields.topology import (
     DEDUCED,
     AtomicTopology,
@@ -17,7 +18,6 @@ from minik8s.control.apiserver.fields.topology import (
     root_topology,
 )
 from minik8s.control.apiserver.fields.topology_builtin import object_topology
-from minik8s.control.apiserver.resource import Document
 from minik8s.kit.data.bounded_cache import BoundedCache
 
 _KEPT_MAX = 256

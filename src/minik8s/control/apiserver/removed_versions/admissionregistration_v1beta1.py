@@ -1,8 +1,8 @@
 """The version admissionregistration.k8s.io/v1beta1: the fields of v1 with other defaults, and any side effects."""
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.removed_versions.older_version import older_version_resource
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.mutatingwebhookconfiguration import MUTATINGWEBHOOKCONFIGURATIONS
 from minik8s.control.apiserver.resources.validatingwebhookconfiguration import VALIDATINGWEBHOOKCONFIGURATIONS
 from minik8s.control.apiserver.rules.webhookrule import EFFECTS_OF_V1BETA1, validate_webhooks

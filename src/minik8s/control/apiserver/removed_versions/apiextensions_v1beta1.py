@@ -15,9 +15,9 @@ from lightkube.models.apiextensions_v1 import (
     WebhookClientConfig,
 )
 
+from minik8s.api.documents import Document
 from minik8s.api.meta_v1 import ObjectMeta
 from minik8s.control.apiserver.removed_versions.older_version import older_version_resource
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.customresourcedefinition import CUSTOMRESOURCEDEFINITIONS
 from minik8s.control.apiserver.schemas import definition_validation
 from minik8s.control.apiserver.schemas.internal_version import hoist_common_fields

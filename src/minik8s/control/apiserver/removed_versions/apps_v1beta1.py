@@ -1,8 +1,8 @@
 """The version apps/v1beta1: the fields of v1 with other defaults."""
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.removed_versions.older_version import older_version_resource
 from minik8s.control.apiserver.removed_versions.workload_defaults import allow_any_update, with_defaults
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.controllerrevision import CONTROLLERREVISIONS
 from minik8s.control.apiserver.resources.deployment import DEPLOYMENTS
 from minik8s.control.apiserver.resources.statefulset import STATEFULSETS

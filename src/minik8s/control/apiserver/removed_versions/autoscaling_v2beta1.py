@@ -10,9 +10,9 @@ from lightkube.models.autoscaling_v2 import CrossVersionObjectReference, Horizon
 from lightkube.models.meta_v1 import LabelSelector, Time
 from lightkube.models.resource import Quantity
 
+from minik8s.api.documents import Document
 from minik8s.api.meta_v1 import ObjectMeta
 from minik8s.control.apiserver.removed_versions.older_version import older_version_resource
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.horizontalpodautoscaler import HORIZONTALPODAUTOSCALERS
 
 _BEHAVIOR = "autoscaling.alpha.kubernetes.io/behavior"

@@ -3,8 +3,8 @@
 import base64
 from collections.abc import Iterable
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.removed_versions.older_version import older_version_resource
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.certificatesigningrequest import CERTIFICATESIGNINGREQUESTS, LEGACY_SIGNER
 
 _USAGES = ["digital signature", "key encipherment"]

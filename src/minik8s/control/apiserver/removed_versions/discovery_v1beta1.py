@@ -6,9 +6,9 @@ import msgspec
 from lightkube.models.core_v1 import ObjectReference
 from lightkube.models.discovery_v1 import EndpointConditions, EndpointHints, EndpointPort
 
+from minik8s.api.documents import Document
 from minik8s.api.meta_v1 import ObjectMeta
 from minik8s.control.apiserver.removed_versions.older_version import older_version_resource
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.endpointslice import ENDPOINTSLICES
 
 _ZONE, _NODE = "topology.kubernetes.io/zone", "kubernetes.io/hostname"

@@ -1,10 +1,10 @@
 """The version extensions/v1beta1, whose kinds have moved to the groups apps, networking.k8s.io and policy."""
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.removed_versions import networking_v1beta1
 from minik8s.control.apiserver.removed_versions.older_version import older_version_resource
 from minik8s.control.apiserver.removed_versions.policy_v1beta1 import PODSECURITYPOLICIES
 from minik8s.control.apiserver.removed_versions.workload_defaults import allow_any_update, with_defaults
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.daemonset import DAEMONSETS
 from minik8s.control.apiserver.resources.deployment import DEPLOYMENTS
 from minik8s.control.apiserver.resources.ingress import INGRESSES

@@ -9,9 +9,10 @@ from lightkube.models.flowcontrol_v1 import (
     PriorityLevelConfigurationStatus,
 )
 
+from minik8s.api.documents import Document
 from minik8s.api.meta_v1 import ObjectMeta
 from minik8s.control.apiserver.removed_versions.older_version import older_version_resource
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.resources.flowschema import FLOWSCHEMAS
 from minik8s.control.apiserver.resources.prioritylevelconfiguration import PRIORITYLEVELCONFIGURATIONS
 

@@ -1,7 +1,7 @@
 """The version flowcontrol.apiserver.k8s.io/v1beta3: the fields of v1, where no concurrency shares mean the default."""
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.removed_versions.older_version import older_version_resource
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.flowschema import FLOWSCHEMAS
 from minik8s.control.apiserver.resources.prioritylevelconfiguration import PRIORITYLEVELCONFIGURATIONS
 

@@ -9,9 +9,9 @@ from lightkube.models.core_v1 import TypedLocalObjectReference
 from lightkube.models.networking_v1 import IngressStatus, IngressTLS
 from lightkube.models.util_intstr import IntOrString
 
+from minik8s.api.documents import Document
 from minik8s.api.meta_v1 import ObjectMeta
 from minik8s.control.apiserver.removed_versions.older_version import older_version_resource
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.ingress import INGRESSES
 from minik8s.control.apiserver.resources.ingressclass import INGRESSCLASSES
 

@@ -6,8 +6,9 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.kind import Kind
-from minik8s.control.apiserver.resource import Document, Resource, VersionConversion
+from minik8s.control.apiserver.resource import Resource, VersionConversion
 
 
 def _no_conversion(document: Document) -> Document:

@@ -8,10 +8,11 @@ from __future__ import annotations  # The API server reads what a model's fields
 import msgspec
 from lightkube.models.core_v1 import SELinuxOptions
 
+from minik8s.api.documents import Document
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import ObjectMeta
 from minik8s.control.apiserver.removed_versions.older_version import older_version_resource
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.resources.poddisruptionbudget import PODDISRUPTIONBUDGETS
 from minik8s.control.apiserver.table_columns import NAME, Column
 

@@ -2,8 +2,8 @@
 
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.resource import Document
 
 
 def with_defaults(workload: Document, **defaults: Any) -> Document:

@@ -7,12 +7,13 @@ from typing import Protocol
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause, StatusError, forbidden
 from minik8s.api.request import Request
 from minik8s.control.apiserver.request.subresource_views import OBJECT, SubresourceView
 from minik8s.control.apiserver.request.users import SERVER, User
 from minik8s.control.apiserver.request.warnings import Warnings
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.storage.stored_object import RevisionGuard, StoredObject
 
 _BOOTSTRAPPED = ("namespaces", "priorityclasses", "servicecidrs", "services", "endpointslices", "ipaddresses")

@@ -8,6 +8,7 @@ import json
 from typing import Any
 
 from minik8s.api import apiregistration_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_1035_label_errors, dns_subdomain_errors, path_segment_name_error
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -16,7 +17,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     required,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import CLIENT_METADATA, Document, Resource
+from minik8s.control.apiserver.resource import CLIENT_METADATA, Resource
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 AVAILABLE = "Available"

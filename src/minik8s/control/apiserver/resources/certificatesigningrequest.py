@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import Any
 
 from minik8s.api import certificates_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.duration import human_duration
 from minik8s.api.syntax.names import (
@@ -26,7 +27,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     too_long,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.csr_status import (
     keep_approval_conditions,
     set_condition_times,

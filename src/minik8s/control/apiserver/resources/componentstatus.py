@@ -3,7 +3,8 @@
 from typing import Any
 
 from minik8s.api import core_v1
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.api.documents import Document
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.table_columns import NAME, Column
 
 _WORDS = {"True": "Healthy", "False": "Unhealthy"}

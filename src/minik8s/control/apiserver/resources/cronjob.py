@@ -6,11 +6,12 @@ from typing import Any
 from msgspec.structs import replace
 
 from minik8s.api import batch_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.cron_schedule import parse_schedule, parse_time_zone
 from minik8s.api.syntax.duration import format_time_since
 from minik8s.control.apiserver.bodies.validation_causes import invalid, required, validate_non_negative, validate_one_of
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.jobspec import forbid_job_template_selector, validate_job_spec
 from minik8s.control.apiserver.rules.podtemplate import default_template
 from minik8s.control.apiserver.rules.podwarnings import make_template_warnings_hook

@@ -6,9 +6,10 @@ Defines its defaults, validation and table columns.
 from typing import Any
 
 from minik8s.api import storage_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import duplicate, invalid, validate_immutable, validate_one_of
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 _DEFAULTS = {

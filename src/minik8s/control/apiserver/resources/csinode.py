@@ -1,6 +1,7 @@
 """CSINode: the CSI storage drivers that are installed on a node. Defines its defaults, validation and table columns."""
 
 from minik8s.api import storage_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import label_key_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -11,7 +12,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     validate_immutable,
     validate_non_negative,
 )
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.drivername import driver_name_errors
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 

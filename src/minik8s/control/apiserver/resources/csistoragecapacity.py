@@ -1,11 +1,12 @@
 """CSIStorageCapacity: the available capacity of a storage class in one part of the cluster. Defines its validation."""
 
 from minik8s.api import storage_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.api.syntax.quantity import parse
 from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, invalid, validate_immutable
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
 from minik8s.control.apiserver.rules.nodelabels import selector_warnings
 

@@ -1,7 +1,8 @@
 """CustomResourceDefinition: adds a custom kind to the API. Defines its defaults, validation and table columns."""
 
 from minik8s.api import apiextensions_v1
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.api.documents import Document
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.schemas import definition_validation, schema_encoding
 
 NAMES_ACCEPTED, ESTABLISHED, TERMINATING = "NamesAccepted", "Established", "Terminating"

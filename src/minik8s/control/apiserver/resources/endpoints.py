@@ -4,6 +4,7 @@ Defines its defaults, validation and table columns.
 """
 
 from minik8s.api import core_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors, label_key_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -13,7 +14,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     validate_one_of,
     validate_port_number,
 )
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.container import PROTOCOLS
 from minik8s.control.apiserver.rules.endpoint_ip import special_ip_errors
 from minik8s.control.apiserver.rules.ip_addresses import address_errors, address_warnings, parse_address

@@ -8,11 +8,12 @@ from typing import Any
 from msgspec.structs import replace
 
 from minik8s.api import core_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.duration import format_time_since
 from minik8s.api.syntax.names import label_key_errors
 from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, invalid, required
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.table_columns import NAME, Column
 
 _COLUMNS = (

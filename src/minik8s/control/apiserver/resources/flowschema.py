@@ -6,6 +6,7 @@ Defines its defaults, validation and table columns.
 from typing import Any
 
 from minik8s.api import flowcontrol_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -16,7 +17,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     required,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import CLIENT_METADATA, Document, Resource
+from minik8s.control.apiserver.resource import CLIENT_METADATA, Resource
 from minik8s.control.apiserver.rules.conditions import validate_condition_types
 from minik8s.control.apiserver.table_columns import AGE, NAME, NONE, Column
 

@@ -6,10 +6,11 @@ Defines its defaults, validation and table columns.
 from typing import Any
 
 from minik8s.api import autoscaling_v2
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.quantity import parse
 from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, required, validate_one_of
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.autoscalermetrics import (
     has_invalid_object_api_version,
     targets_cell,

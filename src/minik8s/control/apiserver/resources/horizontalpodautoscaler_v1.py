@@ -8,7 +8,8 @@ from typing import Any
 import msgspec
 
 from minik8s.api import autoscaling_v1
-from minik8s.control.apiserver.resource import Document, Resource, VersionConversion
+from minik8s.api.documents import Document
+from minik8s.control.apiserver.resource import Resource, VersionConversion
 from minik8s.control.apiserver.resources.horizontalpodautoscaler import COLUMNS, HORIZONTALPODAUTOSCALERS
 
 _METRICS = "autoscaling.alpha.kubernetes.io/metrics"

@@ -6,6 +6,7 @@ Defines its defaults, validation and table columns.
 from typing import Any
 
 from minik8s.api import networking_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors, port_name_errors, wildcard_dns_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -15,7 +16,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     required,
     validate_port_number,
 )
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.ip_addresses import parse_address
 from minik8s.control.apiserver.rules.object_reference import validate_reference
 from minik8s.control.apiserver.rules.servicestatus import balancer_cell, balancer_warnings, validate_ingress_status

@@ -6,6 +6,7 @@ Defines its defaults, validation and table columns.
 from typing import Any
 
 from minik8s.api import networking_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -16,7 +17,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     validate_immutable,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.domain_prefixed_path import validate_domain_path
 from minik8s.control.apiserver.rules.object_reference import validate_reference
 from minik8s.control.apiserver.table_columns import AGE, NAME, NONE, Column

@@ -6,6 +6,7 @@ Defines its defaults, validation and table columns.
 from typing import Any
 
 from minik8s.api import networking_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.duration import format_object_age
 from minik8s.api.syntax.names import dns_subdomain_errors, path_segment_name_error
@@ -15,7 +16,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     required,
     validate_immutable,
 )
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.clusterips import ip_family
 from minik8s.control.apiserver.rules.ip_addresses import parse_address, strict_address_errors
 from minik8s.control.apiserver.table_columns import NAME, Column

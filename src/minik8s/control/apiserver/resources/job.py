@@ -3,12 +3,13 @@
 from collections.abc import Iterator
 
 from minik8s.api import batch_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.duration import human_duration, timestamp_to_epoch_s
 from minik8s.api.syntax.names import dns_label_errors
 from minik8s.api.syntax.selectors import label_selector_matches
 from minik8s.control.apiserver.bodies.validation_causes import invalid, required, validate_immutable
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.jobspec import validate_job_spec
 from minik8s.control.apiserver.rules.jobstatus import validate_job_status
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector

@@ -4,6 +4,7 @@ Defines its defaults and validation.
 """
 
 from minik8s.api import core_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import label_key_errors
 from minik8s.api.syntax.quantity import parse
@@ -14,7 +15,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     invalid,
     required,
 )
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.resourcenames import (
     is_overcommit_allowed,
     validate_container_resource_name,

@@ -4,8 +4,9 @@ Defines its defaults, validation and table columns.
 """
 
 from minik8s.api import admissionregistration_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.admission_policy_spec import (
     BINDING_COLUMNS,
     default_binding,

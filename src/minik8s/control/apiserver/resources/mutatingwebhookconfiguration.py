@@ -4,7 +4,8 @@ Defines its defaults, validation and table columns.
 """
 
 from minik8s.api import admissionregistration_v1
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.api.documents import Document
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.webhookrule import (
     COLUMNS,
     default_webhook,

@@ -4,10 +4,11 @@ Defines its defaults, validation and table columns.
 """
 
 from minik8s.api import core_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_name_error
 from minik8s.control.apiserver.bodies.validation_causes import invalid
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.objectmeta import validate_finalizer
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 

@@ -6,6 +6,7 @@ Defines its defaults, validation and table columns.
 from typing import Any
 
 from minik8s.api import networking_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.selectors import format_label_selector
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -16,7 +17,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     validate_one_of,
     validate_port_number,
 )
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.ip_addresses import network_errors, network_warnings, parse_network
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
 from minik8s.control.apiserver.rules.probe import validate_port_reference

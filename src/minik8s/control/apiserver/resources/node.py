@@ -3,6 +3,7 @@
 from typing import Any
 
 from minik8s.api import core_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.duration import UNKNOWN
 from minik8s.api.syntax.names import label_key_errors, label_value_errors
@@ -14,7 +15,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     required,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.ip_addresses import network_errors, network_warnings, parse_network
 from minik8s.control.apiserver.rules.podspec import EFFECTS
 from minik8s.control.apiserver.rules.resourcenames import validate_quantity

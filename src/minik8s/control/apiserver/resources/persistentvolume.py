@@ -7,6 +7,7 @@ from posixpath import normpath
 from typing import Any
 
 from minik8s.api import core_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.api.syntax.quantity import parse
@@ -19,7 +20,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     validate_immutable,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.access_modes import VOLUME_MODES, access_modes_cell, validate_access_modes
 from minik8s.control.apiserver.rules.affinity import validate_node_selector
 from minik8s.control.apiserver.rules.nodelabels import RENAMED, expression_warnings

@@ -6,10 +6,11 @@ Defines its defaults, validation and table columns.
 from typing import Any
 
 from minik8s.api import core_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.quantity import parse
 from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, not_supported
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.access_modes import access_modes_cell
 from minik8s.control.apiserver.rules.claimspec import default_claim_spec, validate_claim_spec
 from minik8s.control.apiserver.rules.podwarnings import STORAGE, fractional_byte_warnings

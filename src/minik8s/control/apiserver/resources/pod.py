@@ -4,9 +4,10 @@ from collections.abc import Sequence
 from typing import Any
 
 from minik8s.api import core_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import forbidden
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.affinity import merge_label_keys
 from minik8s.control.apiserver.rules.ephemeralcontainers import validate_ephemeral_create
 from minik8s.control.apiserver.rules.podannotations import (

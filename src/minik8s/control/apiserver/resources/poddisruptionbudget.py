@@ -6,9 +6,10 @@ Defines its defaults, validation and table columns.
 from typing import Any
 
 from minik8s.api import policy_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import invalid, validate_one_of
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.conditions import validate_conditions
 from minik8s.control.apiserver.rules.int_or_percent import validate_int_or_percent
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector

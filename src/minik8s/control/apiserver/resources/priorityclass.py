@@ -3,9 +3,10 @@
 from typing import Any
 
 from minik8s.api import scheduling_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import forbidden, required, validate_immutable, validate_one_of
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 # As kube-apiserver: the two built-in classes.

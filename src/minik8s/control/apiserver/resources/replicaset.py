@@ -6,8 +6,9 @@ Defines its defaults, validation and table columns.
 from typing import Any
 
 from minik8s.api import apps_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.podtemplate import default_template, validate_selector_unchanged, validate_workload
 from minik8s.control.apiserver.rules.podwarnings import make_template_warnings_hook
 from minik8s.control.apiserver.rules.replicastatus import replica_status_validator

@@ -1,9 +1,10 @@
 """ReplicationController: the predecessor of ReplicaSets. Defines its defaults, validation and table columns."""
 
 from minik8s.api import core_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import invalid, required, validate_non_negative
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.resources.replicaset import COLUMNS, PARTS, replica_table_cells
 from minik8s.control.apiserver.rules.podtemplate import (
     default_template,

@@ -4,9 +4,10 @@ Defines its defaults, validation and table columns.
 """
 
 from minik8s.api import resource_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import validate_immutable
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.deviceclaim import default_device_requests, validate_device_requests
 from minik8s.control.apiserver.rules.objectmeta import validate_template_metadata
 from minik8s.control.apiserver.table_columns import AGE, NAME

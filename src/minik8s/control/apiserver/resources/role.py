@@ -1,9 +1,10 @@
 """Role: a set of permissions in one namespace. Defines its validation."""
 
 from minik8s.api import rbac_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import path_segment_name_error
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.policyrule import keep_empty_rules_list_on_update, validate_rules
 
 

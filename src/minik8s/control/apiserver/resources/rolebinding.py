@@ -4,9 +4,10 @@ Defines its defaults, validation and table columns.
 """
 
 from minik8s.api import rbac_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import path_segment_name_error
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.policyrule import (
     BINDING_COLUMNS,
     default_binding,

@@ -1,6 +1,7 @@
 """RuntimeClass: a named container runtime configuration. Defines its validation and table columns."""
 
 from minik8s.api import node_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -9,7 +10,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     required,
     validate_immutable,
 )
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.nodelabels import DEPRECATED
 from minik8s.control.apiserver.rules.objectmeta import validate_labels
 from minik8s.control.apiserver.rules.resource_requirements import validate_resources

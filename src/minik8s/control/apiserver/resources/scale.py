@@ -6,10 +6,11 @@ from typing import Any
 from msgspec.structs import replace
 
 from minik8s.api import autoscaling_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause, bad_request, invalid
 from minik8s.api.syntax.selectors import from_label_selector
 from minik8s.control.apiserver.bodies.validation_causes import validate_non_negative
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 from minik8s.kit.data.json_tree import deep_copy
 

@@ -6,6 +6,7 @@ import binascii
 import msgspec
 
 from minik8s.api import core_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import config_key_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -16,7 +17,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     too_long,
     validate_immutable,
 )
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 from minik8s.kit.crypto.keypair import key_pair_error
 

@@ -1,7 +1,8 @@
 """ServiceAccount: the identity with which a pod authenticates to the API server."""
 
 from minik8s.api import core_v1
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.api.documents import Document
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.mountable_secrets import ANNOTATION as _MOUNTABLE
 from minik8s.control.apiserver.table_columns import AGE, NAME
 

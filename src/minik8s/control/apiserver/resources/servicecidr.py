@@ -6,6 +6,7 @@ Defines its defaults, validation and table columns.
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_network
 
 from minik8s.api import networking_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import (
     errors_to_invalid_causes,
@@ -13,7 +14,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     required,
     validate_immutable,
 )
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.ip_addresses import parse_network, strict_network_errors
 from minik8s.control.apiserver.rules.status import accept_any_status
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column

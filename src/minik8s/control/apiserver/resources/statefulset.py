@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from minik8s.api import apps_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_label_name_error
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -16,7 +17,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     validate_non_negative,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.claimspec import default_claim_spec, validate_claim_spec
 from minik8s.control.apiserver.rules.int_or_percent import is_zero, validate_int_or_percent
 from minik8s.control.apiserver.rules.podtemplate import (

@@ -5,6 +5,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from minik8s.api import storage_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import label_key_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -16,7 +17,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     validate_immutable,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.nodelabels import DEPRECATED
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 

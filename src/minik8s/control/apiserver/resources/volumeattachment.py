@@ -3,6 +3,7 @@
 from typing import Any
 
 from minik8s.api import storage_v1
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -12,7 +13,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     too_long,
     validate_immutable,
 )
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rules.access_modes import validate_access_modes
 from minik8s.control.apiserver.rules.drivername import driver_name_errors
 from minik8s.control.apiserver.rules.persistent_volume_source import SOURCES

@@ -11,11 +11,12 @@ from collections.abc import Callable
 import msgspec
 
 from minik8s.api import errors
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.request import JSON, Request, WatchEvent
 from minik8s.control.apiserver.bodies import protobuf_responses
 from minik8s.control.apiserver.bodies.protobuf import PROTOBUF
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.resources.scale import SCALES
 from minik8s.control.apiserver.rest import printers
 from minik8s.control.apiserver.rest.watch_event_cache import WatchEventCache

@@ -5,7 +5,7 @@ As k8s.io/apiextensions-apiserver/pkg/controller/openapi/builder.
 
 from collections.abc import Sequence
 
-from minik8s.control.apiserver.resource import Document
+from minik8s.api.documents import Document
 
 _INT_OR_STRING = [{"type": "integer"}, {"type": "string"}]
 

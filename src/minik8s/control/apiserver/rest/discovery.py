@@ -8,9 +8,10 @@ import base64
 import hashlib
 from collections.abc import Iterable, Sequence
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver import version_conversion
 from minik8s.control.apiserver.request.endpoints_and_verbs import SUBRESOURCES, supported_verbs
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 
 # Kinds whose storageVersionHash upstream computes from an older version.
 _STORED_AS_V1BETA1 = frozenset(

@@ -11,6 +11,7 @@ import msgspec
 from msgspec.structs import replace
 
 from minik8s.api import releases
+from minik8s.api.documents import Document
 from minik8s.api.request import JSON
 from minik8s.control.apiserver.aggregation.aggregated_discovery import (
     AggregatedDiscovery,
@@ -18,7 +19,7 @@ from minik8s.control.apiserver.aggregation.aggregated_discovery import (
     merge_legacy_discovery,
     merge_openapi,
 )
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.resource_registry import ServedResources
 from minik8s.control.apiserver.rest import content_negotiation, discovery, openapi, swagger, swagger_protobuf, zpages
 

@@ -16,11 +16,12 @@ import msgspec
 from lightkube.models import authentication_v1, autoscaling_v1, core_v1, meta_v1, policy_v1
 from lightkube.models.version import Info
 
+from minik8s.api.documents import Document
 from minik8s.api.patches.merge_strategies import field_merge_rule
 from minik8s.api.request import APPLY_PATCH, JSON, JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH
 from minik8s.control.apiserver.bodies.field_types import Field, FieldType, fields_of_model
 from minik8s.control.apiserver.fields.topology_builtin import is_atomic, openapi_extensions
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rest import custom_schemas
 from minik8s.control.apiserver.rest.discovery import group_version_path
 from minik8s.control.apiserver.rest.openapi_enums import DEFAULTS, VALUES

@@ -6,7 +6,8 @@ Called for clients that accept `as=Table`. The Resource of a kind defines its co
 from collections.abc import Iterable
 from typing import Any
 
-from minik8s.control.apiserver.resource import Column, Document, Resource
+from minik8s.api.documents import Document
+from minik8s.control.apiserver.resource import Column, Resource
 
 API_VERSION = "meta.k8s.io/v1"
 

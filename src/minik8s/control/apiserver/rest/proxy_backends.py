@@ -18,10 +18,10 @@ from multidict import CIMultiDict
 from yarl import URL
 
 from minik8s.api import errors
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.control.apiserver.handler import UserRequestHandler
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.clusterips import endpoints_in_primary_ip_family
 from minik8s.control.apiserver.streams.forwarded_headers import UNSAID, forwarded_request_headers
 from minik8s.control.apiserver.streams.kubelet_lookup import (

@@ -7,8 +7,8 @@ cannot express is omitted: alternative schemas, defaults and nullable values.
 from collections.abc import Iterable
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.request import JSON
-from minik8s.control.apiserver.resource import Document
 
 _REFERENCE, _HERE = "#/components/schemas/", "#/definitions/"
 _INEXPRESSIBLE = frozenset(("allOf", "anyOf", "default", "not", "nullable", "oneOf"))

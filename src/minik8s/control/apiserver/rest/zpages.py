@@ -9,10 +9,11 @@ from datetime import UTC, datetime
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.request import JSON
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rest import content_negotiation
+from minik8s.kit.time.clock import rfc3339
 
 PATHS = ("/flagz", "/statusz")
 _COMPONENT = "apiserver"
@@ -74,7 +75,7 @@ def _page_as_document(path: str, facts: ServerProcessInfo, now_s: float, version
     if path == "/flagz":
         return document | {"flags": dict(facts.flags)}
     return document | {
-        "startTime": datetime.fromtimestamp(facts.started_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
+        "startTime": rfc3339(facts.started_s),
         "uptimeSeconds": max(0, int(now_s - facts.started_s)),
         "goVersion": facts.runtime,
         "binaryVersion": facts.version,

@@ -4,6 +4,7 @@ import re
 from collections.abc import Sequence
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import (
     dns_1035_label_errors,
@@ -20,7 +21,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     required,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
 from minik8s.control.apiserver.rules.webhookrule import default_rules, validate_match_conditions, validate_rule
 from minik8s.control.apiserver.table_columns import AGE, NAME, UNSET, Column

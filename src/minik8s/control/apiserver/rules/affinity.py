@@ -1,5 +1,6 @@
 """Validation of a pod's node affinity, pod affinity and topology spread; merges matchLabelKeys into selectors."""
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors, label_key_errors, label_value_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -10,7 +11,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     required,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
 
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"

@@ -6,6 +6,7 @@ As upstream, the first metric source that is set is validated, whatever the type
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, parse_api_group, path_segment_name_error
 from minik8s.api.syntax.quantity import parse
@@ -16,7 +17,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     not_supported,
     required,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.resourcenames import validate_container_resource_name
 
 # Metric type → its field.

@@ -1,5 +1,6 @@
 """The spec of a PersistentVolumeClaim, or of a template for one: defaults and validation."""
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.api.syntax.quantity import parse
@@ -9,7 +10,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     required,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.access_modes import VOLUME_MODES, validate_access_modes
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
 

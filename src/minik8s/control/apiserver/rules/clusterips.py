@@ -7,6 +7,7 @@ which knows the IP families of the cluster.
 
 from collections.abc import Sequence
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
@@ -15,7 +16,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     required,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.ip_addresses import address_errors
 
 HEADLESS = "None"

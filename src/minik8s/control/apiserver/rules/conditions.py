@@ -3,6 +3,7 @@
 import re
 from collections.abc import Sequence
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import label_key_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -13,7 +14,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     too_long,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Document
 
 STATUSES = ("False", "True", "Unknown")
 _REASON = "[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?"

@@ -5,6 +5,7 @@ Resources, ports, mounts, environment, probes and security contexts have modules
 
 from collections.abc import Sequence
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -15,7 +16,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     required,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.container_env import default_env, validate_env, validate_env_from
 from minik8s.control.apiserver.rules.containerport import PROTOCOLS as PROTOCOLS
 from minik8s.control.apiserver.rules.containerport import validate_host_ports, validate_ports

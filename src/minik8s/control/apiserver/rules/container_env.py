@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import (
     config_key_errors,
@@ -17,7 +18,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     not_supported,
     required,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.podcontext import each_container
 from minik8s.control.apiserver.rules.relative_paths import validate_no_dot_dot_segment
 from minik8s.control.apiserver.rules.resourcenames import HUGE_PAGES

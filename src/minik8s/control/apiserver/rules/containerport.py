@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import port_name_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -12,7 +13,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     validate_one_of,
     validate_port_number,
 )
-from minik8s.control.apiserver.resource import Document
 
 PROTOCOLS = ("SCTP", "TCP", "UDP")
 

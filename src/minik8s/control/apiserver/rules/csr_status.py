@@ -8,6 +8,7 @@ import base64
 import re
 from collections.abc import Sequence
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
@@ -17,7 +18,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     required,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.conditions import STATUSES
 
 _VERDICTS = ("Approved", "Denied")

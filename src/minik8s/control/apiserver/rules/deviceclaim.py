@@ -2,6 +2,7 @@
 
 import json
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors, label_key_errors, label_value_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -13,7 +14,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
 )
 from minik8s.control.apiserver.cel.errors import CelError
 from minik8s.control.apiserver.cel.types import BOOL, DYN
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.devicenames import (
     validate_dns_label_name,
     validate_driver_name,

@@ -1,5 +1,6 @@
 """Validation of a pod's DNS configuration, host aliases and hostname override."""
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors, search_domain_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -9,7 +10,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     required,
     too_long,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.ip_addresses import address_errors
 
 # The limits of Linux's resolver.

@@ -2,9 +2,9 @@
 
 from collections.abc import Sequence
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import duplicate, forbidden, not_found
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.container import default_container, validate_container, validate_image
 from minik8s.control.apiserver.rules.podcontext import MIRROR, ContainerValidationContext
 from minik8s.kit.data.json_tree import deep_copy

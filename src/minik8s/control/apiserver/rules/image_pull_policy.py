@@ -3,7 +3,7 @@
 import re
 from functools import lru_cache
 
-from minik8s.control.apiserver.resource import Document
+from minik8s.api.documents import Document
 
 _DOMAIN = (
     r"(?:[a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?(?:\.[a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?)*|\[[a-fA-F0-9:]+\])"

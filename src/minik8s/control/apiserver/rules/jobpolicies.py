@@ -1,5 +1,6 @@
 """Validation of a Job's podFailurePolicy and successPolicy."""
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import label_key_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -13,7 +14,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     validate_non_negative,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.conditions import STATUSES
 from minik8s.control.apiserver.rules.jobindexes import count_indexes
 

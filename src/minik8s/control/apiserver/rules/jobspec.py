@@ -1,5 +1,6 @@
 """The spec of a Job, or of a CronJob's jobTemplate: defaults and validation."""
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import (
     invalid,
@@ -9,7 +10,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     validate_non_negative,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.domain_prefixed_path import validate_domain_path
 from minik8s.control.apiserver.rules.jobpolicies import validate_failure_policy, validate_success_policy
 from minik8s.control.apiserver.rules.podtemplate import validate_template

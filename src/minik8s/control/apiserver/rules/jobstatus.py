@@ -4,9 +4,9 @@ Only changed parts are validated, so that a status that was invalid before can s
 spec never blocks the next update by the controller.
 """
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import duplicate, inconsistent_field, invalid, required
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.jobindexes import count_indexes, first_common_index
 from minik8s.control.apiserver.rules.replicastatus import validate_counts
 

@@ -5,7 +5,7 @@ Such an account lists them in `secrets` and `imagePullSecrets`. Called by the ad
 
 from collections.abc import Iterator
 
-from minik8s.control.apiserver.resource import Document
+from minik8s.api.documents import Document
 
 ANNOTATION = "kubernetes.io/enforce-mountable-secrets"
 _TRUE = frozenset(("1", "t", "T", "true", "TRUE", "True"))  # as Go's strconv.ParseBool

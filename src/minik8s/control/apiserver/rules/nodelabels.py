@@ -1,6 +1,6 @@
 """Warnings about deprecated node labels in selectors."""
 
-from minik8s.control.apiserver.resource import Document
+from minik8s.api.documents import Document
 
 DEPRECATED = {
     "beta.kubernetes.io/arch": 'deprecated since v1.14; use "kubernetes.io/arch" instead',

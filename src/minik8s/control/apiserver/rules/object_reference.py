@@ -1,9 +1,9 @@
 """Validation of object references: group, kind and name."""
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors, path_segment_name_error
 from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, invalid, required
-from minik8s.control.apiserver.resource import Document
 
 
 def validate_reference(reference: Document, path: str) -> list[Cause]:

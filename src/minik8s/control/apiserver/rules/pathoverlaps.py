@@ -4,7 +4,7 @@ import json
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Sequence
 
-from minik8s.control.apiserver.resource import Document
+from minik8s.api.documents import Document
 
 # Volume types with files: upstream's name, and the field with the name of the source object.
 _KINDS = {

@@ -6,10 +6,10 @@ which mostly exist because these have no namespace in which to look up Secrets.
 
 from collections.abc import Callable
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors
 from minik8s.control.apiserver.bodies.validation_causes import errors_to_invalid_causes, forbidden, invalid, required
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.storagesource import validate_csi_driver_name
 from minik8s.control.apiserver.rules.volumesource import validate_source
 

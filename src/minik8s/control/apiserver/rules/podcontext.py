@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 
 import msgspec
 
-from minik8s.control.apiserver.resource import Document
+from minik8s.api.documents import Document
 
 MIRROR = "kubernetes.io/config.mirror"  # the annotation of mirror pods, which represent static pods
 _PARTS = ("initContainers", "containers", "ephemeralContainers")

@@ -1,7 +1,7 @@
 """Defaults that apply to pods, but not to pod templates."""
 
 from minik8s.api.compute_resources.resource_lists import sum_container_resources
-from minik8s.control.apiserver.resource import Document
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.rules.podannotations import drop_obsolete_annotations
 from minik8s.control.apiserver.rules.podspec import default_pod_spec
 from minik8s.control.apiserver.rules.resourcenames import COMPUTE, HUGE_PAGES

@@ -6,6 +6,7 @@ Containers, volumes and scheduling constraints have modules of their own.
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from minik8s.api.compute_resources.resource_lists import sum_container_resources
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors, label_key_errors
 from minik8s.api.syntax.quantity import parse
@@ -18,7 +19,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     required,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.affinity import validate_affinity, validate_topology_spread
 from minik8s.control.apiserver.rules.container import (
     default_container,

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from ipaddress import ip_address
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors, label_key_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -15,7 +16,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     validate_immutable,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.ip_addresses import address_errors, address_warnings
 from minik8s.control.apiserver.rules.podannotations import validate_annotation_changes
 from minik8s.control.apiserver.rules.restartpolicy import has_restart_all_containers_rule, may_restart

@@ -4,8 +4,8 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax.duration import format_time_since
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.podcontext import is_sidecar
 
 

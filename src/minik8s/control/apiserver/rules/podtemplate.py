@@ -2,6 +2,7 @@
 
 from functools import partial
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.selectors import label_selector_matches
 from minik8s.api.validation_causes import validate_until_cause_limit
@@ -13,7 +14,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     validate_immutable,
     validate_non_negative,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.labelselector import validate_label_selector
 from minik8s.control.apiserver.rules.objectmeta import validate_annotations, validate_labels
 from minik8s.control.apiserver.rules.podannotations import (

@@ -3,9 +3,9 @@
 from collections.abc import Iterator, Sequence
 from copy import copy
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, required
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.container import default_container, validate_image
 from minik8s.control.apiserver.rules.podannotations import validate_annotation_changes
 from minik8s.kit.data.json_tree import deep_copy

@@ -8,8 +8,8 @@ from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from heapq import merge
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax.names import dns_label_errors, label_value_errors
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.ip_addresses import address_warnings
 from minik8s.control.apiserver.rules.nodelabels import DEPRECATED
 from minik8s.control.apiserver.rules.pathoverlaps import overlap_warnings

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors, path_segment_name_error
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -10,7 +11,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     not_supported,
     required,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column
 
 GROUP = "rbac.authorization.k8s.io"

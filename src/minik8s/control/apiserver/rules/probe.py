@@ -3,6 +3,7 @@
 import re
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import port_name_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -14,7 +15,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     validate_one_of,
     validate_port_number,
 )
-from minik8s.control.apiserver.resource import Document
 
 PROBES = ("livenessProbe", "readinessProbe", "startupProbe")
 HOOKS = ("postStart", "preStop")

@@ -1,7 +1,7 @@
 """Computes the QoS class of a pod from its requests and limits."""
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax.quantity import parse
-from minik8s.control.apiserver.resource import Document
 
 _COMPUTE = ("cpu", "memory")
 

@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors
 from minik8s.api.syntax.quantity import integer_value, parse
@@ -14,7 +15,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     not_found,
     required,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.resourcenames import (
     COMPUTE,
     HUGE_PAGES,

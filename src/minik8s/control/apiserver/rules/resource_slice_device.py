@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors, label_key_errors, label_value_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -16,7 +17,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     too_many,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.affinity import validate_node_selector
 from minik8s.control.apiserver.rules.capacity_request_policy import validate_request_policy
 from minik8s.control.apiserver.rules.deviceclaim import EFFECTS

@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
@@ -11,7 +12,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     too_many,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.podcontext import is_sidecar
 
 _POLICIES = ("Always", "Never", "OnFailure")

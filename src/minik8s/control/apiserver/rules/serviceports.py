@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, label_key_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -12,7 +13,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     validate_one_of,
     validate_port_number,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.container import PROTOCOLS
 from minik8s.control.apiserver.rules.probe import validate_port_reference
 

@@ -3,6 +3,7 @@
 `clusterips` handles its cluster IPs, `serviceports` its ports, and `serviceupdate` the fields that an update keeps.
 """
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors, label_key_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -13,7 +14,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     validate_one_of,
     validate_port_number,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.clusterips import (
     HEADLESS,
     is_headless,

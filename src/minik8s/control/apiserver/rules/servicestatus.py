@@ -3,6 +3,7 @@
 It has the addresses of the load balancer. An Ingress has the same fields, except for ipMode.
 """
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -11,7 +12,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     invalid,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.ip_addresses import address_errors, address_warnings, parse_address
 
 _PATH = "status.loadBalancer.ingress"

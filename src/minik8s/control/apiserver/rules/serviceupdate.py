@@ -6,7 +6,7 @@ Clients replace Services by files without cluster IPs and node ports. As upstrea
 from collections.abc import Callable
 from typing import Any
 
-from minik8s.control.apiserver.resource import Document
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.rules.servicespec import (
     is_externally_accessible,
     is_load_balancer,

@@ -2,8 +2,8 @@
 
 from collections.abc import Callable
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
-from minik8s.control.apiserver.resource import Document
 
 
 def accept_any_status(new: Document, old: Document) -> list[Cause]:

@@ -1,6 +1,6 @@
 """Warnings about the old annotation for the storage class of a volume or claim, which was used before v1.8."""
 
-from minik8s.control.apiserver.resource import Document
+from minik8s.api.documents import Document
 
 CLASS_ANNOTATION = "volume.beta.kubernetes.io/storage-class"
 CLASS_DEPRECATED = 'deprecated since v1.8; use "storageClassName" attribute instead'

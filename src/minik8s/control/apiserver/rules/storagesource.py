@@ -7,6 +7,7 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -16,7 +17,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     too_long,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.relative_paths import validate_descending_path
 
 _DEFAULTS: Mapping[str, Mapping[str, Any]] = {

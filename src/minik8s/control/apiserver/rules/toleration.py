@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import label_key_errors, label_value_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -10,7 +11,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     not_supported,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Document
 
 # In the order of upstream's error message.
 EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -12,7 +13,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     invalid,
     required,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.claimspec import default_claim_spec, validate_claim_spec
 from minik8s.control.apiserver.rules.container_env import default_downward_api_refs
 from minik8s.control.apiserver.rules.image_pull_policy import default_pull_policy

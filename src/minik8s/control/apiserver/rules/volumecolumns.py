@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from minik8s.control.apiserver.resource import Document
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.rules.storageclassname import CLASS_ANNOTATION
 from minik8s.control.apiserver.table_columns import UNSET, Column
 

@@ -4,6 +4,7 @@ import base64
 import ssl
 from urllib.parse import urlsplit
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_1035_label_errors, dns_subdomain_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -12,7 +13,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     invalid,
     required,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.kit.crypto.tls import context_trusting_ca
 
 _FORM = "; desired format: https://host[/path]"

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_subdomain_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -12,7 +13,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     not_supported,
     required,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.podcontext import each_container
 
 _SYSTEMS = ("linux", "windows")

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.cel.cost_ranges import CostRange
 from minik8s.control.apiserver.cel.escaping import escape_field_name
 from minik8s.control.apiserver.cel.types import (
@@ -24,7 +25,6 @@ from minik8s.control.apiserver.cel.types import (
     map_of,
     object_of,
 )
-from minik8s.control.apiserver.resource import Document
 
 REQUEST_BYTES_MAX = 3 * 1024 * 1024
 _TEXT_BYTES_MAX = REQUEST_BYTES_MAX - 2  # without the quotes

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_1035_label_errors, dns_subdomain_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -21,7 +22,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     too_many,
     validate_immutable,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.webhookclient import (
     validate_ca_bundle,
     validate_client_config,

@@ -6,6 +6,7 @@ As k8s.io/apiextensions-apiserver schema/objectmeta.
 from collections.abc import Iterator
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import (
     dns_1035_label_errors,
@@ -14,7 +15,6 @@ from minik8s.api.syntax.names import (
     path_segment_name_error,
 )
 from minik8s.control.apiserver.bodies.validation_causes import invalid, required
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.rules.objectmeta import validate_metadata
 from minik8s.control.apiserver.schemas.structural import SchemaNode
 from minik8s.kit.data.json_tree import is_same_json

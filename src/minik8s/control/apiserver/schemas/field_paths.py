@@ -6,7 +6,7 @@ ValidFieldPath in k8s.io/apiextensions-apiserver/pkg/apiserver/schema/cel.
 
 import re
 
-from minik8s.control.apiserver.resource import Document
+from minik8s.api.documents import Document
 
 _STEP = re.compile(r"'(?:[^'\\]|\\.)*'|[.\[\]]|[^.\[\]']+|'[^.\[\]]*", re.DOTALL)
 _ESCAPES = dict(zip("abfnrtv'\\", "\a\b\f\n\r\t\v'\\", strict=True))

@@ -8,7 +8,7 @@ directly in the spec. So an error in a schema is reported at `spec.validation.op
 from functools import cache
 from typing import Any
 
-from minik8s.control.apiserver.resource import Document
+from minik8s.api.documents import Document
 
 _COMMON = {
     "subresources": "subresources",

@@ -11,6 +11,7 @@ from functools import cache, partial
 import msgspec
 from msgspec.structs import replace
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate_indices,
@@ -19,7 +20,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     not_supported,
     required,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.schemas import field_paths
 from minik8s.control.apiserver.schemas.rule_validation import RuleCostContext, check_rules
 from minik8s.control.apiserver.schemas.schema_encoding import has_keyword

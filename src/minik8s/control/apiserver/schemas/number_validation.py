@@ -6,8 +6,8 @@ bound itself is outside the range of the type.
 
 import math
 
+from minik8s.api.documents import Document
 from minik8s.api.encoding.go_format import format_go_float
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.schemas.validation_result import ValidationResult
 
 _INT64, _INT32 = 1 << 63, 1 << 31

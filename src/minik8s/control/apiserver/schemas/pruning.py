@@ -10,13 +10,13 @@ from typing import Any
 
 from lightkube.models.meta_v1 import ObjectMeta
 
+from minik8s.api.documents import Document
 from minik8s.api.encoding.duplicate_keys import ObjectWithDuplicateKeys
 from minik8s.control.apiserver.bodies.strict_decoding import (
     StrictDecodingErrors,
     check_and_prune_fields,
     conforms_to_model,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.schemas.custom_object import CustomObject
 from minik8s.control.apiserver.schemas.structural import OBJECT_META, SchemaNode
 

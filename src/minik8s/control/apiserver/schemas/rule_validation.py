@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid
 from minik8s.control.apiserver.cel.checker import CheckedExpression, check_expression
@@ -16,7 +17,6 @@ from minik8s.control.apiserver.cel.cost_estimation import estimate_max_cost
 from minik8s.control.apiserver.cel.cost_ranges import UNBOUNDED
 from minik8s.control.apiserver.cel.errors import CelError
 from minik8s.control.apiserver.cel.types import optional_of
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.schemas.cel_types import REQUEST_BYTES_MAX, DeclaredType, declare_schema_type
 from minik8s.control.apiserver.schemas.internal_version import cel_rule_for_error_message
 

@@ -5,7 +5,7 @@ Pure.
 
 from collections.abc import Iterator
 
-from minik8s.control.apiserver.resource import Document
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.schemas.formats import is_known_format
 
 # Keywords that Go omits if they are empty. For other keywords, an empty value has a meaning.

@@ -6,10 +6,10 @@ Defaults are validated if the schema is structural, CEL rules if the defaults ar
 
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.decoding import exceeds_max_depth
 from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.schemas import structural
 from minik8s.control.apiserver.schemas.default_validation import check_defaults
 from minik8s.control.apiserver.schemas.internal_version import schema_for_error_message

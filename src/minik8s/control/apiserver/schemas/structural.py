@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from minik8s.control.apiserver.resource import Document
+from minik8s.api.documents import Document
 
 OBJECT_META = ("apiVersion", "kind", "metadata")
 """Fields of an object that the server handles, regardless of the schema."""

@@ -6,9 +6,9 @@ k8s.io/apiextensions-apiserver/pkg/apiserver/schema.
 
 from collections.abc import Iterator
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid, required
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.schemas.patterns import compile_pattern
 from minik8s.control.apiserver.schemas.schema_encoding import has_keyword
 

@@ -7,6 +7,7 @@ validated as for every object (`writes/metadata`), CEL rules by `cel_rule_evalua
 import json
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import (
     duplicate,
@@ -16,7 +17,6 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     too_long,
     too_many,
 )
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.schemas.formats import has_format, is_known_format
 from minik8s.control.apiserver.schemas.number_validation import add_number_errors, as_go_number, is_whole_number
 from minik8s.control.apiserver.schemas.patterns import compile_pattern

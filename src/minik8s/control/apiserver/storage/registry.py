@@ -11,8 +11,8 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 import msgspec
 
 from minik8s.api import errors
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.storage.fenced_writes import ExactlyOnceWriter
 from minik8s.control.apiserver.storage.recent_objects import RecentObjectCache
 from minik8s.control.apiserver.storage.store import Store, StoreError

@@ -11,8 +11,9 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.encoding.store_values import decompress
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 
 ROOT = b"/registry/"
 ROOT_END = b"/registry0"

@@ -10,10 +10,10 @@ from collections.abc import Mapping
 import msgspec
 
 from minik8s.api import errors
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.control.apiserver.handler import UserRequestHandler
-from minik8s.control.apiserver.resource import Document
 from minik8s.kit.crypto import tls
 
 CONNECT_TIMEOUT_S = 5.0

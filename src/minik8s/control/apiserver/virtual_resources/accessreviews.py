@@ -11,12 +11,12 @@ import msgspec
 
 from minik8s.api import errors
 from minik8s.api import rbac_rules as rules
+from minik8s.api.documents import Document
 from minik8s.api.request import Response
 from minik8s.control.apiserver.authz.chain import AuthorizerChain
 from minik8s.control.apiserver.bodies.validation_causes import invalid
 from minik8s.control.apiserver.request.authorization import Attributes, Decision
 from minik8s.control.apiserver.request.users import User
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.virtual_resources.request_objects import decode_request_object
 from minik8s.control.apiserver.writes.admission_pipeline import AdmissionPipeline
 from minik8s.control.apiserver.writes.pipeline import WriteCall

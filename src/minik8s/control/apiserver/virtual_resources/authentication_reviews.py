@@ -8,10 +8,10 @@ from collections.abc import Iterable
 import msgspec
 
 from minik8s.api import errors
+from minik8s.api.documents import Document
 from minik8s.api.request import Response
 from minik8s.control.apiserver.authn.authentication_methods import InvalidCredentials
 from minik8s.control.apiserver.authn.authenticator import Authenticator
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.virtual_resources.request_objects import decode_request_object
 from minik8s.control.apiserver.writes.admission_pipeline import AdmissionPipeline
 from minik8s.control.apiserver.writes.pipeline import WriteCall

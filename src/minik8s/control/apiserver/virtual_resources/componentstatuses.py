@@ -11,10 +11,10 @@ from typing import Any
 import msgspec
 
 from minik8s.api import errors
+from minik8s.api.documents import Document
 from minik8s.api.request import Response
 from minik8s.control.apiserver.request.admission import AdmissionReader
 from minik8s.control.apiserver.request.write_call import WriteCall
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.storage.store import Store, StoreError
 from minik8s.kit.time.clock import Clock
 

@@ -19,6 +19,7 @@ from lightkube.models.policy_v1 import Eviction as EvictionModel
 from msgspec.structs import replace
 
 from minik8s.api import errors
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause, StatusError
 from minik8s.api.kind import Kind
 from minik8s.api.request import Response
@@ -27,7 +28,7 @@ from minik8s.control.apiserver.admission.node_restriction import check_eviction
 from minik8s.control.apiserver.bodies import decoding
 from minik8s.control.apiserver.request.delete_options import DeleteOptions, Preconditions
 from minik8s.control.apiserver.request.write_call import WriteCall
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.resources.poddisruptionbudget import PODDISRUPTIONBUDGETS
 from minik8s.control.apiserver.storage.registry import ObjectChangedSinceRead, Registry
 from minik8s.control.apiserver.storage.stored_object import StoredObject, key_prefix, object_key

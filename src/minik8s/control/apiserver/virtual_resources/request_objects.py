@@ -1,9 +1,10 @@
 """Decodes the object in a request for a virtual resource, as the write pipeline does for objects that are stored."""
 
 from minik8s.api import errors
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.bodies import decoding
 from minik8s.control.apiserver.request.write_call import WriteCall
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 
 
 def decode_request_object(call: WriteCall, kind: Resource) -> tuple[Document, list[str]]:

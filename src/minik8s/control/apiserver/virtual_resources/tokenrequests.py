@@ -5,12 +5,12 @@ The messages are kube-apiserver's.
 
 import random
 from collections.abc import Mapping
-from datetime import UTC, datetime
 from typing import Any
 
 import msgspec
 
 from minik8s.api import errors
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Response
 from minik8s.control.apiserver.admission.node_restriction import check_token_request
@@ -21,13 +21,12 @@ from minik8s.control.apiserver.authn.service_account_tokens import (
 )
 from minik8s.control.apiserver.bodies.validation_causes import invalid
 from minik8s.control.apiserver.request.authorization import Authorizer
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.tokenrequest import TOKENREQUESTS
 from minik8s.control.apiserver.virtual_resources.request_objects import decode_request_object
 from minik8s.control.apiserver.writes.admission_pipeline import AdmissionPipeline
 from minik8s.control.apiserver.writes.pipeline import WriteCall
 from minik8s.kit.data import ids
-from minik8s.kit.time.clock import Clock, timestamp
+from minik8s.kit.time.clock import Clock, rfc3339, timestamp
 
 _DEFAULT_S = 3600
 _MIN_S = 600
@@ -136,7 +135,7 @@ class TokenRequestHandler(msgspec.Struct, frozen=True):
             "spec": spec | {"audiences": audiences, "expirationSeconds": expiration_s},
             "status": {
                 "token": token,
-                "expirationTimestamp": datetime.fromtimestamp(claims["exp"], UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
+                "expirationTimestamp": rfc3339(claims["exp"]),
             },
         }
 

@@ -19,7 +19,7 @@ from typing import Protocol
 import aiohttp
 from yarl import URL
 
-from minik8s.control.apiserver.resource import Document
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.rules.clusterips import endpoints_in_primary_ip_family
 from minik8s.control.apiserver.webhooks.same_subject import SameSubjectConnection, reconnect_middleware
 from minik8s.control.apiserver.webhooks.webhook_credentials import Credential, credential_for

@@ -11,6 +11,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from minik8s.api import errors
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.api.fault_injection.request_filter import add_dropped_fields_annotation
 from minik8s.api.syntax.names import dns_subdomain_errors
@@ -26,7 +27,7 @@ from minik8s.control.apiserver.request.admission import AdmissionAttributes, Adm
 from minik8s.control.apiserver.request.subresource_views import OBJECT, SubresourceView
 from minik8s.control.apiserver.request.warnings import Warnings
 from minik8s.control.apiserver.request.write_call import WriteCall
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.storage.registry import RelatedObjectWrite
 from minik8s.control.apiserver.writes import metadata
 from minik8s.control.apiserver.writes.definition_guard import guard_by_definition

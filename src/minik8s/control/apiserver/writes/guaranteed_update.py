@@ -8,12 +8,13 @@ from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from typing import Generic, TypeVar
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.fault_injection.request_filter import UNCHANGED, add_revision_annotation
 from minik8s.api.request import Response
 from minik8s.control.apiserver import version_conversion
 from minik8s.control.apiserver.request.write_call import WriteCall
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.storage.registry import ObjectChangedSinceRead, Registry
 from minik8s.control.apiserver.storage.stored_object import StoredObject, object_key
 from minik8s.control.apiserver.writes.ip_address_records import ip_address_keys_to_delete

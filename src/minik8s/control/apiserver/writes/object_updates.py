@@ -12,13 +12,13 @@ import msgspec
 from msgspec.structs import replace
 
 from minik8s.api import errors
+from minik8s.api.documents import Document
 from minik8s.api.request import JSON_PATCH
 from minik8s.control.apiserver.bodies import decoding, patch
 from minik8s.control.apiserver.fields import ownership
 from minik8s.control.apiserver.fields.managed_fields import Entry
 from minik8s.control.apiserver.request.subresource_views import SubresourceView
 from minik8s.control.apiserver.request.write_call import WriteCall
-from minik8s.control.apiserver.resource import Document
 from minik8s.control.apiserver.resources.scale import SCALES, scale_to_apply_config
 from minik8s.control.apiserver.writes import metadata
 from minik8s.control.apiserver.writes.guaranteed_update import DocumentCopyPerAttempt

@@ -16,6 +16,7 @@ import msgspec
 from msgspec.structs import replace
 
 from minik8s.api import errors
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.fault_injection.request_filter import add_revision_annotation
 from minik8s.api.request import Response
@@ -27,7 +28,7 @@ from minik8s.control.apiserver.request import delete_options, options
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
 from minik8s.control.apiserver.request.subresource_views import OBJECT, SubresourceView
 from minik8s.control.apiserver.request.write_call import WriteCall
-from minik8s.control.apiserver.resource import ClusterUniqueValue, Document, Resource
+from minik8s.control.apiserver.resource import ClusterUniqueValue, Resource
 from minik8s.control.apiserver.storage.leases import EventLeases
 from minik8s.control.apiserver.storage.registry import (
     ObjectChangedSinceRead,

@@ -8,10 +8,11 @@ from functools import partial
 import msgspec
 
 from minik8s.api import errors
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import required, validate_one_of
 from minik8s.control.apiserver.request.subresource_views import SubresourceView
-from minik8s.control.apiserver.resource import CLIENT_METADATA, Document, Resource
+from minik8s.control.apiserver.resource import CLIENT_METADATA, Resource
 from minik8s.control.apiserver.resources.namespace import NAME_LABEL
 from minik8s.control.apiserver.resources.scale import SCALES, read_scale, write_scale
 from minik8s.control.apiserver.rules.csr_status import validate_approval

@@ -7,7 +7,8 @@ all values of that sort that are taken. So it collides again only with a write t
 from collections.abc import Sequence
 
 from minik8s.api import errors
-from minik8s.control.apiserver.resource import ClusterUniqueValue, Document, Resource
+from minik8s.api.documents import Document
+from minik8s.control.apiserver.resource import ClusterUniqueValue, Resource
 from minik8s.control.apiserver.storage.registry import Registry, UniqueValueTaken
 from minik8s.control.apiserver.storage.stored_object import CLAIMS, ROOT, key_prefix
 

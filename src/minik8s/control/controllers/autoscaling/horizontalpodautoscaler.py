@@ -14,6 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from minik8s.api.autoscaling_v2 import HORIZONTALPODAUTOSCALERS, HorizontalPodAutoscaler
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.syntax.quantity import parse
@@ -39,8 +40,6 @@ from minik8s.control.controllers.shared.context import Context, ReplicaCalculato
 from minik8s.control.controllers.shared.selector_indexes import LabelIndex
 from minik8s.kit.time.clock import timestamp
 from minik8s.kit.time.cluster_timers import RoutineDelay
-
-Document = dict[str, Any]
 
 _COMPONENT = "horizontal-pod-autoscaler"
 _ABLE = "the HPA controller was able to get the target's current scale"

@@ -10,6 +10,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.core_v1 import Pod
+from minik8s.api.documents import Document
 from minik8s.api.syntax.quantity import format_quantity, milli_value
 from minik8s.control.controllers.autoscaling.metric_sources import MetricsClient
 from minik8s.control.controllers.autoscaling.replica_calculator import (
@@ -21,8 +22,6 @@ from minik8s.control.controllers.autoscaling.replica_calculator import (
     replicas_for_value_per_pod,
 )
 from minik8s.control.controllers.shared.context import ReplicaCalculatorSettings
-
-Document = dict[str, Any]
 
 
 class ScaledWorkload(msgspec.Struct, frozen=True):

@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.api.syntax.duration import parse_duration_s
@@ -17,8 +18,6 @@ from minik8s.api.syntax.quantity import milli_value
 from minik8s.api.syntax.selectors import from_label_selector
 from minik8s.client.client import Client
 from minik8s.control.controllers.autoscaling.replica_calculator import MetricUnavailable, PodMetric
-
-Document = dict[str, Any]
 
 _CUSTOM_VERSIONS = ("v1beta2", "v1beta1")
 

@@ -5,6 +5,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.apps_v1 import DEPLOYMENTS, REPLICASETS
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError, unknown_path
 from minik8s.api.kind import Kind
 from minik8s.api.request import Request
@@ -14,7 +15,6 @@ from minik8s.control.controllers.shared.builtin_kinds import KINDS
 from minik8s.control.controllers.shared.context import Context
 from minik8s.control.controllers.shared.custom_kinds import DEFINITIONS, kind_of
 
-Document = dict[str, Any]
 _BUILT_IN = frozenset(
     {("apps", "Deployment"), ("apps", "ReplicaSet"), ("apps", "StatefulSet"), ("", "ReplicationController")}
 )

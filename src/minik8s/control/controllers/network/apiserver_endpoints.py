@@ -10,6 +10,7 @@ import msgspec
 
 from minik8s.api.core_v1 import ENDPOINTS, SERVICES
 from minik8s.api.discovery_v1 import ENDPOINTSLICES, EndpointSlice
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import document_of, key_of
 from minik8s.client.controller import Writes
@@ -19,8 +20,6 @@ from minik8s.control.controllers.shared.context import Context, Watch
 SKIP_MIRROR = "endpointslice.kubernetes.io/skip-mirror"
 _NAMESPACE, _NAME = "default", "kubernetes"
 _KEY = f"{_NAMESPACE}/{_NAME}"
-
-Document = dict[str, Any]
 
 
 def subsets_of(slices: Sequence[EndpointSlice]) -> list[Document]:

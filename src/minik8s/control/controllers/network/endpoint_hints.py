@@ -10,11 +10,11 @@ import math
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 import msgspec
 
 from minik8s.api.core_v1 import Node, Service
+from minik8s.api.documents import Document
 from minik8s.api.syntax import quantity
 from minik8s.control.controllers.nodes.node_health import ready_status
 
@@ -28,8 +28,6 @@ _NO_NODES = "Insufficient Node information: allocatable CPU or zone not specifie
 _NO_ZONE = "One or more endpoints do not have a zone specified"
 _TOO_FEW = "Insufficient number of endpoints"
 _TOO_UNEVEN = "Unable to allocate minimum required endpoints to each zone without exceeding overload threshold"
-
-Document = dict[str, Any]
 
 
 @dataclass(slots=True)

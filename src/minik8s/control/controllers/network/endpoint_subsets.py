@@ -4,19 +4,19 @@ import heapq
 import math
 from collections.abc import Iterable, Sequence
 from itertools import islice
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 from sortedcontainers import SortedList
 
 from minik8s.api.core_v1 import Pod, Service
+from minik8s.api.documents import Document
 from minik8s.control.controllers.network.endpointslice import endpoint_of, ip_families_of, ports_of
 from minik8s.control.controllers.shared import pod_states as pod_rules
 
 ADDRESSES_MAX = 1000
 KINDS = ("addresses", "notReadyAddresses")
 
-Document = dict[str, Any]
 _Ports = tuple[bytes, ...]  # the ports of a pod, each as JSON
 
 

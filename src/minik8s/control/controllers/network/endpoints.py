@@ -13,6 +13,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.core_v1 import ENDPOINTS, SERVICES, Endpoints, Service
+from minik8s.api.documents import Document
 from minik8s.api.meta_v1 import key_of
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
@@ -39,8 +40,6 @@ MANAGER = "endpoint-controller"
 OVER_CAPACITY = "endpoints.kubernetes.io/over-capacity"
 _STEP_PODS = 2000
 _RECHECK_S = 10.0  # A cache that lists again has no event for a Service that has come and gone.
-
-Document = dict[str, Any]
 
 
 class EndpointsController:

@@ -15,6 +15,7 @@ import msgspec
 
 from minik8s.api.core_v1 import SERVICES, Pod, Service
 from minik8s.api.discovery_v1 import ENDPOINTSLICES, EndpointSlice
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import controller_of, document_of, key_of
 from minik8s.client.compact_nodes import COMPACT_NODES
@@ -55,8 +56,6 @@ _NODE_S = 1.0  # until a pod whose node is unknown is checked again
 _SETTLED_PER_COMPARED = 20  # so many pods of settled slices take as long as one that is compared
 
 _ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
-
-Document = dict[str, Any]
 
 
 @dataclass(slots=True)

@@ -13,6 +13,7 @@ import msgspec
 
 from minik8s.api.core_v1 import ENDPOINTS, SERVICES, Endpoints, Service
 from minik8s.api.discovery_v1 import ENDPOINTSLICES, EndpointSlice
+from minik8s.api.documents import Document
 from minik8s.api.meta_v1 import document_of, key_of
 from minik8s.client.controller import Writes
 from minik8s.client.victims import Victim
@@ -27,8 +28,6 @@ _LEADER = "control-plane.alpha.kubernetes.io/leader"  # Endpoints of an old lead
 _ENDPOINTS_MAX = 1000
 _PREFIX_CHARS_MAX = 50
 _NOT_COPIED = ("endpoints.kubernetes.io/last-change-trigger-time", "kubectl.kubernetes.io/last-applied-configuration")
-
-Document = dict[str, Any]
 
 
 def mirrored_slices(endpoints: Endpoints) -> dict[str, Document]:

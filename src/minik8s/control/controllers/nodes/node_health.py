@@ -7,13 +7,13 @@ its tolerationSeconds are over.
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from typing import Any
 
 import msgspec
 
 from minik8s.api.core_v1 import Node, Pod, Taint
 from minik8s.api.nodes.taints import tolerates
+from minik8s.kit.time.clock import rfc3339
 
 NOT_READY = "node.kubernetes.io/not-ready"
 UNREACHABLE = "node.kubernetes.io/unreachable"
@@ -60,7 +60,7 @@ def ready_status(node: Node) -> str:
 def unknown_conditions(node: Node, now_s: float) -> list[dict[str, Any]]:
     """Returns patches that set the conditions of a silent node to Unknown; empty if they are Unknown already."""
     conditions = {condition.type: condition for condition in (node.status.conditions if node.status else None) or ()}
-    now = _format_timestamp(now_s)
+    now = rfc3339(now_s)
     patches = []
     for type_ in _WATCHED:
         condition = conditions.get(type_)
@@ -75,7 +75,7 @@ def unknown_conditions(node: Node, now_s: float) -> list[dict[str, Any]]:
             "lastTransitionTime": now,
         }
         if is_new and node.metadata and node.metadata.creationTimestamp:
-            patch["lastHeartbeatTime"] = _format_timestamp(node.metadata.creationTimestamp.timestamp())
+            patch["lastHeartbeatTime"] = rfc3339(node.metadata.creationTimestamp.timestamp())
         patches.append(patch)
     return patches
 
@@ -88,7 +88,7 @@ def desired_taints(node: Node, *, evict: bool, now_s: float) -> list[dict[str, A
     kept = [taint for taint in current if taint.key not in _OURS or (taint.key, taint.effect) in desired]
     have = {(taint.key, taint.effect) for taint in kept}
     added = [
-        {"key": key, "effect": effect, "timeAdded": _format_timestamp(now_s)}
+        {"key": key, "effect": effect, "timeAdded": rfc3339(now_s)}
         for key, effect in desired
         if (key, effect) not in have
     ]
@@ -169,7 +169,3 @@ def _condition_status(node: Node, type_: str) -> str | None:
         if condition.type == type_:
             return condition.status
     return None
-
-
-def _format_timestamp(now_s: float) -> str:
-    return datetime.fromtimestamp(int(now_s), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

@@ -26,6 +26,7 @@ from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.controller_refs import controller_key, owner_reference
 from minik8s.control.controllers.shared.live_checks import has_same_spec
 from minik8s.control.controllers.workloads.job_completion import find_true_condition, is_finished
+from minik8s.kit.time.clock import rfc3339
 
 SCHEDULED = "batch.kubernetes.io/cronjob-scheduled-timestamp"
 _MISSED_MAX = 100
@@ -313,7 +314,7 @@ def _job_reference(job: Job) -> dict[str, Any]:
 
 
 def _format_timestamp(at: datetime | None) -> str | None:
-    return at.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ") if at else None
+    return rfc3339(at.timestamp()) if at else None
 
 
 def _cronjob_keys(job: Job) -> list[str]:

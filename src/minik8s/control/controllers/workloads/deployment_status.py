@@ -6,13 +6,14 @@ Reasons and messages are upstream's, because `kubectl rollout status` and users'
 """
 
 from collections.abc import Sequence
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Any
 
 import msgspec
 
 from minik8s.api.apps_v1 import Deployment, DeploymentStatus, ReplicaSet
 from minik8s.control.controllers.workloads.rollout import RolloutBounds, desired_replicas
+from minik8s.kit.time.clock import rfc3339
 
 NEW_AVAILABLE = "NewReplicaSetAvailable"
 DEADLINE_EXCEEDED = "ProgressDeadlineExceeded"
@@ -188,7 +189,7 @@ def _set_condition(
     before = conditions.get(type_)
     if before and (before.get("status"), before.get("reason")) == (status, reason) and before.get("lastUpdateTime"):
         return
-    now = datetime.fromtimestamp(int(now_s), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    now = rfc3339(now_s)
     changed = before.get("lastTransitionTime", now) if before and before.get("status") == status else now
     conditions[type_] = {
         "type": type_,

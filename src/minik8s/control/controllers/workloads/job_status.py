@@ -4,7 +4,6 @@ Pure; called by `job.plan_job`.
 """
 
 from collections.abc import Sequence
-from datetime import UTC, datetime
 from typing import Any
 
 import msgspec
@@ -15,6 +14,7 @@ from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.workloads import completion_indexes
 from minik8s.control.controllers.workloads.job_completion import FINAL, MET, JobCompletion
 from minik8s.control.controllers.workloads.job_pod_counts import JobPodCounts
+from minik8s.kit.time.clock import rfc3339
 
 Event = tuple[str, str, str]
 """The type, reason and message of an event."""
@@ -28,7 +28,7 @@ def calculate_status(
     events: list[Event] = []
     before: dict[str, Any] = msgspec.to_builtins(job.status) if job.status else {}
     conditions = [dict(condition) for condition in before.get("conditions") or ()]
-    now = datetime.fromtimestamp(now_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    now = rfc3339(now_s)
     # None removes a field that upstream omits.
     status: dict[str, Any] = {
         "active": len(counts.active) or None,

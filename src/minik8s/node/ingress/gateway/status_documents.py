@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import document_of, key_of, split_key
 from minik8s.node.ingress.gateway.backend_tls import TlsPolicies
@@ -23,7 +24,6 @@ from minik8s.node.ingress.gateway.kinds import (
 from minik8s.node.ingress.gateway.render import CONTROLLER, gateway_class_accepted_condition
 from minik8s.node.ingress.gateway.status_reports import StatusReports
 
-Document = dict[str, Any]
 ROUTES: dict[str, Kind[Any]] = {kind.name: kind for kind in (HTTPROUTES, GRPCROUTES, TLSROUTES, TCPROUTES, UDPROUTES)}
 """The kinds of routes by name."""
 

@@ -10,21 +10,19 @@ to be unprepared. As upstream's DRA manager.
 import asyncio
 from collections.abc import Collection, Iterable
 from pathlib import Path
-from typing import Any
 from weakref import WeakValueDictionary
 
 import msgspec
 
 from minik8s.api.compute_resources import extended_resources, resource_claims
 from minik8s.api.core_v1 import Container, Pod
+from minik8s.api.documents import Document
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.resource_v1 import RESOURCECLAIMS, ResourceClaim
 from minik8s.client.client import Client
 from minik8s.node.kubelet.devices.device_health import Device, DeviceHealthCache, DeviceHealthStatus
 from minik8s.node.kubelet.devices.dra_drivers import DraDriverError, DraDriverRegistry
 from minik8s.wire.devices import dra_pb2 as dra
-
-Document = dict[str, Any]
 
 
 class PreparedDevice(msgspec.Struct):

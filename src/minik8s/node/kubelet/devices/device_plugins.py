@@ -20,6 +20,7 @@ from google.protobuf.message import Message
 
 from minik8s.api.compute_resources import extended_resources, resource_lists
 from minik8s.api.core_v1 import Container, Pod
+from minik8s.api.documents import Document
 from minik8s.api.syntax import quantity
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
@@ -40,7 +41,6 @@ from minik8s.wire.devices import deviceplugin_pb2 as plugins
 
 log = get_logger(__name__)
 
-Document = dict[str, Any]
 
 TYPE = "DevicePlugin"
 """The type of these plugins in `plugins_registry`."""

@@ -8,9 +8,9 @@ import asyncio
 import random
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from minik8s.api.core_v1 import NODES
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import document_of
 from minik8s.api.resource_v1 import RESOURCESLICES, ResourceSlice
@@ -22,8 +22,6 @@ from minik8s.kit.process.log import get_logger
 log = get_logger(__name__)
 
 _DEVICES_MAX = 128  # in a slice
-
-Document = dict[str, Any]
 
 
 def simulated_slice_specs(counts: Mapping[str, int]) -> list[Document]:

@@ -21,7 +21,7 @@ from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time import cluster_timers
-from minik8s.kit.time.clock import Clock, micro_rfc3339, micro_timestamp, timestamp
+from minik8s.kit.time.clock import Clock, micro_rfc3339, micro_timestamp, rfc3339, timestamp
 from minik8s.kit.time.cluster_timers import RoutineDelay
 from minik8s.node.kubelet.devices.device_plugins import DevicePluginManager
 from minik8s.node.kubelet.node.node_object import (
@@ -314,7 +314,7 @@ class NodeHeartbeatSender:
             {
                 "type": condition.type,
                 "status": condition.status,
-                "lastTransitionTime": condition.lastTransitionTime.strftime("%Y-%m-%dT%H:%M:%SZ"),
+                "lastTransitionTime": rfc3339(condition.lastTransitionTime.timestamp()),
             }
             for condition in (node and node.status and node.status.conditions) or ()
             if condition.lastTransitionTime

@@ -8,13 +8,13 @@ import msgspec
 
 from minik8s.api.compute_resources.resource_lists import add, is_extended_resource, subtract, sum_lists
 from minik8s.api.core_v1 import Node, NodeStatus
+from minik8s.api.documents import Document
 from minik8s.node.kubelet.runtime.runtime_view import RuntimeStatusView
 
 KUBELET_VERSION = "v1.36.0+minik8s"
 UNINITIALIZED = "node.cloudprovider.kubernetes.io/uninitialized"
 _CONTROLLER_ATTACHES = "volumes.kubernetes.io/controller-managed-attach-detach"
 
-Document = dict[str, Any]
 
 _DECLARED = (
     "InPlacePodLevelResourcesVerticalScaling",

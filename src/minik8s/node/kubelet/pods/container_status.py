@@ -4,18 +4,15 @@ States, reasons and messages are upstream's.
 """
 
 from collections.abc import Sequence
-from datetime import UTC, datetime
-from functools import lru_cache
-from typing import Any
 
 from minik8s.api.core_v1 import Container, ContainerStatus, Pod, VolumeMount
+from minik8s.api.documents import Document
 from minik8s.api.meta_v1 import document_of
 from minik8s.api.syntax.duration import format_duration
+from minik8s.kit.time.clock import rfc3339
 from minik8s.node.kubelet.lifecycle import pod_actions, resizing, restarts
 from minik8s.node.kubelet.lifecycle.plan import PULL_ERRORS, PodSyncInputs, StartFailure
 from minik8s.node.kubelet.runtime.runtime_view import ContainerView, PodView
-
-Document = dict[str, Any]
 
 _RESTARTING: Document = {
     "reason": "RestartingAllContainers",
@@ -171,12 +168,7 @@ def _terminated_state(ended: ContainerView, runtime_name: str) -> Document:
 
 
 def format_timestamp(at_s: float) -> str:
-    return _format_whole_second(int(at_s))
-
-
-@lru_cache(maxsize=4096)
-def _format_whole_second(at_s: int) -> str:
-    return datetime.fromtimestamp(at_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    return rfc3339(int(at_s))
 
 
 def _previous_termination(pod: Pod, latest: ContainerView, facts: PodSyncInputs, runtime_name: str) -> Document | None:

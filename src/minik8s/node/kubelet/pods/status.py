@@ -8,16 +8,14 @@ false, zero or empty.
 from collections.abc import Sequence
 from datetime import datetime
 from functools import lru_cache
-from typing import Any
 
 from minik8s.api.core_v1 import Pod
+from minik8s.api.documents import Document
 from minik8s.node.kubelet.lifecycle import pod_actions, resizing, restarts
 from minik8s.node.kubelet.lifecycle.plan import PodSyncInputs
 from minik8s.node.kubelet.pods.container_status import container_status, format_timestamp
 from minik8s.node.kubelet.runtime.runtime_view import PodView
 from minik8s.node.kubelet.spec.pod_containers import ephemeral_containers
-
-Document = dict[str, Any]
 
 _UNKNOWN_END: Document = {
     "reason": "ContainerStatusUnknown",

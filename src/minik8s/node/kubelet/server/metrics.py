@@ -3,17 +3,15 @@
 import re
 from collections.abc import Callable, Iterable, Iterator
 from functools import cache
-from typing import Any
 
 from prometheus_client import CollectorRegistry, Counter, Gauge
 
 from minik8s.api.core_v1 import Pod
+from minik8s.api.documents import Document
 from minik8s.api.meta_v1 import document_of
 from minik8s.kit.data.duration_histogram import DurationHistogram
 from minik8s.kit.time.clock import Clock
 from minik8s.node.kubelet.pods.status_manager import StatusReporter
-
-Document = dict[str, Any]
 
 _TYPES = {
     "initContainerStatuses": "init_container",

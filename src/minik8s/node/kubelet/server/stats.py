@@ -15,6 +15,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from prometheus_client.exposition import CONTENT_TYPE_LATEST
 
 from minik8s.api.core_v1 import Pod
+from minik8s.api.documents import Document
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock, rfc3339
 from minik8s.node.kubelet.runtime.cri import CriClient, CriError
@@ -23,7 +24,6 @@ from minik8s.node.kubelet.server.cadvisor_metrics import cadvisor_metrics
 
 log = get_logger(__name__)
 
-Document = dict[str, Any]
 Volumes = Mapping[str, Sequence[Document]]
 """Volume statistics as in /stats/summary, by the uid of their pod."""
 ProbeChecks = tuple[Pod, Mapping[tuple[str, str, str], int]]

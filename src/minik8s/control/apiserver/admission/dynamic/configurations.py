@@ -5,8 +5,9 @@ from typing import Any, Generic, TypeVar
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.reads.watch_cache import WatchCache
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 
 T = TypeVar("T")
 _decode = msgspec.json.Decoder().decode

@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.admission.dynamic.requests import VersionedAdmissionRequest
 from minik8s.control.apiserver.cel import CelError, CostBudget, Program
 from minik8s.control.apiserver.cel.background_evaluation import evaluate_in_thread_if_slow
@@ -17,7 +18,6 @@ from minik8s.control.apiserver.cel.environments import compile_with_variables
 from minik8s.control.apiserver.cel.errors import REQUEST_COST_MAX, EvaluationAborted
 from minik8s.control.apiserver.request import authorization as authz
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
-from minik8s.control.apiserver.resource import Document
 
 _QUESTIONS_MAX = 100  # authorizer checks per expression
 

@@ -6,10 +6,11 @@ Pure, except for reading the namespace.
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import not_found
 from minik8s.api.syntax.selectors import from_label_selector
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 
 GROUP = "admissionregistration.k8s.io"
 POLICIES, WEBHOOKS = "policies", "webhooks"

@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import Cause, StatusError
 from minik8s.api.patches.json_patch import TestOperationFailed
 from minik8s.control.apiserver.admission.dynamic.expressions import RequestCelEvaluator
@@ -35,7 +36,7 @@ from minik8s.control.apiserver.fields.topology import (
     ObjectTopology,
 )
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 
 JSON_PATCH, APPLY = "JSONPatch", "ApplyConfiguration"
 _FIELDS = {JSON_PATCH: "jsonPatch", APPLY: "applyConfiguration"}

@@ -6,11 +6,11 @@
 As upstream's reinvocation. So a container that a policy adds gets its token, and the defaults of its namespace.
 """
 
+from minik8s.api.documents import Document
 from minik8s.control.apiserver.admission.chain import AdmissionChain
 from minik8s.control.apiserver.admission.dynamic.mutating_policies import MutatingPolicies
 from minik8s.control.apiserver.admission.dynamic.webhooks import MutatingWebhooks
 from minik8s.control.apiserver.request.admission import EVERYTHING, AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 
 
 class MutationRounds(AdmissionPlugin):

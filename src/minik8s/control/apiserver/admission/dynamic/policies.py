@@ -8,6 +8,7 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.syntax.selectors import from_label_selector
 from minik8s.control.apiserver import version_conversion
@@ -26,7 +27,7 @@ from minik8s.control.apiserver.reads.watch_cache import WatchCache
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
 from minik8s.control.apiserver.request.authorization import Authorizer
 from minik8s.control.apiserver.request.subresource_views import OBJECT
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.resource_registry import ServedResources
 
 _decode = msgspec.json.Decoder().decode

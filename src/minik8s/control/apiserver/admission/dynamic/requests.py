@@ -6,12 +6,13 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.request import Request
 from minik8s.control.apiserver import version_conversion
 from minik8s.control.apiserver.request import delete_options
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
 from minik8s.control.apiserver.request.subresource_views import OBJECT, SubresourceView
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 
 _META = "meta.k8s.io/v1"
 # Subresources with a kind of their own. Admission sees an object of that kind, not the stored one.

@@ -7,9 +7,9 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError, from_status
 from minik8s.control.apiserver.bodies import patch
-from minik8s.control.apiserver.resource import Document
 
 V1, V1BETA1 = "v1", "v1beta1"
 _WARNINGS_MAX, _WARNING_CHARS_MAX, _ANNOTATIONS_MAX = 64, 4096, 64

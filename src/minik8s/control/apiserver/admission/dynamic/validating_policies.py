@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import REASON_CODES, Cause, StatusError
 from minik8s.control.apiserver.admission.dynamic.expressions import RequestCelEvaluator
 from minik8s.control.apiserver.admission.dynamic.policies import (
@@ -19,7 +20,6 @@ from minik8s.control.apiserver.admission.dynamic.policies import (
 )
 from minik8s.control.apiserver.cel import CelError, Program
 from minik8s.control.apiserver.request.admission import EVERYTHING, AdmissionAttributes, AdmissionPlugin
-from minik8s.control.apiserver.resource import Document
 
 _MESSAGE_CHARS_MAX = 5 * 1024
 _FAILURE = "validation.policy.admission.k8s.io/validation_failure"

@@ -13,6 +13,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api import errors
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.admission.dynamic import matching, review
 from minik8s.control.apiserver.admission.dynamic.configurations import ParsedConfigurationCache
@@ -33,7 +34,7 @@ from minik8s.control.apiserver.cel import CelError
 from minik8s.control.apiserver.cel.environments import CONDITION_NAMES
 from minik8s.control.apiserver.request.admission import EVERYTHING, AdmissionAttributes, AdmissionPlugin
 from minik8s.control.apiserver.request.authorization import Authorizer
-from minik8s.control.apiserver.resource import Document, Resource
+from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.webhooks.webhook_client import (
     NO_CREDENTIALS,
     PodsNotRunning,

@@ -10,11 +10,11 @@ import json
 import random
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any
 
 import msgspec
 
 from minik8s.api.core_v1 import NODES, Node
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import document_of
 from minik8s.api.storage_v1 import CSINODES, CSINode
@@ -32,8 +32,6 @@ NODE_IDS = "csi.volume.kubernetes.io/nodeid"
 
 COUNT_MAX = 2**31 - 1
 _ATTEMPTS = 5
-
-Document = dict[str, Any]
 
 
 class DriverInfo(msgspec.Struct, frozen=True):

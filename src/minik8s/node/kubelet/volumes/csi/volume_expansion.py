@@ -8,17 +8,15 @@ there the PersistentVolume's capacity is the size to expand to.
 """
 
 from collections.abc import Iterable
-from typing import Any
 
 from minik8s.api.core_v1 import PersistentVolumeClaim
+from minik8s.api.documents import Document
 from minik8s.api.meta_v1 import document_of
 from minik8s.api.syntax import quantity
 
 _IN_PROGRESS = "NodeResizeInProgress"
 _ERROR = "NodeResizeError"
 _CONDITIONS = ("FileSystemResizePending", "Resizing", _ERROR, "ControllerResizeError")
-
-Document = dict[str, Any]
 
 
 def target_size(claim: PersistentVolumeClaim, capacity: str) -> str:

@@ -7,17 +7,12 @@ import re
 import signal
 from pathlib import Path
 
+from minik8s.api.documents import Document
 from minik8s.node.runtime.engines.engine import EngineContainerSpec
 from minik8s.node.runtime.engines.oci import devices, overlay, seccomp, users
 from minik8s.node.runtime.engines.oci.mounts import TTY_GROUP, render_mounts, with_cdi_edits
 from minik8s.node.runtime.engines.oci.sandbox import CGROUP_PARENT, OciSandbox
-from minik8s.node.runtime.engines.oci.spec import (
-    ContainerIsolation,
-    Document,
-    HostFeatures,
-    granted_capabilities,
-    render_spec,
-)
+from minik8s.node.runtime.engines.oci.spec import ContainerIsolation, HostFeatures, granted_capabilities, render_spec
 from minik8s.node.runtime.errors import invalid_argument, operation_failed
 from minik8s.node.runtime.images.image import Image
 from minik8s.wire.cri.api_pb2 import (

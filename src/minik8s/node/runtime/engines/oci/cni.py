@@ -6,9 +6,8 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.api.syntax import quantity
-
-Document = dict[str, Any]
 
 VERSIONS = ("0.1.0", "0.2.0", "0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0")
 VERSION = "1.0.0"  # the version of the default configuration

@@ -2,15 +2,13 @@
 
 from collections.abc import Mapping, Sequence
 from pathlib import PurePosixPath
-from typing import Any
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.node.runtime.cdi import OciContainerEdits
 from minik8s.node.runtime.errors import invalid_argument
 from minik8s.wire.cri.api_pb2 import Mount, MountPropagation
-
-Document = dict[str, Any]
 
 SHARED_MEMORY = "/dev/shm"  # noqa: S108 (a mount point, not a temporary file)
 

@@ -8,8 +8,9 @@ import json
 from collections.abc import Sequence
 from pathlib import Path
 
+from minik8s.api.documents import Document
 from minik8s.node.runtime.engines.oci import cni
-from minik8s.node.runtime.engines.oci.cni import CniError, Document, NetworkConfigList, PodAttachment
+from minik8s.node.runtime.engines.oci.cni import CniError, NetworkConfigList, PodAttachment
 from minik8s.node.runtime.engines.oci.plugins import invoke
 
 

@@ -5,10 +5,11 @@ The result is the same as containerd's for the same request, except for annotati
 """
 
 from collections.abc import Collection, Mapping, Sequence
-from typing import Any, Protocol
+from typing import Protocol
 
 import msgspec
 
+from minik8s.api.documents import Document
 from minik8s.node.runtime.cdi import NO_PERMISSIONS
 from minik8s.node.runtime.engines.oci import capabilities
 from minik8s.node.runtime.engines.oci.mounts import OciSpecMounts
@@ -16,8 +17,6 @@ from minik8s.node.runtime.engines.oci.resources import render_resources
 from minik8s.node.runtime.engines.oci.users import ProcessUser
 from minik8s.node.runtime.errors import invalid_argument
 from minik8s.wire.cri.api_pb2 import ContainerConfig
-
-Document = dict[str, Any]
 
 PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 

@@ -5,7 +5,8 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from minik8s.node.runtime.engines.oci.cni import CniError, Document
+from minik8s.api.documents import Document
+from minik8s.node.runtime.engines.oci.cni import CniError
 from minik8s.node.runtime.engines.oci.plugins import firewall, veth
 from minik8s.node.runtime.engines.oci.plugins.protocol import PluginCall, PodAddress, check_version, parse_plugin_result
 

@@ -16,7 +16,8 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.node.runtime.engines.oci.cni import CniError, Document
+from minik8s.api.documents import Document
+from minik8s.node.runtime.engines.oci.cni import CniError
 from minik8s.node.runtime.engines.oci.plugins.protocol import PluginCall, PluginResult, PodAddress, check_version
 
 FIELDS = ("ranges", "routes", "dataDir", "subnet", "rangeStart", "rangeEnd", "gateway")

@@ -6,8 +6,9 @@ from collections.abc import Collection, Mapping
 from pathlib import Path
 from types import MappingProxyType
 
+from minik8s.api.documents import Document
 from minik8s.node.runtime.engines.oci import cni
-from minik8s.node.runtime.engines.oci.cni import VERSIONS, CniError, Document
+from minik8s.node.runtime.engines.oci.cni import VERSIONS, CniError
 from minik8s.node.runtime.engines.oci.plugins import bridge, host_local, loopback, portmap, ptp
 from minik8s.node.runtime.engines.oci.plugins.protocol import CniPlugin, PluginCall, unknown_fields
 

@@ -2,7 +2,7 @@
 
 from ipaddress import ip_interface
 
-from minik8s.node.runtime.engines.oci.cni import Document
+from minik8s.api.documents import Document
 from minik8s.node.runtime.engines.oci.plugins import veth
 from minik8s.node.runtime.engines.oci.plugins.protocol import PluginCall, PluginResult, PodAddress, check_version
 

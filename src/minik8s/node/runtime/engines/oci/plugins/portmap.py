@@ -5,8 +5,9 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import Any
 
+from minik8s.api.documents import Document
 from minik8s.node.runtime.engines.oci import cni
-from minik8s.node.runtime.engines.oci.cni import CniError, Document
+from minik8s.node.runtime.engines.oci.cni import CniError
 from minik8s.node.runtime.engines.oci.plugins import firewall
 from minik8s.node.runtime.engines.oci.plugins.protocol import PluginCall, PodAddress, parse_plugin_result
 

@@ -5,7 +5,8 @@ from ipaddress import IPv4Interface, IPv6Interface, ip_interface
 
 import msgspec
 
-from minik8s.node.runtime.engines.oci.cni import VERSIONS, CniError, Document
+from minik8s.api.documents import Document
+from minik8s.node.runtime.engines.oci.cni import VERSIONS, CniError
 
 # The fields that every configuration can have.
 _COMMON = {"cniVersion", "name", "type", "dns", "args", "capabilities", "runtimeConfig", "prevResult"}

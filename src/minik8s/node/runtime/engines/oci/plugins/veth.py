@@ -9,8 +9,9 @@ import subprocess
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
+from minik8s.api.documents import Document
 from minik8s.kit.linux import kernel
-from minik8s.node.runtime.engines.oci.cni import CniError, Document
+from minik8s.node.runtime.engines.oci.cni import CniError
 from minik8s.node.runtime.engines.oci.plugins.protocol import PluginCall, PluginResult, PodAddress, parse_plugin_result
 
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
