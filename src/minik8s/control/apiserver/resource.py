@@ -17,6 +17,9 @@ from minik8s.api.syntax.names import subdomain_name_error
 from minik8s.control.apiserver.table_columns import CREATED_AT, NAME, Column
 from minik8s.kit.data.json_tree import deep_copy
 
+FieldPath = tuple[str, ...]
+"""The names that lead to a field, such as `("spec", "selector")`."""
+
 CLIENT_METADATA = ("annotations", "finalizers", "labels", "ownerReferences")
 """The fields of the metadata that clients can change."""
 
@@ -146,6 +149,7 @@ class Resource:
     validates_only_spec: bool = False  # `validate` reads only the spec, so it is skipped while that is unchanged
     # The fields of CLIENT_METADATA that a write of the status does not change. Kubelets set labels of nodes this way.
     kept_by_status: tuple[str, ...] = ()
+    set_at_creation: tuple[FieldPath, ...] = ()  # the fields that `on_create` adds, which their creator does not own
     # For a version that is not stored: the conversion from and to the stored version. The hooks of the stored version
     # apply, except for `validate`, `validate_create` and `validate_update`: those of this version check the converted
     # document.
@@ -252,6 +256,8 @@ class CustomKindDetails(msgspec.Struct, frozen=True):
     # Validates a document, given the old one (None for a new object) and the errors in its metadata. Both documents are
     # in this version.
     validate: Callable[[Document, Document | None, Sequence[Cause]], Awaitable[list[Cause]]]
+    # The same for a write of the subresource status, in which the schema applies only to the status.
+    validate_status: Callable[[Document, Document, Sequence[Cause]], Awaitable[list[Cause]]]
     # The values of `field_names` for field selectors, from a document of this version.
     fields: Callable[[Document], dict[str, str]] = _no_selectable_fields
     scale: Document | None = None  # the field paths of the subresource scale

@@ -5,9 +5,9 @@ from collections.abc import Collection
 from pathlib import Path
 
 from cryptography import x509
-from cryptography.exceptions import UnsupportedAlgorithm
+from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec, rsa
+from cryptography.hazmat.primitives.asymmetric import ec, padding, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from minik8s.kit.crypto.subject import subject_to_issue
@@ -51,7 +51,7 @@ def parse_and_verify_csr(pem: bytes) -> x509.CertificateSigningRequest:
     """Parses a certificate signing request and verifies its signature. Raises InvalidCsr."""
     try:
         request = x509.load_pem_x509_csr(pem)
-        if request.is_signature_valid:
+        if is_signed_by_own_key(request):
             return request
     except (ValueError, TypeError, UnsupportedAlgorithm) as error:
         raise InvalidCsr(f"unable to parse the request: {error}") from error
@@ -131,3 +131,26 @@ class Signer:
 def read_signer(certificate_file: Path, key_file: Path) -> Signer:
     """Loads the certificate and the key of a CA from files. Raises OSError, ValueError."""
     return Signer(certificate_file.read_bytes(), key_file.read_bytes())
+
+
+def is_signed_by_own_key(request: x509.CertificateSigningRequest) -> bool:
+    """Whether a request is signed by the key in it. Raises UnsupportedAlgorithm.
+
+    As in Go, SHA-1 is accepted here: the signature only shows that the requester has the key.
+    """
+    if request.is_signature_valid:
+        return True
+    digest = request.signature_hash_algorithm
+    if not isinstance(digest, hashes.SHA1):
+        return False
+    key = request.public_key()
+    try:
+        if isinstance(key, rsa.RSAPublicKey):
+            key.verify(request.signature, request.tbs_certrequest_bytes, padding.PKCS1v15(), digest)
+        elif isinstance(key, ec.EllipticCurvePublicKey):
+            key.verify(request.signature, request.tbs_certrequest_bytes, ec.ECDSA(digest))
+        else:
+            return False
+    except InvalidSignature:
+        return False
+    return True

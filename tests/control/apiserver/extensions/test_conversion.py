@@ -40,6 +40,15 @@ async def forget(request):
     return review(request, [])
 
 
+async def reject(request):
+    return web.Response(status=400)
+
+
+async def change_uid(request):
+    made = [converted(each, request["desiredAPIVersion"]) for each in request["objects"]]
+    return review(request, [each | {"metadata": each["metadata"] | {"uid": "other"}} for each in made])
+
+
 async def rename(request):
     made = [converted(each, request["desiredAPIVersion"]) for each in request["objects"]]
     return review(request, [each | {"metadata": each["metadata"] | {"name": "other"}} for each in made])
@@ -123,10 +132,12 @@ async def test_field_selectors_apply_to_the_requested_version(tmp_path):
     ("behaviour", "expected"),
     [
         (forget, "returned 0 objects, expected 1"),
-        (rename, "returned invalid converted object at index 0: must have the same name: other != g"),
+        (rename, "returned invalid converted object at index 0: must have the same name: g != other"),
         (refuse, "failed: not today"),
+        (change_uid, "returned invalid converted object at index 0: must have the same UID: {uid} != other"),
+        (reject, "failed: the server rejected our request for an unknown reason"),
     ],
-    ids=["forget", "rename", "refuse"],
+    ids=["forget", "rename", "refuse", "change_uid", "reject"],
 )
 @scenario
 async def test_invalid_conversion_responses_are_reported(behaviour, expected, tmp_path):
@@ -134,7 +145,8 @@ async def test_invalid_conversion_responses_are_reported(behaviour, expected, tm
         server.handlers["/convert"] = convert
         handler = api.as_user(ADMIN)
         await define(handler, two_versions(server))
-        await call(handler, "create", GADGETS, namespace="default", document=gadget("g", count=2))
+        created = await call(handler, "create", GADGETS, namespace="default", document=gadget("g", count=2))
+        expected = expected.format(uid=created["metadata"]["uid"])
         server.handlers["/convert"] = behaviour
         with pytest.raises(StatusError) as failure:
             await call(handler, "get", OLD, **PLACE)

@@ -58,14 +58,14 @@ async def test_more_than_ten_update_entries_are_merged(api):
 
 
 @cluster
-async def test_empty_entry_clears_managed_fields_and_an_empty_list_does_not(api):
+async def test_empty_entry_clears_managed_fields_and_null_does_not(api):
     await api.create("configmaps", configmap({"a": "1"}))
 
     async def replace(value):
         operation = [{"op": "replace", "path": "/metadata/managedFields", "value": value}]
         return await api.call("patch", "configmaps", "a", operation, content_type=JSON_PATCH)
 
-    assert list(owners(await replace([]))) == ["maker"]
+    assert list(owners(await replace(None))) == ["maker"]
     assert list(owners(await replace([{"manager": "x", "operation": "Nonsense"}]))) == ["maker"]
     assert owners(await replace([{}])) == {}
     untracked = await api.merge("configmaps", "a", {"data": {"a": "2"}})

@@ -44,6 +44,9 @@ def decode_body(
     and duplicate fields: Ignore drops them, Warn returns warnings, Strict rejects the request.
     """
     read = _parse_body(body, content_type, resource.kind)
+    sent_version = read.tree.get("apiVersion")
+    if resource.custom and sent_version and isinstance(sent_version, str) and sent_version != resource.api_version:
+        raise _other_version_error(sent_version, resource)
     return _check_kind_and_fields(
         read.tree, resource, field_validation, is_plain=read.is_plain, has_nulls=b"null" in body, errors=read.errors
     )
@@ -216,13 +219,17 @@ def _check_kind(tree: Document, resource: Resource, refuse: Refusal) -> None:
             tree, ValueError(f'no kind "{kind}" is registered for version "{api_version}" in scheme {_SCHEME}')
         )
     if kind == resource.kind and body_kind.group == resource.group:
-        expected = f"does not match the expected API version ({resource.api_version})"
-        raise bad_request(f"the API version in the data ({api_version}) {expected}")
+        raise _other_version_error(api_version, resource)
     package = (resource.group or "core").partition(".")[0]
     raise refuse(
         tree,
         ValueError(f"converting ({body_kind.version}.{kind}) to ({package}.{resource.kind}): unknown conversion"),
     )
+
+
+def _other_version_error(api_version: str, resource: Resource) -> StatusError:
+    expected = f"does not match the expected API version ({resource.api_version})"
+    return bad_request(f"the API version in the data ({api_version}) {expected}")
 
 
 def _undecodable_as_kind_error(resource: Resource, tree: Document, why: ValueError) -> StatusError:

@@ -103,11 +103,11 @@ def _converted_object_error(original: Document, converted: Any, api_version: str
     if converted.get("apiVersion") != api_version:
         return f"invalid groupVersion ({converted.get('apiVersion')}) found in converted object, expected {api_version}"
     if converted.get("kind") != original["kind"]:
-        return f"must have the same kind: {converted.get('kind')} != {original['kind']}"
+        return f"must have the same kind: {original['kind']} != {converted.get('kind')}"
     for name in ("name", "namespace", "uid"):
         new, old = (document["metadata"].get(name, "") for document in (converted, original))
         if new != old:
-            return f"must have the same {name}: {new} != {old}"
+            return f"must have the same {'UID' if name == 'uid' else name}: {old} != {new}"
     for name in _ITS_OWN:
         values = converted["metadata"].get(name) or {}
         if not isinstance(values, dict) or not all(isinstance(value, str) for value in values.values()):

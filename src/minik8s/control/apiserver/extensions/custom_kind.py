@@ -15,7 +15,7 @@ from minik8s.control.apiserver.extensions.conversion import Converter
 from minik8s.control.apiserver.extensions.custom_columns import printer_columns
 from minik8s.control.apiserver.extensions.custom_object_decoding import ConversionCache, CustomObjectDecoder
 from minik8s.control.apiserver.extensions.custom_validation import CustomObjectValidator, finalizer_warnings
-from minik8s.control.apiserver.resource import CustomKindDetails, Resource
+from minik8s.control.apiserver.resource import CLIENT_METADATA, CustomKindDetails, Resource
 from minik8s.control.apiserver.resource_registry import version_sort_key
 from minik8s.control.apiserver.schemas import embedded_objects, pruning, structural
 from minik8s.control.apiserver.schemas.custom_object import CustomObject
@@ -66,6 +66,7 @@ def _build_version_resource(
     columns = version.get("additionalPrinterColumns") or ()
     selectable = tuple(each["jsonPath"].removeprefix(".") for each in version.get("selectableFields") or ())
     reading = CustomObjectDecoder(f"{group}/{version['name']}", nodes, converter, memory)
+    validator = CustomObjectValidator(node, subresources.get("scale"), has_status=has_status)
     return Resource(
         Kind(CustomObject, group, version["name"], plural, spec["scope"] == "Namespaced", spec["names"]["kind"]),
         storage_prefix=storage_prefix(definition),
@@ -79,6 +80,7 @@ def _build_version_resource(
         first_status=None,
         on_create=_drop_status if has_status else lambda document: None,
         on_update=_bump_generation_on_status_edit,
+        kept_by_status=CLIENT_METADATA,
         field_names=selectable,
         warn=finalizer_warnings,
         custom=CustomKindDetails(
@@ -88,7 +90,8 @@ def _build_version_resource(
             show=reading.convert_bodies,
             write=_storage_version_converter(stored_api_version, nodes[stored_api_version], converter),
             stored_api_version=stored_api_version,
-            validate=CustomObjectValidator(node, subresources.get("scale"), has_status=has_status).validation_errors,
+            validate=validator.validation_errors,
+            validate_status=validator.status_errors,
             fields=lambda document: {path: _selectable_field_value(document, path) for path in selectable},
             scale=subresources.get("scale"),
             list_kind=names.get("listKind", ""),

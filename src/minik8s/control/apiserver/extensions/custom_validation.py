@@ -54,16 +54,29 @@ class CustomObjectValidator:
         self, document: Document, old: Document | None, others: Sequence[Cause] = ()
     ) -> list[Cause]:
         """Returns the errors in a document that replaces `old`. `others` are the errors in its metadata."""
-        causes = await run_in_thread_if_large(None, len(_encode(document)), partial(self._schema_errors, document, old))
+        return await self._all_errors(document, old, others, is_status=False)
+
+    async def status_errors(self, document: Document, old: Document, others: Sequence[Cause] = ()) -> list[Cause]:
+        """Returns the errors in a write of the subresource status. As upstream, the schema applies only to that."""
+        return await self._all_errors(document, old, others, is_status=True)
+
+    async def _all_errors(
+        self, document: Document, old: Document | None, others: Sequence[Cause], *, is_status: bool
+    ) -> list[Cause]:
+        schema_errors = partial(self._schema_errors, document, old, is_status=is_status)
+        causes = await run_in_thread_if_large(None, len(_encode(document)), schema_errors)
         if not self._has_rules:
             return causes
         if any(cause.reason in _BLOCKING for cause in (*others, *causes)):
             return [*causes, _NOT_CHECKED]
         return causes + await self._cel_rule_errors(document, old)
 
-    def _schema_errors(self, document: Document, old: Document | None) -> list[Cause]:
+    def _schema_errors(self, document: Document, old: Document | None, *, is_status: bool) -> list[Cause]:
         """Returns the errors in a document, apart from those of CEL rules."""
-        causes = validation.validate(document, self._node, old=ABSENT if old is None else old)
+        if is_status and old is not None:
+            causes = self._status_schema_errors(document, old)
+        else:
+            causes = validation.validate(document, self._node, old=ABSENT if old is None else old)
         if self._scale is not None:
             causes += replicas_errors(document, old, self._scale)
         # As upstream, objects that are written through the status subresource are not checked.
@@ -72,6 +85,13 @@ class CustomObjectValidator:
         if lists and old is not None and validation.validate_list_item_uniqueness(old, self._node):
             lists = []
         return causes + lists
+
+    def _status_schema_errors(self, document: Document, old: Document) -> list[Cause]:
+        node = self._node.properties.get("status")
+        if node is None or "status" not in document:
+            return []
+        causes = validation.validate(document["status"], node, old=old.get("status", ABSENT))
+        return [validation.prefix_error_path(cause, "status") for cause in causes]
 
     async def _cel_rule_errors(self, document: Document, old: Document | None) -> list[Cause]:
         if self._place is None:

@@ -9,6 +9,8 @@ from typing import Any
 
 from lightkube.models.meta_v1 import ObjectMeta
 
+from minik8s.api.documents import Document
+from minik8s.control.apiserver.schemas.embedded_objects import find_embedded_objects
 from minik8s.control.apiserver.schemas.structural import SchemaNode
 
 _METADATA_FIELDS = frozenset(ObjectMeta.__annotations__)  # Defaults cannot add others.
@@ -21,11 +23,11 @@ def apply_defaults(document: Any, node: SchemaNode) -> None:
     if isinstance(document, dict):
         for name, child in node.properties.items():
             if child.has_default and name not in document:
-                document[name] = copy.deepcopy(child.default_value)
+                document[name] = _copy_default(child)
         for name in document:
             _default_entry(document, name, node.child(name))
-        if node.is_resource and isinstance(metadata := document.get("metadata"), dict):
-            document["metadata"] = {name: each for name, each in metadata.items() if name in _METADATA_FIELDS}
+        if node.is_resource:
+            _drop_unknown_metadata(document)
     elif isinstance(document, list):
         for index in range(len(document)):
             _default_entry(document, index, node.items)
@@ -35,5 +37,17 @@ def _default_entry(container: Any, key: str | int, node: SchemaNode | None) -> N
     if node is None:
         return
     if container[key] is None and node.has_default and not node.is_nullable:
-        container[key] = copy.deepcopy(node.default_value)
+        container[key] = _copy_default(node)
     apply_defaults(container[key], node)
+
+
+def _copy_default(node: SchemaNode) -> object:
+    value = copy.deepcopy(node.default_value)
+    for _, embedded in find_embedded_objects(value, node):
+        _drop_unknown_metadata(embedded)
+    return value
+
+
+def _drop_unknown_metadata(document: Document) -> None:
+    if isinstance(metadata := document.get("metadata"), dict):
+        document["metadata"] = {name: value for name, value in metadata.items() if name in _METADATA_FIELDS}

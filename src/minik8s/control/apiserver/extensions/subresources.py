@@ -68,7 +68,7 @@ def scale_view(paths: Document) -> SubresourceView:
         if replicas == _UNSET:
             raise errors.bad_request(f'the spec replicas field "{paths["specReplicasPath"]}" cannot be empty')
         new = deep_copy(document)
-        *parents, last = _split_field_path(paths["specReplicasPath"]) or ["spec", "replicas"]
+        *parents, last = _split_field_path(paths["specReplicasPath"])
         node = new
         for step in parents:
             if not isinstance(node.get(step), dict):
@@ -104,7 +104,7 @@ def _replica_count_errors(document: Document, path: str) -> list[Cause]:
 def _typed_value_at(document: Document, path: str, kind: type[Any], name: str) -> tuple[Any, str]:
     """Returns the value at a path (or the empty value of its type), and an error message if it has another type."""
     node: Any = document
-    for step in _split_field_path(path) or ():
+    for step in _split_field_path(path):
         if not isinstance(node, dict):
             return kind(), _wrong_field_type_message(path, node, "map[string]interface {}")
         if step not in node:
@@ -124,15 +124,14 @@ def _copy_preconditions(new: Document, update: Document) -> Document:
     return new
 
 
-def _split_field_path(path: str) -> list[str] | None:
-    """Returns the field names in a simple path such as `.spec.replicas`, or None for any other path."""
-    steps = path.removeprefix(".").split(".")
-    return steps if path.startswith(".") and all(steps) and "[" not in path else None
+def _split_field_path(path: str) -> list[str]:
+    """Returns the field names in a path such as `.spec.replicas`. As upstream, brackets are part of a name."""
+    return path.removeprefix(".").split(".")
 
 
 def _value_at_path(document: Document, path: str) -> Any:
     node: Any = document
-    for step in _split_field_path(path) or ():
+    for step in _split_field_path(path):
         node = node.get(step) if isinstance(node, dict) else None
     return node if path else None
 

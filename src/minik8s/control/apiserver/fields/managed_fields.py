@@ -110,7 +110,10 @@ class ChangedFields:
 
 
 def parse_entries(value: Any) -> list[Entry] | None:
-    """Parses the managedFields of a document. Returns None if they are missing or invalid, and [] for `[{}]`: reset."""
+    """Parses the managedFields of a document. Returns None if they are missing or invalid, and [] for `[{}]`: reset.
+
+    As upstream, the last of several entries of one manager replaces the others.
+    """
     if value == [{}]:
         return []
     if not value or not isinstance(value, list):
@@ -122,7 +125,15 @@ def parse_entries(value: Any) -> list[Entry] | None:
             return None
         if not field_set.is_valid_field_set(entry.get("fieldsV1") or {}):
             return None
-    return [{"manager": "unknown", "fieldsV1": {}} | entry for entry in value]
+    entries = [{"manager": "unknown", "fieldsV1": {}} | entry for entry in value]
+    by_manager = {_manager_of_entry(entry): entry for entry in entries}
+    return sort_entries(list(by_manager.values()))
+
+
+def _manager_of_entry(entry: Entry) -> FieldManager:
+    """Returns the identity of an entry. For server-side apply, the version is not part of it."""
+    api_version = "" if entry["operation"] == APPLY else entry["apiVersion"]
+    return FieldManager(entry["manager"], entry["operation"], api_version, entry.get("subresource", ""))
 
 
 def entries_after_update(

@@ -10,7 +10,6 @@ from functools import cache, partial
 from typing import Any
 
 from minik8s.api.documents import Document
-from minik8s.api.errors import qualified
 from minik8s.api.request import Request
 from minik8s.control.apiserver.bodies import decoding
 from minik8s.control.apiserver.fields import apply as applying
@@ -19,38 +18,7 @@ from minik8s.control.apiserver.fields.field_set import FieldSet
 from minik8s.control.apiserver.fields.managed_fields import Entry, FieldManager, FieldTrackingRules
 from minik8s.control.apiserver.fields.topology import ObjectTopology
 from minik8s.control.apiserver.request.options import MANAGER_LENGTH_MAX
-from minik8s.control.apiserver.resource import Resource
-
-_ALL: FieldSet = {}
-# Fields that a subresource cannot change, as upstream's resetFields. The main resource cannot change the status.
-_MAIN = {"f:status": _ALL}
-_STATUS = {
-    "f:spec": _ALL,
-    "f:metadata": {"f:deletionTimestamp": _ALL, "f:labels": _ALL, "f:ownerReferences": _ALL},
-}
-_STATUS_OF = {
-    "Deployment.apps": _STATUS,
-    "Pod": {"f:spec": _ALL, "f:metadata": {"f:deletionTimestamp": _ALL, "f:ownerReferences": _ALL}},
-}
-# Fields that the server adds on creation, which the client therefore does not own.
-_GIVEN_AT_CREATION: dict[str, FieldSet] = {
-    "Namespace": {"f:spec": {"f:finalizers": _ALL}},
-    "Job.batch": {
-        "f:spec": {
-            "f:selector": _ALL,
-            "f:template": {
-                "f:metadata": {
-                    "f:labels": {
-                        "f:batch.kubernetes.io/controller-uid": _ALL,
-                        "f:batch.kubernetes.io/job-name": _ALL,
-                        "f:controller-uid": _ALL,
-                        "f:job-name": _ALL,
-                    }
-                }
-            },
-        }
-    },
-}
+from minik8s.control.apiserver.resource import FieldPath, Resource
 
 
 def entries_after_write(
@@ -67,11 +35,11 @@ def entries_after_write(
 ) -> list[Entry]:
     """Returns the managedFields after a create, update or patch. `entries` are those before it.
 
-    `sent_fields` is the managedFields value in the client's document. Documents are in the stored version. `versions`
-    are the served versions of the kind.
+    `sent_fields` is the managedFields value in the client's document; an empty list clears them. Documents are in the
+    stored version. `versions` are the served versions of the kind.
     """
-    if sent_fields and sent_fields != entries and not request.subresource:
-        sent_entries = managed_fields.parse_entries(sent_fields)
+    if sent_fields is not None and sent_fields != entries and not request.subresource:
+        sent_entries = [] if sent_fields == [] else managed_fields.parse_entries(sent_fields)
         entries = entries if sent_entries is None else sent_entries
     terms = _build_field_tracking_rules(stored, requested, request.subresource, versions, is_new=old is None)
     if requested is not stored and requested.conversion:
@@ -114,7 +82,7 @@ def _field_manager(requested: Resource, request: Request, operation: str = manag
 def _build_field_tracking_rules(
     stored: Resource, requested: Resource, subresource: str, versions: Sequence[Resource], *, is_new: bool
 ) -> FieldTrackingRules:
-    ignored = _ignored_fields(qualified(stored.kind, stored.group), stored.has_status(), subresource, is_new)
+    ignored = _ignored_fields(stored, subresource, is_new=is_new)
     topology, beginning = _topology_and_empty_object(requested)
     convert = partial(_convert_to_version, stored, requested, versions)
     return FieldTrackingRules(
@@ -122,13 +90,32 @@ def _build_field_tracking_rules(
     )
 
 
-@cache
-def _ignored_fields(kind: str, has_status: bool, subresource: str, is_new: bool) -> FieldSet:
-    """Returns the fields that a write does not own. `kind` has its group, as in `Job.batch`."""
+def _ignored_fields(resource: Resource, subresource: str, *, is_new: bool) -> FieldSet:
+    """Returns the fields that a write does not own, because it cannot change them. As upstream's resetFields."""
+    if subresource == "status":
+        return _ignored_by_status(resource.kept_by_status)
     if subresource:
-        return _STATUS_OF.get(kind, {"f:spec": _ALL}) if subresource == "status" else {}
-    ignored = dict(_MAIN) if has_status or kind == "Namespace" else {}
-    return ignored | _GIVEN_AT_CREATION.get(kind, {}) if is_new else ignored
+        return {}
+    return _ignored_by_object(resource.has_status(), resource.set_at_creation if is_new else ())
+
+
+@cache
+def _ignored_by_status(kept_metadata: tuple[str, ...]) -> FieldSet:
+    return _field_set_of([("spec",), *(("metadata", name) for name in kept_metadata)])
+
+
+@cache
+def _ignored_by_object(has_status: bool, set_by_server: tuple[FieldPath, ...]) -> FieldSet:
+    return _field_set_of([("status",), *set_by_server] if has_status else set_by_server)
+
+
+def _field_set_of(paths: Sequence[FieldPath]) -> FieldSet:
+    fields: FieldSet = {}
+    for path in paths:
+        node = fields
+        for name in path:
+            node = node.setdefault(f"f:{name}", {})
+    return fields
 
 
 def _topology_and_empty_object(resource: Resource) -> tuple[ObjectTopology, Document]:

@@ -103,11 +103,13 @@ def _pem_request_error(data: bytes) -> str:
     from cryptography import x509  # Imported late, because it is slow.
     from cryptography.exceptions import UnsupportedAlgorithm
 
+    from minik8s.kit.crypto.csr_signing import is_signed_by_own_key
+
     begin = re.search(rb"-----BEGIN ([^-\n]*)-----", data)
     if begin is None or begin[1] != b"CERTIFICATE REQUEST":
         return "PEM block type must be CERTIFICATE REQUEST"
     try:
-        is_signed = x509.load_pem_x509_csr(data).is_signature_valid
+        is_signed = is_signed_by_own_key(x509.load_pem_x509_csr(data))
     except (ValueError, UnsupportedAlgorithm):
         return "asn1: structure error: this is no certificate request"
     return "" if is_signed else "x509: the signature is not that of the key in the request"

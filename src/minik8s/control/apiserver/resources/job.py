@@ -190,6 +190,8 @@ _ORPHAN_WARNING = (
     "propagationPolicy=Orphan to suppress this warning"
 )
 
+_GENERATED_LABELS = ("batch.kubernetes.io/controller-uid", "batch.kubernetes.io/job-name", "controller-uid", "job-name")
+
 JOBS = Resource(
     batch_v1.JOBS,
     categories=("all",),
@@ -206,6 +208,10 @@ JOBS = Resource(
     cells=lambda job, now_s: [_status_cell(job), _completions_cell(job), _duration_cell(job, now_s)],
     default=_set_defaults,
     on_create=_prepare_for_create,
+    set_at_creation=(
+        ("spec", "selector"),
+        *(("spec", "template", "metadata", "labels", label) for label in _GENERATED_LABELS),
+    ),
     validate=_validate,
     validate_update=_validate_update,
     warn=_collect_warnings,

@@ -72,6 +72,7 @@ NAMESPACES = Resource(
     default=_set_defaults,
     first_status={"phase": "Active"},
     on_create=_prepare_for_create,
+    set_at_creation=(("spec", "finalizers"),),
     on_update=_prepare_for_update,
     validate=_validate,
     validate_status=_validate_status,

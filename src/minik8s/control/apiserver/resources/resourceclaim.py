@@ -15,7 +15,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     validate_immutable,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Resource
+from minik8s.control.apiserver.resource import CLIENT_METADATA, Resource
 from minik8s.control.apiserver.rules.affinity import validate_node_selector
 from minik8s.control.apiserver.rules.conditions import validate_conditions
 from minik8s.control.apiserver.rules.deviceclaim import (
@@ -164,5 +164,5 @@ RESOURCECLAIMS = Resource(
     prepare_status=_prepare_status,
     validate_status=_validate_status,
     has_generation=False,
-    kept_by_status=("labels", "ownerReferences"),
+    kept_by_status=CLIENT_METADATA,
 )

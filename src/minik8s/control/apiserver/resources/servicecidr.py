@@ -14,7 +14,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     required,
     validate_immutable,
 )
-from minik8s.control.apiserver.resource import Resource
+from minik8s.control.apiserver.resource import CLIENT_METADATA, Resource
 from minik8s.control.apiserver.rules.ip_addresses import parse_network, strict_network_errors
 from minik8s.control.apiserver.rules.status import accept_any_status
 from minik8s.control.apiserver.table_columns import AGE, NAME, Column
@@ -91,5 +91,5 @@ SERVICECIDRS = Resource(
     validate_update=_validate_update,
     validate_status=accept_any_status,
     has_generation=False,
-    kept_by_status=("labels", "ownerReferences"),
+    kept_by_status=CLIENT_METADATA,
 )

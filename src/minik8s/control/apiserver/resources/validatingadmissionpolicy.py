@@ -17,7 +17,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     required,
     validate_one_of,
 )
-from minik8s.control.apiserver.resource import Resource
+from minik8s.control.apiserver.resource import CLIENT_METADATA, Resource
 from minik8s.control.apiserver.rules.admission_policy_spec import (
     PARAM_KIND,
     PolicyExpressionValidator,
@@ -142,5 +142,5 @@ VALIDATINGADMISSIONPOLICIES = Resource(
     validate=_validate,
     validate_status=_validate_status,
     validates_only_spec=True,
-    kept_by_status=("labels", "ownerReferences"),
+    kept_by_status=CLIENT_METADATA,
 )

@@ -13,7 +13,7 @@ from minik8s.control.apiserver.bodies.validation_causes import (
     too_long,
     validate_immutable,
 )
-from minik8s.control.apiserver.resource import Resource
+from minik8s.control.apiserver.resource import CLIENT_METADATA, Resource
 from minik8s.control.apiserver.rules.access_modes import validate_access_modes
 from minik8s.control.apiserver.rules.drivername import driver_name_errors
 from minik8s.control.apiserver.rules.persistent_volume_source import SOURCES
@@ -102,5 +102,5 @@ VOLUMEATTACHMENTS = Resource(
     validate=_validate,
     validate_update=_validate_update,
     has_generation=False,
-    kept_by_status=("labels", "ownerReferences"),
+    kept_by_status=CLIENT_METADATA,
 )

@@ -1,10 +1,11 @@
 """Encodes the OpenAPI v2 document as protobuf for Go clients: gnostic's openapi.v2.Document.
 
 Called by `discovery_documents` with the result of `swagger`. Each message type is a table of its fields: JSON name,
-field number and encoder. Maps are encoded as lists of pairs, and `x-` extensions as YAML, of which JSON is a subset.
+field number and encoder. Maps are encoded as lists of pairs, and `x-` extensions as YAML.
 Fields that these documents never have are not in the tables, and are omitted.
 """
 
+import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
@@ -12,6 +13,8 @@ import msgspec
 
 Encoder = Callable[[Any], bytes]
 _VARINT, _BYTES = 0, 2
+_WORD = re.compile(r"[A-Za-z][A-Za-z0-9./_-]*")
+_YAML_KEYWORDS = frozenset({"false", "n", "no", "null", "off", "on", "true", "y", "yes"})
 _json = msgspec.json.Encoder().encode
 
 
@@ -38,7 +41,26 @@ def _encode_string(value: str) -> bytes:
 
 
 def _encode_any(value: Any) -> bytes:
-    return _encode_field(2, _json(value))
+    return _encode_field(2, _to_yaml(value).encode())
+
+
+def _to_yaml(value: object) -> str:
+    """Returns YAML in block style, as upstream. What lies deeper than the objects in a list stays JSON."""
+    if value and isinstance(value, list):
+        return "".join("- " + "\n  ".join(_yaml_lines(item)) + "\n" for item in value)
+    return "\n".join(_yaml_lines(value)) + "\n"
+
+
+def _yaml_lines(value: object) -> list[str]:
+    if value and isinstance(value, dict):
+        return [f"{_yaml_value(name)}: {_yaml_value(item)}" for name, item in value.items()]
+    return [_yaml_value(value)]
+
+
+def _yaml_value(value: object) -> str:
+    if isinstance(value, str) and _WORD.fullmatch(value) and value.lower() not in _YAML_KEYWORDS:
+        return value
+    return _json(value).decode()
 
 
 class _BooleanField:

@@ -20,7 +20,7 @@ from minik8s.control.apiserver.cel.values import NONE, Optional
 from minik8s.control.apiserver.schemas import field_paths
 from minik8s.control.apiserver.schemas.cel_values import to_cel_value
 from minik8s.control.apiserver.schemas.structural import SchemaNode
-from minik8s.control.apiserver.schemas.validation import items_by_key, list_item_key
+from minik8s.control.apiserver.schemas.validation import TYPE_META, is_unchanged, items_by_key, list_item_key
 from minik8s.kit.data.json_tree import is_same_json
 
 MESSAGE_CHARS_MAX = 5 * 1024
@@ -108,7 +108,10 @@ class _RuleEvaluator:
         """Evaluates the rules of a value and all values below it. `is_kept`: the value is part of an unchanged one."""
         if value is None or self._is_over:
             return
-        is_kept = is_kept or (old is not None and is_same_json(value, old))
+        if path in TYPE_META:
+            is_kept = False
+        elif not is_kept and old is not None:
+            is_kept = is_same_json(value, old) or (bool(place.rules) and is_unchanged(value, old, place.node.schema))
         if rules := [rule for rule in place.rules if rule.uses_old or not is_kept]:
             self._evaluate_node_rules(rules, place, value, old, path)
         if isinstance(value, dict):

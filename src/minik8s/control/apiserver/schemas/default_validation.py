@@ -9,13 +9,11 @@ import dataclasses
 from collections.abc import Iterator
 from typing import Any
 
-from msgspec.structs import replace
-
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import invalid
 from minik8s.control.apiserver.cel.errors import REQUEST_COST_MAX, CelError, CostBudget
 from minik8s.control.apiserver.schemas import cel_rule_evaluation, pruning, validation
-from minik8s.control.apiserver.schemas.embedded_objects import embedded_object_errors
+from minik8s.control.apiserver.schemas.embedded_objects import embedded_object_errors, find_embedded_objects
 from minik8s.control.apiserver.schemas.structural import OBJECT_META, SchemaNode
 
 # The path of a value from the apiVersion, kind or metadata that it is in; empty elsewhere. None stands for an item.
@@ -47,15 +45,25 @@ def _check_default_value(node: SchemaNode, path: str, meta_path: _MetaPath, budg
     value = copy.deepcopy(node.default_value)
     if meta_path and (why := _metadata_error(value, meta_path)):
         return [invalid(path, value, f"must result in valid metadata: {why}")]
-    faults: list[str] = []
     try:
-        pruned = pruning.prune_value(value, node, faults)
+        pruned = pruning.prune_value(value, node)
     except ValueError as error:
         return [invalid(path, value, str(error))]
-    causes = [invalid(path, value, "must not have unknown fields")] if faults and not meta_path else []
+    has_unknown_fields = not meta_path and _has_unknown_fields(value, node)
+    causes = [invalid(path, value, "must not have unknown fields")] if has_unknown_fields else []
     errors = embedded_object_errors(pruned, node) or validation.validate(value, node)
-    wrong = [_prefix_error_path(cause, path) for cause in errors]
+    wrong = [validation.prefix_error_path(cause, path) for cause in errors]
     return causes + (wrong or list(_violated_rule_errors(node, value, path, budget)))
+
+
+def _has_unknown_fields(value: object, node: SchemaNode) -> bool:
+    """As upstream, those in the metadata of embedded objects do not count: defaulting drops them."""
+    without_metadata = copy.deepcopy(value)
+    for _, embedded in list(find_embedded_objects(without_metadata, node)):
+        embedded.pop("metadata", None)
+    faults: list[str] = []
+    pruning.prune_value(without_metadata, node, faults)
+    return bool(faults)
 
 
 def _metadata_error(value: Any, meta_path: _MetaPath) -> str:
@@ -69,11 +77,6 @@ def _metadata_error(value: Any, meta_path: _MetaPath) -> str:
     return ", ".join(f"{cause.field}: {cause.message}" for cause in embedded_object_errors(document, _ANY_OBJECT))
 
 
-def _prefix_error_path(cause: Cause, path: str) -> Cause:
-    """Returns the error with the path of the default before the path in its value."""
-    return replace(cause, field=path if cause.field in ("", "<nil>") else f"{path}.{cause.field}")
-
-
 def _violated_rule_errors(node: SchemaNode, value: object, path: str, budget: CostBudget) -> Iterator[Cause]:
     """Returns errors for CEL rules that a default violates. Rules that do not compile are reported elsewhere."""
     try:
@@ -81,6 +84,6 @@ def _violated_rule_errors(node: SchemaNode, value: object, path: str, budget: Co
         if place is not None:
             causes = cel_rule_evaluation.evaluate_rules(place, value, value, budget, has_old=True)
             causes = causes or cel_rule_evaluation.evaluate_rules(place, value, None, budget, has_old=False)
-            yield from (_prefix_error_path(cause, path) for cause in causes)
+            yield from (validation.prefix_error_path(cause, path) for cause in causes)
     except CelError:
         return

@@ -23,8 +23,8 @@ from minik8s.kit.data.json_tree import is_same_json
 def embedded_object_errors(value: Any, node: SchemaNode, old: Any = None) -> list[Cause]:
     """Returns the errors in embedded objects, except for those that are unchanged since `old`."""
     causes: list[Cause] = []
-    before = dict(_embedded_objects(old, node))
-    for path, embedded in _embedded_objects(value, node):
+    before = dict(find_embedded_objects(old, node))
+    for path, embedded in find_embedded_objects(value, node):
         if not is_same_json(embedded, before.get(path)):
             causes += _type_meta_errors(embedded, path)
             if isinstance(metadata := embedded.get("metadata"), dict):
@@ -35,14 +35,15 @@ def embedded_object_errors(value: Any, node: SchemaNode, old: Any = None) -> lis
 
 def check_decodable(document: Document, node: SchemaNode) -> None:
     """Raises ValueError if the apiVersion or kind of an embedded object is not a string."""
-    for path, embedded in _embedded_objects(document, node):
+    for path, embedded in find_embedded_objects(document, node):
         for name in ("apiVersion", "kind"):
             if not isinstance(embedded.get(name, ""), str):
                 cause = invalid(_join(path, name), embedded[name], "must be a string")
                 raise ValueError(f"{cause.field}: {cause.message}")
 
 
-def _embedded_objects(value: Any, node: SchemaNode, path: str = "") -> Iterator[tuple[str, Document]]:
+def find_embedded_objects(value: Any, node: SchemaNode, path: str = "") -> Iterator[tuple[str, Document]]:
+    """Yields the embedded objects in a value, each with its path."""
     if not node.holds_resources:
         return
     if isinstance(value, dict):
@@ -50,10 +51,10 @@ def _embedded_objects(value: Any, node: SchemaNode, path: str = "") -> Iterator[
             yield path, value
         for name, item in value.items():
             if (child := node.child(name)) is not None:
-                yield from _embedded_objects(item, child, _join(path, name))
+                yield from find_embedded_objects(item, child, _join(path, name))
     elif isinstance(value, list) and node.items is not None:
         for index, item in enumerate(value):
-            yield from _embedded_objects(item, node.items, f"{path}[{index}]")
+            yield from find_embedded_objects(item, node.items, f"{path}[{index}]")
 
 
 def _type_meta_errors(value: Document, path: str) -> list[Cause]:

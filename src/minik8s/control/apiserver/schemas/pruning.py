@@ -17,6 +17,7 @@ from minik8s.control.apiserver.bodies.strict_decoding import (
     check_and_prune_fields,
     conforms_to_model,
 )
+from minik8s.control.apiserver.bodies.validation_causes import invalid
 from minik8s.control.apiserver.schemas.custom_object import CustomObject
 from minik8s.control.apiserver.schemas.structural import OBJECT_META, SchemaNode
 
@@ -80,7 +81,8 @@ def _prune_object(
         if item is None and child is not None and not child.is_nullable and not child.has_default:
             continue  # As Go's clients write what they leave empty.
         if is_resource and name == "metadata":
-            metadata = _prune_metadata(item, _format_path((place, name)), errors)
+            prune_metadata = _prune_metadata if place is None else _prune_embedded_metadata
+            metadata = prune_metadata(item, _format_path((place, name)), errors)
             # As Go encodes ObjectMeta. The write pipeline handles the other fields of the object's own metadata.
             omitted = ("generateName",) if place is None else metadata
             kept[name] = {key: each for key, each in metadata.items() if key not in omitted or each not in ("", [], {})}
@@ -107,6 +109,13 @@ def _format_path(place: _Place) -> str:
     if isinstance(step, int):
         return f"{above}[{step}]"
     return f"{above}.{step}" if above else step
+
+
+def _prune_embedded_metadata(value: Any, path: str, errors: list[str]) -> Any:
+    try:
+        return _prune_metadata(value, path, errors)
+    except ValueError as error:
+        raise ValueError(f"{path}: {invalid(path, value, str(error)).message}") from None
 
 
 def _prune_metadata(value: Any, path: str, errors: list[str]) -> Any:

@@ -7,6 +7,8 @@ validated as for every object (`writes/metadata`), CEL rules by `cel_rule_evalua
 import json
 from typing import Any
 
+from msgspec.structs import replace
+
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -29,6 +31,8 @@ _TYPES = {bool: "boolean", int: "integer", float: "number", str: "string", list:
 
 
 ABSENT = object()
+TYPE_META = ("apiVersion", "kind")
+"""The paths that never count as unchanged: the old object was converted, so it says nothing about what was stored."""
 
 
 def validate(value: Any, node: SchemaNode, path: str = "", old: Any = ABSENT) -> list[Cause]:
@@ -36,6 +40,33 @@ def validate(value: Any, node: SchemaNode, path: str = "", old: Any = ABSENT) ->
     verdict = ValidationResult()
     _validate_value(value, node.schema, path, old, verdict)
     return verdict.causes
+
+
+def prefix_error_path(cause: Cause, path: str) -> Cause:
+    """Returns an error in a value that was validated alone, with the path of that value before its own."""
+    return replace(cause, field=path if cause.field in ("", "<nil>") else f"{path}.{cause.field}")
+
+
+def is_unchanged(value: object, old: object, schema: Document) -> bool:
+    """Whether a value equals the old one, apart from the order of the items in lists of type map."""
+    if isinstance(value, dict) and isinstance(old, dict):
+        return value.keys() == old.keys() and all(
+            is_unchanged(item, old[name], _schema_of_field(schema, name)) for name, item in value.items()
+        )
+    if is_same_json(value, old):
+        return True
+    if not isinstance(value, list) or not isinstance(old, list):
+        return False
+    items = items_by_key(value, schema)
+    old_items = items_by_key(old, schema)
+    if not len(value) == len(items) == len(old_items) == len(old) or items.keys() != old_items.keys():
+        return False
+    return all(is_unchanged(item, old_items[key], schema.get("items") or {}) for key, item in items.items())
+
+
+def _schema_of_field(schema: Document, name: str) -> Document:
+    field_schema = (schema.get("properties") or {}).get(name, schema.get("additionalProperties"))
+    return field_schema if isinstance(field_schema, dict) else {}
 
 
 def validate_list_item_uniqueness(value: Any, node: SchemaNode, path: str = "") -> list[Cause]:
@@ -73,8 +104,17 @@ def _duplicate_item_errors(items: list[Any], node: SchemaNode, path: str) -> lis
 
 
 def _validate_value(value: Any, schema: Document, path: str, old: Any, verdict: ValidationResult) -> None:
-    if old is not ABSENT and is_same_json(value, old):
-        return
+    if old is ABSENT or path in TYPE_META:
+        _validate_changed_value(value, schema, path, ABSENT, verdict)
+    elif not is_same_json(value, old):
+        error_count = verdict.error_count
+        _validate_changed_value(value, schema, path, old, verdict)
+        # The slower comparison is needed only if there are errors.
+        if verdict.error_count > error_count and is_unchanged(value, old, schema):
+            verdict.keep_first_errors(error_count)
+
+
+def _validate_changed_value(value: Any, schema: Document, path: str, old: Any, verdict: ValidationResult) -> None:
     if value is None:
         _validate_null(schema, path, verdict)
         return

@@ -25,6 +25,16 @@ class ValidationResult:
         """Whether there are no errors."""
         return not self._causes
 
+    @property
+    def error_count(self) -> int:
+        """The number of errors so far."""
+        return len(self._causes)
+
+    def keep_first_errors(self, count: int) -> None:
+        """Drops the errors that were added after the first `count`."""
+        while len(self._causes) > count:
+            self._causes.popitem()
+
     def add(self, what: str, cause: Cause) -> None:
         """Adds an error. `what` identifies it, to drop duplicates."""
         self._causes.setdefault(what, cause)

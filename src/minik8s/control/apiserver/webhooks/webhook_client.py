@@ -32,6 +32,17 @@ from minik8s.kit.net.proxies import NO_PROXIES, ProxySettings
 ANSWER_BYTES_MAX = 3 * 1024 * 1024
 CALLS_MAX = 128  # concurrent calls; further ones wait, within their timeouts
 NO_CREDENTIALS: Mapping[str, Credential] = {}
+_FAILURES = {
+    400: "the server rejected our request for an unknown reason",
+    401: "the server has asked for the client to provide credentials",
+    404: "the server could not find the requested resource",
+    405: "the server does not allow this method on the requested resource",
+    409: "the server reported a conflict",
+    422: "the server rejected our request due to an error in our request",
+    429: "the server has received too many requests and has asked us to try again later",
+    503: "the server is currently unable to handle the request",
+    504: "the server was unable to return a response in the time allotted, but may still be processing the request",
+}
 _SERVICE_LABEL = "kubernetes.io/service-name"
 
 
@@ -135,12 +146,21 @@ class WebhookClient:
         options = {"data": body, "headers": headers, "ssl": context, "server_hostname": name, "proxy": proxy}
         async with post(self._session, target, allow_redirects=False, **options) as response:
             content = await read_bounded_body(response)
-            if response.status == 404:
-                raise WebhookFailed("the server could not find the requested resource")
             if not 200 <= response.status < 300:
-                text = content[:2048].decode(errors="replace").strip() or "unknown"
-                raise WebhookFailed(f'an error on the server ("{text}") has prevented the request from succeeding')
+                raise WebhookFailed(_failure_message(response.status, content))
             return content
+
+
+def _failure_message(code: int, content: bytes) -> str:
+    """Returns the words of client-go for a response with a status code that is no success."""
+    text = content[:2048].decode(errors="replace").strip() or "unknown"
+    if code in _FAILURES:
+        return _FAILURES[code]
+    if code in (403, 406, 415):
+        return text
+    if not 400 <= code < 500:
+        return f'an error on the server ("{text}") has prevented the request from succeeding'
+    return f"the server responded with the status code {code} but did not return more information"
 
 
 async def resolve_service_endpoint(

@@ -192,7 +192,9 @@ class AdmissionPipeline:
             causes = await run_in_thread_if_large(
                 resource, size_bytes, partial(_validate_document, call, document, old, view)
             )
-            if resource.custom:
+            if resource.custom and old is not None and call.request.subresource == "status":
+                causes += await resource.custom.validate_status(document, old, causes)
+            elif resource.custom:
                 causes += await resource.custom.validate(document, old, causes)
             if causes:
                 raise errors.invalid(resource.kind, resource.group, document["metadata"].get("name", ""), causes)
@@ -253,7 +255,7 @@ class AdmissionPipeline:
 
     def _restore_managed_fields(self, document: Document, owned: Any, attributes: AdmissionAttributes) -> None:
         """Restores managedFields that an admission plugin removed."""
-        if managed_fields.parse_entries(document["metadata"].get("managedFields")) is None:
+        if not managed_fields.parse_entries(document["metadata"].get("managedFields")):
             document["metadata"].pop("managedFields", None)
             if owned:
                 document["metadata"]["managedFields"] = owned

@@ -72,13 +72,23 @@ def _decode_request_object(call: WriteCall, view: SubresourceView) -> ChangedObj
     metadata.check_name_and_namespace(call.resource, document, namespace=request.namespace, name=request.name)
     if warning := metadata.drop_repeated_owners(document):
         warnings = [*warnings, warning]
-    return ChangedObject(document, warnings, document["metadata"].pop("managedFields", None))
+    sent_fields = document["metadata"].pop("managedFields", None)
+    if sent_fields is None and b"managedFields" in request.body:
+        sent = decoding.parse_body_unchecked(request.body, request.content_type, shown.kind)
+        sent_fields = [] if _clears_managed_fields(sent) else None
+    return ChangedObject(document, warnings, sent_fields)
+
+
+def _clears_managed_fields(sent: Document) -> bool:
+    """Whether an unchecked document has an empty list of managedFields. Decoding drops that, as any empty list."""
+    object_meta = sent.get("metadata")
+    return isinstance(object_meta, dict) and object_meta.get("managedFields") == []
 
 
 def make_patch_change(call: WriteCall, view: SubresourceView) -> Change:
     """Returns the change for a PATCH that is not an apply. Both raise StatusError BadRequest, UnsupportedMediaType."""
     request, shown = call.request, view.resource or call.resource
-    parsed_patch = patch.parse(request, shown)
+    parsed_patch = patch.parse(request, call.resource)
     refuse = patch.invalid_result_error_factory(parsed_patch)
     # Keys in JSON may contain escapes, so this check is conservative.
     is_about_owners = b"managedFields" in request.body or b"\\u" in request.body
@@ -90,12 +100,13 @@ def make_patch_change(call: WriteCall, view: SubresourceView) -> Change:
         if is_about_owners and entries and view.resource is not SCALES:
             seen["metadata"]["managedFields"] = deep_copy(entries)
         patched = patch.apply(seen, parsed_patch, shown.model)
+        clears_owners = is_about_owners and _clears_managed_fields(patched)
         nulls = has_nulls or None in patched.values()  # Events have null times.
         checked, warnings = decoding.check_document_in_place(
             patched, shown, call.field_validation, has_nulls=nulls, faults=parsed_patch.errors, refuse=refuse
         )
         metadata.check_name_and_namespace(call.resource, checked, namespace=request.namespace, name=request.name)
-        owned = checked["metadata"].pop("managedFields", None)
+        owned = checked["metadata"].pop("managedFields", [] if clears_owners else None)
         return ChangedObject(view.write(old, checked), warnings, owned)
 
     return change
