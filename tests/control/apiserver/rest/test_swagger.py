@@ -63,3 +63,17 @@ def test_definitions_have_upstream_names():
     assert not [name for name in kinds if name.startswith(("io.k8s.api.apiextensions", "io.k8s.api.apiregistration"))]
     listed = made["paths"]["/api/v1/nodes"]["get"]["responses"]["200"]["schema"]
     assert listed == {"$ref": "#/definitions/io.k8s.api.core.v1.NodeList"}
+
+
+def test_operations_have_unique_names_and_describe_their_parameters():
+    paths = to_openapi_v2((document(path) for path in PATHS), "v1")["paths"]
+    operations = {}
+    for path, item in paths.items():
+        for method in item.keys() - {"parameters"}:
+            assert operations.setdefault(item[method]["operationId"], (method, path)) == (method, path)
+    assert operations["listCoreV1PodForAllNamespaces"] == ("get", "/api/v1/pods")
+    assert operations["deleteCoreV1CollectionNamespacedPod"] == ("delete", "/api/v1/namespaces/{namespace}/pods")
+    assert operations["readRbacAuthorizationV1ClusterRole"][1].endswith("/clusterroles/{name}")
+    assert "deleteCoreV1CollectionNamespace" not in operations
+    parameters = {parameter["name"]: parameter["type"] for parameter in paths["/api/v1/pods"]["get"]["parameters"]}
+    assert parameters.items() >= {"labelSelector": "string", "limit": "integer", "watch": "boolean"}.items()

@@ -18,13 +18,13 @@ from lightkube.models.version import Info
 
 from minik8s.api.documents import Document
 from minik8s.api.patches.merge_strategies import field_merge_rule
-from minik8s.api.request import APPLY_PATCH, JSON, JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH
 from minik8s.control.apiserver.bodies.field_types import Field, FieldType, fields_of_model
 from minik8s.control.apiserver.fields.topology_builtin import is_atomic, openapi_extensions
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rest import custom_schemas
 from minik8s.control.apiserver.rest.discovery import group_version_path
 from minik8s.control.apiserver.rest.openapi_enums import DEFAULTS, VALUES
+from minik8s.control.apiserver.rest.openapi_paths import resource_paths
 
 VERSION = "v1.36.0"
 _META = "io.k8s.apimachinery.pkg.apis.meta.v1"
@@ -99,7 +99,6 @@ _OF_SUBRESOURCES = {
 }
 _OF_ALL_GROUPS = (meta_v1.APIResourceList, meta_v1.DeleteOptions, meta_v1.Status, meta_v1.WatchEvent)
 _OF_DISCOVERY = (meta_v1.APIGroup, meta_v1.APIGroupList, meta_v1.APIVersions)  # published with the core group
-_PATCH_TYPES = (JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, APPLY_PATCH)
 _REFERENCE = "#/components/schemas/"
 _ITEM = re.compile(r"^\* \*\*(\w+)\*\* ``[^`]*`` - (.*?)(?=^\* \*\*\w+\*\* ``|\Z)", re.MULTILINE | re.DOTALL)
 
@@ -151,9 +150,9 @@ def render_group_version(members: Sequence[Resource], version: str = VERSION) ->
     paths: Document = {}
     components: dict[str, Document] = {}
     for resource in members:
-        paths |= _resource_paths(resource)
         _collect_components(FieldType("object", model=resource.model), components)
         name = _resource_component_name(resource)
+        paths |= resource_paths(resource, _REFERENCE + name, _REFERENCE + _list_kind_component_name(resource))
         if resource.custom:
             components.pop(_model_component_name(resource.model), None)
             components[name] = custom_schemas.custom_kind_schema(
@@ -198,7 +197,7 @@ def _list_kind_component_name(resource: Resource) -> str:
 
 def _list_kind_schema(resource: Resource) -> Document:
     items = {
-        "description": "The objects.",
+        "description": f"List of {resource.plural}.",
         "type": "array",
         "items": {"$ref": _REFERENCE + _resource_component_name(resource)},
     }
@@ -209,59 +208,6 @@ def _list_kind_schema(resource: Resource) -> Document:
         "properties": _model_schema(core_v1.PodList)["properties"] | {"items": items},
         "x-kubernetes-group-version-kind": [_gvk(resource) | {"kind": resource.list_kind}],
     }
-
-
-def _resource_paths(resource: Resource) -> Document:
-    root = group_version_path(resource)
-    scope = "/namespaces/{namespace}" if resource.namespaced else ""
-    collection = f"{root}{scope}/{resource.plural}"
-    placed = {"parameters": [_build_parameter("namespace", "path")]} if resource.namespaced else {}
-    named = [*placed.get("parameters", ()), _build_parameter("name", "path")]
-    if not resource.is_stored:
-        if "create" in resource.verbs:
-            return {collection: {"post": _build_operation(resource, "post", accepts=(JSON,)), **placed}}
-        return {
-            collection: {"get": _build_operation(resource, "list"), **placed},
-            f"{collection}/{{name}}": {"get": _build_operation(resource, "get"), "parameters": named},
-        }
-    return {
-        collection: {
-            "get": _build_operation(resource, "list"),
-            "post": _build_operation(resource, "post", accepts=(JSON,)),
-            **placed,
-        },
-        f"{collection}/{{name}}": {
-            "get": _build_operation(resource, "get"),
-            "put": _build_operation(resource, "put", accepts=(JSON,)),
-            "patch": _build_operation(resource, "patch", accepts=_patch_types(resource)),
-            "delete": _build_operation(resource, "delete"),
-            "parameters": named,
-        },
-    }
-
-
-def _build_operation(resource: Resource, action: str, accepts: Sequence[str] = ()) -> Document:
-    schema = {
-        "$ref": _REFERENCE
-        + (_list_kind_component_name(resource) if action == "list" else _resource_component_name(resource))
-    }
-    operation: Document = {
-        "tags": [resource.api_version.replace("/", "_")],
-        "x-kubernetes-action": action,
-        "x-kubernetes-group-version-kind": _gvk(resource),
-        "responses": {"200": {"description": "OK", "content": {JSON: {"schema": schema}}}},
-    }
-    if accepts:
-        operation["parameters"] = [
-            _build_parameter(name, "query") for name in ("dryRun", "fieldManager", "fieldValidation", "pretty")
-        ]
-        body_schema = schema if action != "patch" else {"$ref": f"{_REFERENCE}{_META}.Patch"}
-        operation["requestBody"] = {"required": True, "content": {kind: {"schema": body_schema} for kind in accepts}}
-    return operation
-
-
-def _build_parameter(name: str, place: str) -> Document:
-    return {"name": name, "in": place, "required": place == "path", "schema": {"type": "string", "uniqueItems": True}}
 
 
 def _gvk(resource: Resource) -> Document:
@@ -283,10 +229,6 @@ def _resource_component_name(resource: Resource) -> str:
     if not resource.custom:
         return f"{_group_package_name(resource.group.partition('.')[0] or 'core')}.{resource.version}.{resource.kind}"
     return f"{'.'.join(reversed(resource.group.split('.')))}.{resource.version}.{resource.kind}"
-
-
-def _patch_types(resource: Resource) -> Sequence[str]:
-    return [kind for kind in _PATCH_TYPES if kind != STRATEGIC_MERGE_PATCH or not resource.custom]
 
 
 def _collect_components(shape: FieldType, components: dict[str, Document]) -> None:

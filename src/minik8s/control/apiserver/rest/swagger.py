@@ -54,6 +54,7 @@ def _convert_operation(operation: Document) -> Document:
     }
     extensions = {name: value for name, value in operation.items() if name.startswith("x-")}
     return {
+        "operationId": operation["operationId"],
         "tags": operation["tags"],
         "consumes": consumes,
         "produces": [JSON],

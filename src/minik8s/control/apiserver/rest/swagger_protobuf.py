@@ -7,6 +7,7 @@ Fields that these documents never have are not in the tables, and are omitted.
 
 import re
 from collections.abc import Callable, Mapping
+from functools import cache
 from typing import Any
 
 import msgspec
@@ -141,6 +142,13 @@ def _encode_parameter(value: Mapping[str, Any]) -> bytes:
     """Encodes a parameter. There are three types, each wrapped in messages that name the type."""
     if value["in"] == "body":
         return _encode_field(1, _encode_field(1, _BODY(value)))
+    return _encode_plain_parameter(tuple(value.items()))
+
+
+@cache
+def _encode_plain_parameter(items: tuple[tuple[str, str | bool], ...]) -> bytes:
+    """Encodes a parameter of a path or a query. All resources have the same few."""
+    value = dict(items)
     number, how = (4, _PATH) if value["in"] == "path" else (3, _QUERY)
     return _encode_field(1, _encode_field(2, _encode_field(number, how(value))))
 
@@ -165,6 +173,7 @@ _RESPONSE = _message_encoder({"description": (1, _encode_string), "schema": (2, 
 _OPERATION = _message_encoder(
     {
         "tags": (1, _encode_string),
+        "operationId": (5, _encode_string),
         "produces": (6, _encode_string),
         "consumes": (7, _encode_string),
         "parameters": (8, _encode_parameter),
