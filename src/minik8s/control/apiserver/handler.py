@@ -175,7 +175,7 @@ class UserRequestHandler:
         Raises StatusError.
         """
         resource = await self.authorize_and_resolve(request)
-        runs_commands = request.subresource in _STREAMS or (is_stream and request.resource == "nodes")
+        runs_commands = request.subresource in _STREAMS or (is_stream and resource.group_resource == "nodes")
         if runs_commands and request.verb != "create":
             # As upstream since 1.35: a WebSocket begins with a GET, but the right to read must not allow commands.
             # Kubelets run commands too; for `nodes/proxy`, upstream only requires `get`.

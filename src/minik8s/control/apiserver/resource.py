@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.documents import Document
-from minik8s.api.errors import Cause
+from minik8s.api.errors import Cause, qualified
 from minik8s.api.kind import Kind
 from minik8s.api.syntax.names import subdomain_name_error
 from minik8s.control.apiserver.table_columns import CREATED_AT, NAME, Column
@@ -146,6 +146,8 @@ class Resource:
     has_generation: bool = True  # whether a new object gets metadata.generation
     increments_generation: bool = True  # whether a change of the spec increments it
     allows_create_on_update: bool = False  # whether a PUT creates a missing object
+    allows_delete_collection: bool = True  # whether one request can delete all objects
+    hashed_version: str = ""  # the version in the storageVersionHash of discovery, if upstream stores another one
     validates_only_spec: bool = False  # `validate` reads only the spec, so it is skipped while that is unchanged
     # The fields of CLIENT_METADATA that a write of the status does not change. Kubelets set labels of nodes this way.
     kept_by_status: tuple[str, ...] = ()
@@ -169,11 +171,14 @@ class Resource:
     namespaced: bool = field(init=False, compare=False, repr=False)
     model: type[msgspec.Struct] = field(init=False, compare=False, repr=False)
     api_version: str = field(init=False, compare=False, repr=False)  # `v1`, `apps/v1`
+    # `pods`, `deployments.apps`. Compare this: a custom kind can have the `kind` and `plural` of a built-in one.
+    group_resource: str = field(init=False, compare=False, repr=False)
 
     def __post_init__(self) -> None:
         for name in ("group", "version", "plural", "namespaced", "model", "api_version"):
             object.__setattr__(self, name, getattr(self.of, name))
         object.__setattr__(self, "kind", self.of.name)
+        object.__setattr__(self, "group_resource", qualified(self.plural, self.group))
         if not self.storage_prefix and self.is_stored:
             object.__setattr__(self, "storage_prefix", self.of.plural)
         if not self.field_names:
@@ -198,6 +203,10 @@ class Resource:
     def is_stored(self) -> bool:
         """Whether objects of the kind are stored, unlike reviews such as TokenReview."""
         return self.of.is_stored
+
+    def is_kind_of(self, document: Document) -> bool:
+        """Whether a document has this group and kind, in any version."""
+        return document.get("kind") == self.kind and document.get("apiVersion", "").rpartition("/")[0] == self.group
 
     def has_status(self) -> bool:
         """Whether the kind has a status subresource, the only way to write the status."""

@@ -95,7 +95,7 @@ def _admin_access_field_path(document: Document, attributes: AdmissionAttributes
         granted = (index for index, result in enumerate(_allocation_results(document)) if result.get("adminAccess"))
         return next((f"status.allocation.devices.results[{index}].adminAccess" for index in granted), "")
     spec = document.get("spec") or {}
-    claim = spec if attributes.resource.plural == "resourceclaims" else spec.get("spec") or {}
+    claim = spec if attributes.resource.group_resource == f"resourceclaims.{_GROUP}" else spec.get("spec") or {}
     for index, request in enumerate((claim.get("devices") or {}).get("requests") or ()):
         if (request.get("exactly") or {}).get("adminAccess"):
             return f"spec.devices.requests[{index}].adminAccess"

@@ -16,7 +16,7 @@ from minik8s.control.apiserver.request.admission import AdmissionAttributes, Adm
 from minik8s.control.apiserver.request.authorization import Attributes, Authorizer
 
 _GROUP = "rbac.authorization.k8s.io"
-_ROLES = ("roles", "clusterroles")
+_ROLES = ("roles.rbac.authorization.k8s.io", "clusterroles.rbac.authorization.k8s.io")
 _COLLECTED = ("finalizers", "ownerReferences", "managedFields", "resourceVersion")
 _FULL = (ParsedPolicyRule(verbs=("*",), groups=("*",), resources=("*",)), ParsedPolicyRule(verbs=("*",), urls=("*",)))
 
@@ -41,7 +41,7 @@ class EscalationCheck(AdmissionPlugin):
             return
         if attributes.old is not None and _without_gc_fields(document) == _without_gc_fields(attributes.old):
             return
-        if attributes.resource.plural in _ROLES:
+        if attributes.resource.group_resource in _ROLES:
             await self._check_role(document, attributes)
         else:
             await self._check_binding(document, attributes)

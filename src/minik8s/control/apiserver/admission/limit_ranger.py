@@ -24,13 +24,13 @@ class LimitRanger(AdmissionPlugin):
 
     async def mutate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Sets the defaults of containers in new pods."""
-        if attributes.resource.plural == "pods" and not attributes.subresource:
+        if attributes.resource.group_resource == "pods" and not attributes.subresource:
             for limits in await attributes.reader.list("limitranges", attributes.namespace):
                 _apply_default_resources(document, limits)
 
     async def validate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Checks new pods, resized pods and claims. Values that an update does not change are not checked."""
-        is_pod = attributes.resource.plural == "pods"
+        is_pod = attributes.resource.group_resource == "pods"
         for limits in await attributes.reader.list("limitranges", attributes.namespace):
             messages: list[str] = []
             for item in limits.get("spec", {}).get("limits", ()):

@@ -55,14 +55,14 @@ class NodeRestriction(AdmissionPlugin):
             return
         if not node_name:
             raise attributes.forbidden_error(f'could not determine node from user "{attributes.user_name}"')
-        match attributes.resource.plural:
+        match attributes.resource.group_resource:
             case "nodes":
                 _admit_node(document, attributes, node_name)
             case "pods":
                 await _admit_pod(document, attributes, node_name)
             case "persistentvolumeclaims":
                 _admit_pvc_status(document, attributes, node_name)
-            case "leases":
+            case "leases.coordination.k8s.io":
                 if attributes.namespace != LEASE_NAMESPACE:
                     raise attributes.forbidden_error(
                         f'can only access leases in the "{LEASE_NAMESPACE}" system namespace'
@@ -71,11 +71,11 @@ class NodeRestriction(AdmissionPlugin):
                     raise attributes.forbidden_error(
                         "can only access node lease with the same name as the requesting node"
                     )
-            case "csinodes" if attributes.name != node_name:
+            case "csinodes.storage.k8s.io" if attributes.name != node_name:
                 raise attributes.forbidden_error("can only access CSINode with the same name as the requesting node")
-            case "resourceslices":
+            case "resourceslices.resource.k8s.io":
                 _admit_resource_slice(document, attributes, node_name)
-            case "certificatesigningrequests" if attributes.operation == "CREATE":
+            case "certificatesigningrequests.certificates.k8s.io" if attributes.operation == "CREATE":
                 _admit_csr(document, attributes, node_name)
 
 

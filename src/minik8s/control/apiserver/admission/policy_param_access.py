@@ -14,15 +14,18 @@ from minik8s.control.apiserver.resource_registry import ServedResources
 
 _GROUP = "admissionregistration.k8s.io"
 _POLICIES_OF_BINDINGS = {
-    "mutatingadmissionpolicybindings": "mutatingadmissionpolicies",
-    "validatingadmissionpolicybindings": "validatingadmissionpolicies",
+    f"mutatingadmissionpolicybindings.{_GROUP}": "mutatingadmissionpolicies",
+    f"validatingadmissionpolicybindings.{_GROUP}": "validatingadmissionpolicies",
 }
 
 
 class PolicyParamAccessCheck(AuthorizingPlugin):
     """Rejects a new or changed `paramKind` or `paramRef` that the user may not read."""
 
-    on_create = on_update = tuple(f"{plural}.{_GROUP}" for pair in _POLICIES_OF_BINDINGS.items() for plural in pair)
+    on_create = on_update = (
+        *_POLICIES_OF_BINDINGS,
+        *(f"{plural}.{_GROUP}" for plural in _POLICIES_OF_BINDINGS.values()),
+    )
 
     def __init__(self, authorizer: Authorizer, served: ServedResources) -> None:
         super().__init__(authorizer)
@@ -31,7 +34,7 @@ class PolicyParamAccessCheck(AuthorizingPlugin):
     async def validate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Raises StatusError Invalid, as upstream."""
         spec, old_spec = document.get("spec", {}), (attributes.old or {}).get("spec", {})
-        if policies := _POLICIES_OF_BINDINGS.get(attributes.resource.plural):
+        if policies := _POLICIES_OF_BINDINGS.get(attributes.resource.group_resource):
             is_changed = any(spec.get(field) != old_spec.get(field) for field in ("paramRef", "policyName"))
             if "paramRef" in spec and is_changed:
                 await self._check_binding(spec, policies, attributes)

@@ -19,7 +19,7 @@ class Priority(AdmissionPlugin):
 
     async def mutate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Resolves the class of new pods. An update that omits the resolved fields keeps them."""
-        if attributes.resource.plural != "pods":
+        if attributes.resource.group_resource != "pods":
             return
         spec = document.setdefault("spec", {})
         if attributes.old is not None:
@@ -48,7 +48,7 @@ class Priority(AdmissionPlugin):
 
     async def validate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Rejects a second PriorityClass with globalDefault."""
-        if attributes.resource.plural != "priorityclasses" or not document.get("globalDefault"):
+        if attributes.resource.group_resource == "pods" or not document.get("globalDefault"):
             return
         default = await _default_priority_class(attributes)
         if default and (attributes.old is None or default["metadata"]["name"] != attributes.name):

@@ -71,7 +71,7 @@ class ResourceQuota:
         """
         read = attributes.reader.get if is_newest else attributes.reader.recent
         quotas = [await read("resourcequotas", attributes.namespace, name) for name in names]
-        is_claim = (attributes.resource.plural, attributes.resource.group) == ("resourceclaims", "resource.k8s.io")
+        is_claim = attributes.resource.group_resource == "resourceclaims.resource.k8s.io"
         relations = await _read_claim_usage_inputs(document, attributes) if is_claim else None
         try:
             charges = quota_updates(

@@ -10,7 +10,7 @@ from minik8s.control.apiserver.request.admission import AdmissionAttributes, Adm
 FINALIZERS = {
     "persistentvolumes": "kubernetes.io/pv-protection",
     "persistentvolumeclaims": "kubernetes.io/pvc-protection",
-    "volumeattributesclasses": "kubernetes.io/vac-protection",
+    "volumeattributesclasses.storage.k8s.io": "kubernetes.io/vac-protection",
 }
 
 
@@ -22,5 +22,5 @@ class StorageObjectInUseProtection(AdmissionPlugin):
     async def mutate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Only changes new objects: clients may remove the finalizer later."""
         finalizers = document["metadata"].setdefault("finalizers", [])
-        if (name := FINALIZERS[attributes.resource.plural]) not in finalizers:
+        if (name := FINALIZERS[attributes.resource.group_resource]) not in finalizers:
             finalizers.append(name)

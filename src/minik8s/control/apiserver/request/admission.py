@@ -16,7 +16,14 @@ from minik8s.control.apiserver.request.warnings import Warnings
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.storage.stored_object import RevisionGuard, StoredObject
 
-_BOOTSTRAPPED = ("namespaces", "priorityclasses", "servicecidrs", "services", "endpointslices", "ipaddresses")
+_BOOTSTRAPPED = (
+    "namespaces",
+    "priorityclasses.scheduling.k8s.io",
+    "servicecidrs.networking.k8s.io",
+    "services",
+    "endpointslices.discovery.k8s.io",
+    "ipaddresses.networking.k8s.io",
+)
 _OPERATIONS = {"delete": "DELETE", "deletecollection": "DELETE", "connect": "CONNECT"}
 
 
@@ -95,13 +102,13 @@ class AdmissionAttributes(msgspec.Struct, frozen=True):
     @property
     def is_for_namespace_object(self) -> bool:
         """Whether the request is for a Namespace itself."""
-        return self.resource.plural == "namespaces" and not self.resource.group
+        return self.resource.group_resource == "namespaces"
 
     @property
     def is_bootstrap(self) -> bool:
         """Whether an API server writes one of its built-in objects. It is not ready before it has done so."""
         is_server = self.user_name == SERVER.name and "system:masters" in self.groups
-        return is_server and self.resource.plural in _BOOTSTRAPPED
+        return is_server and self.resource.group_resource in _BOOTSTRAPPED
 
     @property
     def audit_annotations(self) -> dict[str, str]:

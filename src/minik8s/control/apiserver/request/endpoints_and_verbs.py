@@ -17,7 +17,6 @@ from minik8s.control.apiserver.resource import Resource
 
 _VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "update", "watch")
 _CUSTOM_VERBS = ("delete", "deletecollection", "get", "list", "patch", "create", "update", "watch")
-_WITHOUT_COLLECTION_DELETE = frozenset({"namespaces"})  # As kube-apiserver, to prevent the deletion of everything.
 # Subresource → its verbs, and its (group, version, kind) if that differs from the resource.
 SUBRESOURCES: dict[str, tuple[tuple[str, ...], tuple[str, str, str] | None]] = {
     "approval": (("get", "patch", "update"), None),
@@ -85,8 +84,7 @@ def supported_verbs(resource: Resource) -> list[str]:
         return list(resource.verbs)
     if resource.custom:
         return list(_CUSTOM_VERBS)  # in upstream's order
-    lacks = {"deletecollection"} if resource.plural in _WITHOUT_COLLECTION_DELETE else set()
-    return [verb for verb in _VERBS if verb not in lacks]
+    return [verb for verb in _VERBS if verb != "deletecollection" or resource.allows_delete_collection]
 
 
 def subresource_verbs(name: str) -> tuple[str, ...]:

@@ -74,6 +74,7 @@ def _collect_warnings(document: Document, old: Document | None) -> list[str]:
 
 CUSTOMRESOURCEDEFINITIONS = Resource(
     apiextensions_v1.CUSTOMRESOURCEDEFINITIONS,
+    hashed_version="v1beta1",
     storage_prefix="apiextensions.k8s.io/customresourcedefinitions",
     needs_revision=True,
     short_names=("crd", "crds"),

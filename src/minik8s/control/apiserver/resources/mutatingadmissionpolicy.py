@@ -62,6 +62,7 @@ def _validate_mutation(mutation: Document, path: str, variables: PolicyExpressio
 
 MUTATINGADMISSIONPOLICIES = Resource(
     admissionregistration_v1.MUTATINGADMISSIONPOLICIES,
+    hashed_version="v1beta1",
     needs_revision=True,
     categories=("api-extensions",),
     columns=(

@@ -79,6 +79,7 @@ NAMESPACES = Resource(
     validate_name=dns_label_name_error,
     fields=_selectable_fields,
     has_generation=False,
+    allows_delete_collection=False,  # as upstream, because it would delete everything
     prepare_status=_keep_name_label,
     spec_finalizers=_spec_finalizers,
     on_terminate=_mark_as_terminating,

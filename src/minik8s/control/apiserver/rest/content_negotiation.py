@@ -163,9 +163,9 @@ def render_response(shape: ResponseFormat, resource: Resource, request: Request,
         raise StatusError("NotAcceptable", message)
     if is_list:
         return _encode(_list_in_requested_format(shape, resource, request, document, now_s))
-    if kind == SCALES.kind:
+    if SCALES.is_kind_of(document):
         resource = SCALES
-    elif kind != resource.kind:
+    elif not resource.is_kind_of(document):
         return body  # A Status.
     if shape.form == TABLE:
         return _encode(

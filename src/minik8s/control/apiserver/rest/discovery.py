@@ -13,11 +13,6 @@ from minik8s.control.apiserver import version_conversion
 from minik8s.control.apiserver.request.endpoints_and_verbs import SUBRESOURCES, supported_verbs
 from minik8s.control.apiserver.resource import Resource
 
-# Kinds whose storageVersionHash upstream computes from an older version.
-_STORED_AS_V1BETA1 = frozenset(
-    {"CustomResourceDefinition", "MutatingAdmissionPolicy", "MutatingAdmissionPolicyBinding"}
-)
-
 
 def aggregated_discovery(resources: Sequence[Resource], path: str, version: str) -> Document:
     """Returns the APIGroupDiscoveryList for `/api` or `/apis`, in version v2 or v2beta1."""
@@ -147,7 +142,7 @@ def _storage_version_hash(resource: Resource) -> Document:
     if not resource.is_stored:
         return {}
     stored = version_conversion.stored_version(resource)
-    version = "v1beta1" if stored.kind in _STORED_AS_V1BETA1 else stored.version
+    version = stored.hashed_version or stored.version
     digest = hashlib.sha256(f"{stored.group}/{version}/{stored.kind}".encode()).digest()[:8]
     return {"storageVersionHash": base64.b64encode(digest).decode()}
 
