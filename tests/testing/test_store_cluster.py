@@ -22,6 +22,9 @@ def test_client_outlasts_a_fault_of_the_leader_that_it_uses(minik8s_store, fault
             assert store.leader() != name
             with StoreClient(first, timeout_s=0.2) as alone, pytest.raises(StoreUnavailable):
                 alone.get("key")
+            if fault == "killed":
+                with pytest.raises(ClusterError, match=f"{name} is killed"), store.paused(name):
+                    pass
         client.put("key", "3", lock=lock)
         assert next(watch).kv.version == 3
     with pytest.raises(ClusterError, match="none of leader, follower, store-0"), store.killed("nobody"):

@@ -100,12 +100,15 @@ class StoreCluster:
     def paused(self, target: str) -> Iterator[str]:
         """Freeze the target during the block (SIGSTOP): it does not respond, but its connections stay open."""
         with self._fault(target) as name:
+            process = self._processes.get(name)
+            if process is None:
+                raise ClusterError(f"{name} is killed, so it cannot be paused")
             self._paused.add(name)
-            self._processes[name].send_signal(signal.SIGSTOP)
+            process.send_signal(signal.SIGSTOP)
             try:
                 yield name
             finally:
-                self._processes[name].send_signal(signal.SIGCONT)
+                process.send_signal(signal.SIGCONT)
                 self._paused.discard(name)
 
     def cut(self, target: str) -> AbstractContextManager[str]:
