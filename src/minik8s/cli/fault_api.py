@@ -17,8 +17,8 @@ from minik8s.cluster.directory.cluster import ClusterError, load_cluster
 _ABOUT = """Inject faults into selected API requests, and print which requests were hit.
 
 The cluster must have been created with `minik8s up --fault-injection`. Requests of kubectl are
-left out unless you select them, as --user-agent says. Those of the cluster's own components are never affected. KIND is
-one of:"""
+left out unless you select them, as --user-agent says. Those of the cluster's own components are never affected. The
+kinds `watch-…` also hit watches that are already open. KIND is one of:"""
 _EXAMPLES = """\b
 minik8s fault api conflict --resources configmaps --times 2
 minik8s fault api slow --delay 3s --user-agent 'kopf*' --for 1m"""
@@ -82,8 +82,8 @@ def _build_help_text() -> str:
     type=DURATION,
     default="5s",
     show_default=True,
-    help="How long the fault lasts, such as 30s or 1m. Requests that begin later are not hit; a watch that was hit "
-    "stays so until it ends. The command always runs for this time, also if --times is reached earlier.",
+    help="How long the fault lasts, such as 30s or 1m. Then delayed requests and events go on, and open watches "
+    "work as usual. The command always runs for this time, also if --times is reached earlier.",
 )
 @cluster_flags
 def command(

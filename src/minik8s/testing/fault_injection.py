@@ -22,6 +22,9 @@ if TYPE_CHECKING:
 
 _REPAIR_WAIT_S = 120.0
 
+faults_without_hits: list[str] = []
+"""The API faults of this process that have ended without a hit. The pytest plugin takes them after each test."""
+
 
 class FaultInjection(ClusterHandle):
     """A running cluster in which tests can inject faults, move the clock, take snapshots and read API requests.
@@ -176,7 +179,11 @@ class FaultInjection(ClusterHandle):
             kind, meant, times=times, skip=skip, probability=probability, seed=seed, delay_s=delay_s, events=events
         )
         with inject_api_fault(self.record, self.directory, fault) as struck:
-            yield struck
+            try:
+                yield struck
+            finally:
+                if not struck.hits:
+                    faults_without_hits.append(_describe_fault(kind, meant))
 
     def later(self, by: str, *, step: str = "") -> None:
         """Move the cluster's time forward, and wait until everything due has started: `cluster.later("1h")`.
@@ -230,6 +237,16 @@ class Fork(FaultInjection):
             "the components of a fork share one process, so none of them can be killed, paused, cut off or restarted: "
             "use the cluster of which you made the snapshot"
         )
+
+
+def _describe_fault(kind: str, meant: RequestFilter) -> str:
+    """Return a fault as a test writes it: `api_fault("error", resources="pods")`."""
+    arguments = [f'"{kind}"']
+    for name in meant.__struct_fields__:
+        if value := getattr(meant, name):
+            text = value if isinstance(value, str) else ",".join(value)
+            arguments.append(f'{name}="{text}"')
+    return f"api_fault({', '.join(arguments)})"
 
 
 def _request_filter(verbs: str | Iterable[str], resources: str | Iterable[str], *rest: str) -> RequestFilter:

@@ -9,11 +9,14 @@ import sys
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack
+from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 if TYPE_CHECKING:
+    from _pytest.terminal import TerminalReporter
+
     from minik8s.api.redaction import Redactor
     from minik8s.testing.cluster import Cluster
     from minik8s.testing.fault_injection import FaultInjection
@@ -26,6 +29,8 @@ _SHARED: "pytest.StashKey[tuple[ExitStack, str]]" = pytest.StashKey()
 _SIZES = {"stores": "3", "apiservers": "2", "nodes": "2"}
 _DIRECTORY = "minik8s_directory"
 """The key under which pytest-xdist's workers receive the directory of the cluster that they share."""
+_WITHOUT_HITS = "minik8s_fault_without_hits"
+"""The property of a test, also in JUnit files, that names an API fault which hit nothing."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -150,7 +155,10 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> Iterator[None]:
     """Add the events, pods and logs of the test's namespace to the report of a failed test, write its page, and hide
-    the values of Secrets."""
+    the values of Secrets. Record the faults of a test that hit nothing."""
+    if call.when == "teardown" and (injection := sys.modules.get("minik8s.testing.fault_injection")):
+        item.user_properties += [(_WITHOUT_HITS, fault) for fault in injection.faults_without_hits]
+        injection.faults_without_hits.clear()
     outcome = yield
     report = outcome.get_result()  # type: ignore[attr-defined]
     if call.when == "call" and report.failed and _USED in item.stash:
@@ -163,6 +171,17 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
         report.sections.append(("minik8s report", _write_page(directory, item, call.excinfo.exconly(), used)))
     if not item.config.getoption("--minik8s-show-secrets"):
         _hide_secrets(item, report, used)
+
+
+def pytest_terminal_summary(terminalreporter: "TerminalReporter") -> None:
+    """Name the API faults that hit nothing. A warning would fail the tests of projects that make warnings errors."""
+    lines = []
+    for report in chain.from_iterable(terminalreporter.stats.values()):
+        if isinstance(report, pytest.TestReport) and report.when == "teardown":
+            lines += [f"{report.nodeid}: {fault}" for name, fault in report.user_properties if name == _WITHOUT_HITS]
+    if lines:
+        terminalreporter.section("minik8s: faults that hit nothing", yellow=True)
+        terminalreporter.line("\n".join(lines))
 
 
 def _hide_secrets(item: pytest.Item, report: pytest.TestReport, cluster: "FaultInjection") -> None:

@@ -23,7 +23,7 @@ from minik8s.kit.process.file_locks import hold_shared_lock, is_locked
 _SUFFIX, _REQUESTS = ".json", ".requests"
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False)
 class FaultFile:
     """The file of an injected API fault. Decides whether the fault hits a request, and records the requests."""
 
@@ -39,7 +39,7 @@ class FaultFile:
         An impersonated request belongs to both users: a program does not escape its faults by acting as another user.
         """
         is_match = any(self.fault.matches(request, each) for each in {user, impersonator or user})
-        if not is_match or not is_locked(self.path):
+        if not is_match:
             return False
         with contextlib.suppress(OSError), self.requests.open("r+b", buffering=0) as noted:
             fcntl.flock(noted, fcntl.LOCK_EX)
@@ -80,23 +80,24 @@ class FaultFile:
 
 
 class ActiveFaultsDirectory:
-    """The directory with the active API faults of a machine. Finds those that hit a request."""
+    """The directory with the active API faults of a machine."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
         self._entries: dict[str, FaultFile] = {}
 
-    def match_and_record_faults(self, request: Request, user: str, impersonator: str = "") -> list[Fault]:
-        """Returns the faults that hit this request."""
+    def read_active_faults(self) -> list[FaultFile]:
+        """Returns the faults that have not ended. A fault is the same object in each result."""
         entries = (
             (name, self._entries.get(name) or _load_fault_file(self._path / name)) for name in self._fault_file_names()
         )
         self._entries = {name: entry for name, entry in entries if entry}
-        return [
-            entry.fault
-            for entry in self._entries.values()
-            if entry.record_and_decide_injection(request, user, impersonator)
-        ]
+        return [entry for entry in self._entries.values() if is_locked(entry.path)]
+
+    def match_and_record_faults(self, request: Request, user: str, impersonator: str = "") -> list[Fault]:
+        """Returns the faults that hit this request."""
+        active = self.read_active_faults()
+        return [entry.fault for entry in active if entry.record_and_decide_injection(request, user, impersonator)]
 
     def _fault_file_names(self) -> list[str]:
         try:

@@ -35,6 +35,7 @@ KINDS: dict[str, tuple[str, tuple[str, ...]]] = {
 PASSED_ON = frozenset({"attach", "exec", "log", "portforward", "proxy"})
 """Subresources that the API server passes on to a kubelet or pod. Faults can only hit the start of such requests."""
 _AFTERWARDS = ("timeout", "cut-answer", "slow-answer")
+_WATCH_REFUSALS = ("throttled", "error", "unavailable", "cut")
 
 
 def request_allows_stale_read(verb: str, query: Mapping[str, str]) -> bool:
@@ -61,6 +62,7 @@ class Fault(msgspec.Struct, frozen=True):
     delay_s: float = 1.0  # for slow requests and events, and in the header Retry-After
     events: int = 0  # number of events that a watch delivers before it ends
     revision: int = 0  # store revision that stale reads show
+    spares_open_watches: bool = False  # for a fault that is meant for a program that is about to start
 
     def __post_init__(self) -> None:
         """Raises ValueError if the fields do not fit together."""
@@ -73,6 +75,26 @@ class Fault(msgspec.Struct, frozen=True):
             raise ValueError(f"the probability must be from 0 to 1, not {self.probability:g}")
         if min(self.times, self.skip, self.events, self.delay_s) < 0:
             raise ValueError("times, skip, events and delays must not be negative")
+
+    @property
+    def hits_open_watches(self) -> bool:
+        """Whether the fault also acts on the watches that were open before it.
+
+        A server that refuses requests keeps its watches, and a fault for «the next two requests» is not meant for them.
+        So such a fault must name the verb. `slow` and `stale` only concern the beginning of a watch.
+        """
+        if self.spares_open_watches:
+            return False
+        if self.kind == "cut" and not (self.times or self.skip) and self.probability == 1:
+            return True
+        return self.kind.startswith("watch-") or (self.kind in _WATCH_REFUSALS and "watch" in self.meant.verbs)
+
+    @property
+    def events_before_end(self) -> int | None:
+        """How many events a watch delivers after the fault has hit it; None if the fault does not end it."""
+        if self.kind in ("watch-ended", "watch-expired"):
+            return self.events
+        return 0 if self.kind in _WATCH_REFUSALS else None
 
     def matches(self, request: Request, user: str) -> bool:
         """Whether the fault can hit this request."""

@@ -48,6 +48,12 @@ def add_revision_annotation(annotations: dict[str, str], revision: int) -> None:
     annotations[REVISIONS] = f"{earlier},{revision}" if earlier else str(revision)
 
 
+def add_fault_annotation(annotations: dict[str, str], kind: str) -> None:
+    """Records in the annotations of a request that a fault of this kind has hit it."""
+    earlier = annotations.get(FAULT)
+    annotations[FAULT] = f"{earlier},{kind}" if earlier else kind
+
+
 class RequestSummary(msgspec.Struct, frozen=True):
     """The facts about an API request by which filters match and lists show it."""
 

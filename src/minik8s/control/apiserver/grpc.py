@@ -20,12 +20,16 @@ from minik8s.api.request import JSON, Request, Response
 from minik8s.control.apiserver.audit.event import RequestOrigin
 from minik8s.control.apiserver.authn.authenticator import Authenticator
 from minik8s.control.apiserver.authn.credentials import RequestCredentials
+from minik8s.control.apiserver.faults.failures import DropConnection
+from minik8s.control.apiserver.faults.handler import FaultInjectingHandler, is_cluster_component
+from minik8s.control.apiserver.faults.monitor import FaultMonitor
+from minik8s.control.apiserver.faults.watcher import FaultInjectingWatcher
 from minik8s.control.apiserver.grpc_health import GrpcHealthService
-from minik8s.control.apiserver.handler import KubernetesApi
+from minik8s.control.apiserver.handler import KubernetesApi, UserRequestHandler
 from minik8s.control.apiserver.reads.watch_conversion import VersionConvertingWatcher
 from minik8s.control.apiserver.reads.watchers import Watcher
 from minik8s.control.apiserver.request.authorization import Attributes, attributes_from_request
-from minik8s.control.apiserver.request.users import ANONYMOUS
+from minik8s.control.apiserver.request.users import ANONYMOUS, User
 from minik8s.control.apiserver.request_lifecycle import RequestContext, RequestLifecycle
 from minik8s.kit.data import ids
 from minik8s.kit.rpc.limits import RpcLimits
@@ -83,6 +87,8 @@ _LIMITS = RpcLimits(
 
 _encode = msgspec.json.Encoder().encode
 
+OpenWatch = Watcher | VersionConvertingWatcher | FaultInjectingWatcher
+
 
 class GrpcCaller(Protocol):
     """What the server knows about the client of a call."""
@@ -109,6 +115,7 @@ class GrpcServer:
         *,
         rng: random.Random,
         health: GrpcHealthService | None = None,
+        faults: FaultMonitor | None = None,
     ) -> None:
         """`context` verifies the certificates of clients that have one."""
         self._api = api
@@ -116,6 +123,7 @@ class GrpcServer:
         self._calls = calls
         self._rng = rng
         self._health = health
+        self._faults = faults
         self._methods: dict[str, Method] = {
             f"/{SERVICE}/{name}": self._make_unary_method(verb) for name, verb in _METHODS.items()
         }
@@ -145,6 +153,8 @@ class GrpcServer:
                 response = await self.serve_request(request, stream)
             except StatusError as error:
                 raise _to_rpc_error(error) from error
+            except DropConnection as error:
+                raise _drop_connection(stream) from error
             return wire.Response(
                 body=response.body, revision=response.revision, code=response.code, warnings=response.warnings
             ).SerializeToString()
@@ -157,19 +167,17 @@ class GrpcServer:
         async with serving as exchange:
             await self._api.authorize(intent, exchange.annotations)
             exchange.record_request(request)
-            response = await self._api.as_authorized_user(intent.user).call(request)
+            response = await self._handler_for_user(intent.user).call(request)
             exchange.record_response(response.code, response.body)
             return response
 
     @contextlib.asynccontextmanager
-    async def open_watch(
-        self, request: Request, caller: GrpcCaller
-    ) -> AsyncIterator[Watcher | VersionConvertingWatcher]:
+    async def open_watch(self, request: Request, caller: GrpcCaller) -> AsyncIterator[OpenWatch]:
         """Serves a watch within the block. Raises StatusError."""
         intent, serving = await self._authenticate(request, caller)
         async with serving as exchange:
             await self._api.authorize(intent, exchange.annotations)
-            watcher = await self._api.as_authorized_user(intent.user).watch(request)
+            watcher = await self._handler_for_user(intent.user).watch(request)
             exchange.record_response_start(200)
             try:
                 yield watcher
@@ -197,6 +205,14 @@ class GrpcServer:
                     progress.cancel()
         except StatusError as error:
             raise _to_rpc_error(error) from error
+        except DropConnection as error:
+            raise _drop_connection(stream) from error
+
+    def _handler_for_user(self, user: User) -> UserRequestHandler | FaultInjectingHandler:
+        handler = self._api.as_authorized_user(user)
+        if self._faults is None or is_cluster_component(user):
+            return handler
+        return FaultInjectingHandler(handler, self._faults, user)
 
     async def _authenticate(
         self, request: Request, stream: GrpcCaller
@@ -224,7 +240,7 @@ async def _serve_reflection(stream: ServerCall) -> None:
         await stream.write(response.SerializeToString())
 
 
-async def _serve_progress_requests(messages: AsyncIterator[bytes], watcher: Watcher | VersionConvertingWatcher) -> None:
+async def _serve_progress_requests(messages: AsyncIterator[bytes], watcher: OpenWatch) -> None:
     """Requests a bookmark for every message of the client after the first."""
     async for _ in messages:
         try:
@@ -260,6 +276,12 @@ def _encode_event(type_: str, body: bytes, revision: int) -> bytes:
 
 
 _shared_event = lru_cache(_SHARED_EVENTS_MAX)(_encode_event)
+
+
+def _drop_connection(stream: ServerCall) -> RpcError:
+    """Closes the connection of a call. Returns the error that ends the call, which the client does not receive."""
+    stream.abort_connection()
+    return RpcError(StatusCode.UNAVAILABLE, "an injected fault has closed the connection")
 
 
 def _to_rpc_error(error: StatusError) -> RpcError:

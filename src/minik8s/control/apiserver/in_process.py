@@ -10,9 +10,7 @@ from collections.abc import AsyncIterator, Sequence
 import msgspec
 
 from minik8s.api.request import Request, Response, WatchEvent
-from minik8s.control.apiserver.grpc import GrpcServer
-from minik8s.control.apiserver.reads.watch_conversion import VersionConvertingWatcher
-from minik8s.control.apiserver.reads.watchers import Watcher
+from minik8s.control.apiserver.grpc import GrpcServer, OpenWatch
 from minik8s.control.apiserver.server import ApiServer
 
 
@@ -51,7 +49,7 @@ class InProcessTransport(msgspec.Struct, frozen=True):
 class _InProcessWatch:
     """The events of one watch. Implements `WatchStream`."""
 
-    def __init__(self, watcher: Watcher | VersionConvertingWatcher, opened: contextlib.AsyncExitStack) -> None:
+    def __init__(self, watcher: OpenWatch, opened: contextlib.AsyncExitStack) -> None:
         self._watcher, self._opened = watcher, opened
 
     async def __aiter__(self) -> AsyncIterator[WatchEvent]:

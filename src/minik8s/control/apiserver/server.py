@@ -28,6 +28,7 @@ from minik8s.control.apiserver.encryption.store import EncryptedStore, keyrings_
 from minik8s.control.apiserver.fairness.flow_schema_controller import FlowSchemaController as FairnessKeeper
 from minik8s.control.apiserver.fairness.metrics import FairnessMetrics
 from minik8s.control.apiserver.fairness.priority_and_fairness import FairQueueing
+from minik8s.control.apiserver.faults.monitor import FaultMonitor
 from minik8s.control.apiserver.grpc import GrpcServer
 from minik8s.control.apiserver.grpc_health import GrpcHealthService
 from minik8s.control.apiserver.handler import KubernetesApi
@@ -110,6 +111,7 @@ class ApiServer:
         self.secure_port = config.secure_port
         self.grpc_port = config.grpc_port
         self._config = config
+        self._faults = FaultMonitor(ActiveFaultsDirectory(config.faults_dir)) if config.faults_dir else None
         self._store = store
         self._store_probe = StoreProbe(self.core.registry.current_revision)
         self._lag = StoreLagMonitor(self.core.registry.current_revision, self.core.cache, self.api.reader.may_watch)
@@ -181,6 +183,7 @@ class ApiServer:
                 context,
                 rng=self._rng,
                 health=GrpcHealthService(self._lag),
+                faults=self._faults,
             )
             serving = face.serving(self._config.bind_address, self._config.grpc_port)
             self.grpc_port = await stack.enter_async_context(serving)
@@ -287,7 +290,7 @@ class ApiServer:
             is_store_unreachable=self._is_without_store,
             registry=self.registry,
             facts=self._process_info_for_zpages(),
-            faults=ActiveFaultsDirectory(self._config.faults_dir) if self._config.faults_dir else None,
+            faults=self._faults,
         )
         app = http.make_application(parts, clock=self._clock, rng=self._rng)
         # A client that disconnects cancels its handler: this also ends watches that have no events to send.

@@ -38,6 +38,9 @@ class _ServerConnectionInterface(Protocol):
     def hand_back(self, call: "ServerCall", why: str) -> None:
         """Tells the client that a call was not processed."""
 
+    def abort(self) -> None:
+        """Closes the connection at once."""
+
 
 class ServerCall:
     """A call that a gRPC server is processing: the HTTP/2 stream `stream_id` of a connection."""
@@ -122,6 +125,10 @@ class ServerCall:
             self._write_buffer.suspend_call(self)
             self._drained = asyncio.get_running_loop().create_future()
             await self._drained
+
+    def abort_connection(self) -> None:
+        """Closes the connection of this call at once, with all of its calls."""
+        self._connection.abort()
 
     def hand_back(self, why: str) -> None:
         """Ends a call that has had no effect and no response, so that the client repeats it on another connection."""

@@ -180,7 +180,7 @@ class Disturbance(msgspec.Struct, frozen=True):
 
     @property
     def distorts_watches(self) -> bool:
-        """Whether the open watches of the programs stay distorted when the fault has ended."""
+        """Whether it distorts the watches of the programs, so that their caches may lag after the run."""
         is_watch_fault = self.moment.verb == "watch" and self.kind in KINDS.keys() - {RESTARTED}
         return is_watch_fault or self.kind in ("stale", IDLE_RECREATED)
 

@@ -139,6 +139,7 @@ class ScenarioRun:
     def inject_fault(self, fault: Fault, stack: ExitStack) -> ApiFault:
         """Inject a fault for the requests of the programs, until the stack is closed."""
         fault = replace(fault, meant=replace(fault.meant, user=f"{self._environment.user_prefix}*"))
+        fault = replace(fault, spares_open_watches=True)  # Those of watches are for the programs that start next.
         return stack.enter_context(inject_api_fault(self.cluster.record, self.cluster.directory, fault))
 
     def restart_programs(self, user: str = "") -> None:

@@ -15,7 +15,9 @@ from minik8s.api.fault_injection.fault_files import ActiveFaultsDirectory, activ
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.api.fault_injection.request_filter import RequestFilter
 from minik8s.api.request import Request
-from minik8s.control.apiserver.faults.handler import DropConnection, FaultInjectingHandler
+from minik8s.control.apiserver.faults.failures import DropConnection
+from minik8s.control.apiserver.faults.handler import FaultInjectingHandler
+from minik8s.control.apiserver.faults.monitor import FaultMonitor
 from minik8s.control.apiserver.request.users import ADMIN, User
 from tests.control.apiserver.harness import local_api, scenario
 from tests.control.apiserver.serving import MAPS, World
@@ -44,7 +46,8 @@ class Hurt:
 @asynccontextmanager
 async def hurt(folder: Path) -> AsyncIterator[Hurt]:
     async with local_api() as api:
-        yield Hurt(FaultInjectingHandler(api.as_user(ADMIN), ActiveFaultsDirectory(folder), ADMIN), folder)
+        monitor = FaultMonitor(ActiveFaultsDirectory(folder))
+        yield Hurt(FaultInjectingHandler(api.as_user(ADMIN), monitor, ADMIN), folder)
 
 
 @pytest.mark.parametrize(
@@ -199,7 +202,9 @@ def test_injected_faults_reach_http_clients_as_disconnects_and_503(tmp_path: Pat
 @pytest.mark.parametrize(("user", "is_hit"), [(ADMIN.name, True), ("robot", True), ("other", False)])
 @scenario
 async def test_faults_match_both_the_impersonating_and_the_impersonated_user(tmp_path, user, is_hit):
-    faults = FaultInjectingHandler(None, ActiveFaultsDirectory(tmp_path), User("robot", impersonator=ADMIN))
+    faults = FaultInjectingHandler(
+        None, FaultMonitor(ActiveFaultsDirectory(tmp_path)), User("robot", impersonator=ADMIN)
+    )
     with activate_fault(Fault("slow", RequestFilter(user=user), delay_s=0), tmp_path, "slow"):
         assert bool(await faults.inject_request_faults(Request("list", "", "v1", "configmaps"))) is is_hit
 

@@ -1,11 +1,12 @@
 """Serves reads from an earlier revision of the store, as an API server does that lags behind it."""
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 
 import msgspec
 from msgspec.structs import replace
 
 from minik8s.api import errors
+from minik8s.api.errors import StatusError
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.api.request import Request, Response, WatchEvent
 from minik8s.control.apiserver.handler import UserRequestHandler
@@ -61,6 +62,8 @@ class StaleWatcher:
         self._initial = initial
         self._watcher = watcher
         self.close = watcher.close
+        self.request_progress = watcher.request_progress
+        self.end: Callable[[StatusError | None], None] = watcher.end
 
     async def batches(self) -> AsyncIterator[list[WatchEvent]]:
         """Yields the available events, several at a time. Raises StatusError Expired."""

@@ -1,14 +1,17 @@
 """Injects faults into a watch: it ends early, or its events are delayed or repeated."""
 
-from asyncio import sleep
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 
 import msgspec
 from msgspec.structs import replace
 
 from minik8s.api import errors
+from minik8s.api.errors import StatusError
+from minik8s.api.fault_injection.fault_files import FaultFile
 from minik8s.api.fault_injection.faults import Fault
-from minik8s.api.request import WatchEvent
+from minik8s.api.request import Request, WatchEvent
+from minik8s.control.apiserver.faults.failures import REFUSALS
+from minik8s.control.apiserver.faults.monitor import FaultMonitor
 from minik8s.control.apiserver.faults.stale_reads import StaleWatcher
 from minik8s.control.apiserver.reads.watch_conversion import VersionConvertingWatcher
 from minik8s.control.apiserver.reads.watchers import Watcher
@@ -29,31 +32,95 @@ def last_event_per_object(events: Sequence[WatchEvent]) -> list[WatchEvent]:
 
 
 class FaultInjectingWatcher:
-    """Wraps a Watcher and injects faults into its events."""
+    """Wraps a Watcher, and applies each fault that hits it from the fault's injection to its end.
 
-    def __init__(self, watcher: Watcher | VersionConvertingWatcher | StaleWatcher, faults: Sequence[Fault]) -> None:
+    `decided` are the faults that were active when the watch was requested, and `hits` those of them that hit it.
+    `is_hit` records and decides whether a later fault does.
+    """
+
+    def __init__(
+        self,
+        watcher: Watcher | VersionConvertingWatcher | StaleWatcher,
+        request: Request,
+        monitor: FaultMonitor,
+        *,
+        decided: list[FaultFile],
+        hits: list[FaultFile],
+        is_hit: Callable[[FaultFile], bool],
+    ) -> None:
         self._watcher = watcher
-        self._delay_s = sum(fault.delay_s for fault in faults if fault.kind in ("watch-slow", "watch-skipped"))
-        self._skips = any(fault.kind == "watch-skipped" for fault in faults)
-        self._copies = 2 if any(fault.kind == "watch-repeated" for fault in faults) else 1
-        ends = [fault for fault in faults if fault.kind in ("watch-ended", "watch-expired")]
-        self._end = min(ends, key=lambda fault: fault.events, default=None)
-        self.close = watcher.close
+        self._request = request
+        self._monitor = monitor
+        self._decided = decided
+        self._is_hit = is_hit
+        self._hits = {file: file.fault.events_before_end for file in hits}
+        """The faults that act, each with the number of events until it ends the watch; None if it never does."""
+        self._ended_by: Fault | None = None
+        self.request_progress = watcher.request_progress
+        self.end: Callable[[StatusError | None], None] = watcher.end
+        monitor.add_listener(self._follow_faults)
+        self._follow_faults()
+
+    async def close(self) -> None:
+        """Ends the watch at once."""
+        self._monitor.remove_listener(self._follow_faults)
+        await self._watcher.close()
 
     async def batches(self) -> AsyncIterator[list[WatchEvent]]:
-        """Yields the available events, several at a time. Raises StatusError Expired."""
-        left = self._end.events if self._end else None
-        if left != 0:
-            async for events in self._watcher.batches():
-                if self._delay_s:
-                    await sleep(self._delay_s)
-                if self._skips:
-                    events = last_event_per_object(events)
-                changes = [event for event in events for _ in range(1 if event.type == "BOOKMARK" else self._copies)]
-                yield changes[:left]
-                if left is not None:
-                    left -= len(changes[:left])
-                    if left == 0:
-                        break
-        if self._end and self._end.kind == "watch-expired":
+        """Yields the available events, several at a time. Raises StatusError, DropConnection."""
+        async for events in self._watcher.batches():
+            self._monitor.refresh_once_per_turn()
+            if self._hits and not self._ended_by:
+                await self._delay_events()
+            if self._ended_by:
+                break
+            yield self._distort(events) if self._hits else events
+        if self._ended_by is None:
+            return
+        if self._ended_by.kind == "watch-expired":
             raise errors.expired("too old resource version")
+        if refuse := REFUSALS.get(self._ended_by.kind):
+            raise refuse(self._request, self._ended_by)
+
+    def _follow_faults(self) -> None:
+        if self._ended_by:
+            return
+        active = self._monitor.active
+        self._hits = {file: left for file, left in self._hits.items() if file in active}
+        for file in active:
+            if file not in self._decided and file.fault.hits_open_watches and self._is_hit(file):
+                self._hits[file] = file.fault.events_before_end
+        self._decided = active
+        self._end_if_due()
+
+    async def _delay_events(self) -> None:
+        for file in list(self._hits):
+            if file.fault.kind in ("watch-slow", "watch-skipped"):
+                await self._monitor.delay(file)
+
+    def _distort(self, events: list[WatchEvent]) -> list[WatchEvent]:
+        kinds = {file.fault.kind for file in self._hits}
+        if "watch-skipped" in kinds:
+            events = last_event_per_object(events)
+        if "watch-repeated" in kinds:
+            events = _repeat_changes(events)
+        limits = {file: left for file, left in self._hits.items() if left is not None}
+        events = events[: min(limits.values(), default=None)]
+        for file, left in limits.items():
+            self._hits[file] = left - len(events)
+        self._end_if_due()
+        return events
+
+    def _end_if_due(self) -> None:
+        for file, left in self._hits.items():
+            if left == 0:
+                self._ended_by = file.fault
+                self._watcher.end(None)  # This wakes `batches`, which drops the events that are still queued.
+                return
+
+
+def _repeat_changes(events: list[WatchEvent]) -> list[WatchEvent]:
+    repeated = []
+    for event in events:
+        repeated += [event] if event.type == "BOOKMARK" else [event, event]
+    return repeated

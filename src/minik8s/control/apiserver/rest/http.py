@@ -22,7 +22,6 @@ from prometheus_client import CollectorRegistry
 
 from minik8s.api import errors
 from minik8s.api.errors import StatusError
-from minik8s.api.fault_injection.fault_files import ActiveFaultsDirectory
 from minik8s.api.fault_injection.faults import PASSED_ON
 from minik8s.api.request import JSON, Request, WatchEvent
 from minik8s.control.apiserver.aggregation.aggregated_discovery import empty_resource_list
@@ -37,8 +36,9 @@ from minik8s.control.apiserver.authn.authenticator import Authenticator
 from minik8s.control.apiserver.authn.credentials import RequestCredentials
 from minik8s.control.apiserver.bodies import protobuf
 from minik8s.control.apiserver.fairness.priority_level import Flow
-from minik8s.control.apiserver.faults.handler import DropConnection, FaultInjectingHandler
-from minik8s.control.apiserver.faults.stale_reads import StaleWatcher
+from minik8s.control.apiserver.faults.failures import DropConnection
+from minik8s.control.apiserver.faults.handler import FaultInjectingHandler
+from minik8s.control.apiserver.faults.monitor import FaultMonitor
 from minik8s.control.apiserver.faults.watcher import FaultInjectingWatcher
 from minik8s.control.apiserver.handler import KubernetesApi, UserRequestHandler
 from minik8s.control.apiserver.metrics import Metrics
@@ -101,7 +101,7 @@ class RestDependencies(msgspec.Struct, frozen=True):
     checks: Mapping[str, health.Check]
     registry: CollectorRegistry
     facts: zpages.ServerProcessInfo  # of this process
-    faults: ActiveFaultsDirectory | None = None  # faults to inject into requests
+    faults: FaultMonitor | None = None  # faults to inject into requests
     probes: Mapping[str, Callable[[], Awaitable[None]]] = {}  # run before the check of the same name
     is_store_unreachable: Callable[[], bool] = bool
 
@@ -396,7 +396,7 @@ class _RestHandlers:
             async for chunk in chunks:
                 await response.write(chunk)
             await response.write_eof()
-        except (ConnectionError, aiohttp.ClientError) as error:
+        except (ConnectionError, aiohttp.ClientError, DropConnection) as error:
             _abort_connection(http, error)
         return response
 
@@ -457,7 +457,7 @@ def _sanitize_header(value: str) -> str:
 
 
 async def _watch_event_chunks(
-    watcher: Watcher | VersionConvertingWatcher | StaleWatcher | FaultInjectingWatcher,
+    watcher: Watcher | VersionConvertingWatcher | FaultInjectingWatcher,
     line: Callable[[WatchEvent], bytes],
     sent: Callable[[float], None],
 ) -> AsyncIterator[bytes]:
