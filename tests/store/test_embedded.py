@@ -29,7 +29,7 @@ def test_embedded_members_form_one_store():
 def test_member_that_cannot_start_says_why():
     with socket.create_server(("127.0.0.1", 0)) as used:
         member = EmbeddedMember(endpoint=f"127.0.0.1:{used.getsockname()[1]}")
-        with pytest.raises(OSError, match="another process"), member:
+        with pytest.raises(OSError, match=r"another process using it\? Choose another endpoint$"), member:
             pass
     cluster = ",".join(f"{name}=http://127.0.0.1:{free_port()}" for name in "ab")
     with (

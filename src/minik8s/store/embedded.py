@@ -86,6 +86,7 @@ class EmbeddedMember:
             listen_client_urls=[client_url],
             advertise_client_urls=[client_url],
             listen_peer_url=peer_url,
+            listen_client_urls_setting="endpoint",
         )
 
 

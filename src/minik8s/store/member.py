@@ -65,6 +65,7 @@ class Config(DataclassCompatible, msgspec.Struct, frozen=True):
     unsafe_no_fsync: bool = False  # acknowledged writes are lost if the machine fails
     token_ttl_s: float = 300.0  # from the last use of a user's token
     corrupt_check_interval_s: float = 300.0  # 0: members compare their states only when one starts
+    listen_client_urls_setting: str = "--listen-client-urls"  # what error messages call that setting
 
 
 class Member(StoreIdentity):
@@ -102,7 +103,11 @@ class Member(StoreIdentity):
         self._corruption_check = CorruptionCheck(self.service, interval_s=config.corrupt_check_interval_s)
         addresses = [parse_url(url)[:2] for url in config.listen_client_urls]
         server_config = ServerConfig(
-            addresses, config.client_identity, config.client_certificate_required, 3 * config.election_timeout_s
+            addresses,
+            config.client_identity,
+            config.client_certificate_required,
+            3 * config.election_timeout_s,
+            addresses_setting=config.listen_client_urls_setting,
         )
         self._server = Server(server_config, self.service)
         self.registry.register(StoreMetricsCollector(self.service))

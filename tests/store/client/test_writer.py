@@ -152,3 +152,15 @@ async def test_equal_put_that_the_client_has_already_read_is_not_taken_for_ours(
         client.hold_request(b"reload")
         assert await client.put("signal", "reload") > before.mod_revision
         assert (await client.get("signal")).version == 2
+
+
+@scenario
+async def test_lease_or_lock_of_a_wrong_type_is_refused_and_nothing_is_written():
+    async with serving() as (_, server), FaultyClient(server) as client:
+        with pytest.raises(TypeError, match=r"from client\.lease\(\), or its id as int, not str"):
+            await client.put("key", "", lease="7")
+        with pytest.raises(TypeError, match=r"from client\.lock\(\) or client\.campaign\(\), not str"):
+            await client.put("key", "", lock="locks/job")
+        with pytest.raises(TypeError, match="not bool"):
+            await client.delete("key", lock=True)
+        assert await client.get("key") is None

@@ -105,8 +105,20 @@ def fill_put(put: rpc_pb2.PutRequest, key: Text, value: Text, lease: LeaseRefere
     """Set the fields of a put. Raises TypeError."""
     put.key = to_bytes(key)
     put.value = to_bytes(value)
-    if lease:
-        put.lease = lease if isinstance(lease, int) else lease.id
+    if not lease:
+        return
+    if isinstance(lease, int):
+        put.lease = lease
+    elif hasattr(lease, "id"):
+        put.lease = lease.id
+    else:
+        raise TypeError(f"lease is a lease from client.lease(), or its id as int, not {type(lease).__name__}")
+
+
+def check_lock(lock: LockReference) -> None:
+    """Raise TypeError unless the argument `lock` of a write is one."""
+    if not hasattr(lock, "key") or not hasattr(lock, "revision"):
+        raise TypeError(f"lock is a lock from client.lock() or client.campaign(), not {type(lock).__name__}")
 
 
 def to_bytes(text: Text) -> bytes:

@@ -19,7 +19,7 @@ from functools import lru_cache
 from minik8s.store.client.connection import Attempts, FailoverConnection
 from minik8s.store.client.errors import LockLost, OutcomeUnknown, PermissionDenied, StoreError
 from minik8s.store.client.lost_writes import LostWrite
-from minik8s.store.client.operations import Compare, Get, LockReference
+from minik8s.store.client.operations import Compare, Get, LockReference, check_lock
 from minik8s.store.client.results import TxnResult, decode_txn
 from minik8s.wire.etcd import rpc_pb2
 
@@ -43,7 +43,9 @@ class FencedWriter:
         self._revision = max(self._revision, revision)
 
     async def commit(self, txn: rpc_pb2.TxnRequest, lock: LockReference | None) -> TxnResult:
-        """Execute a transaction, with a lock only while it is held. Raises StoreError."""
+        """Execute a transaction, with a lock only while it is held. Raises StoreError, TypeError."""
+        if lock:
+            check_lock(lock)
         attempts = self._connection.new_attempts()
         if self._fence_key and self._connection.now_s() - self._revision_seen_s > _REVISION_AGE_MAX_S:
             await self._read_fence(attempts)

@@ -68,6 +68,8 @@ class ServerConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     require_client_certificate: bool = True
     patience_s: float | None = None
     """A member that has not served for this time sends calls to the others (`hand_back`); with None, never."""
+    addresses_setting: str = "--listen-client-urls"
+    """What the user calls `addresses`, for error messages."""
 
 
 class Server:
@@ -97,9 +99,8 @@ class Server:
                 try:
                     await server.listen(host, port)
                 except StartError as error:
-                    raise StartError(
-                        f"{error}: is another process using it? Choose another --listen-client-urls"
-                    ) from error
+                    advice = f"Choose another {self._config.addresses_setting}"
+                    raise StartError(f"{error}: is another process using it? {advice}") from error
             self.started.set()
             await Event().wait()
         finally:
