@@ -6,6 +6,8 @@ import socket
 import pytest
 
 from minik8s.kit.process.run import StartError
+from minik8s.store.cluster_record import read_cluster, write_cluster
+from minik8s.store.initial_cluster import parse_cluster
 from minik8s.store.services.membership import ClusterMembershipService
 from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.factories import scenario
@@ -103,3 +105,16 @@ async def test_second_voter_is_added_at_once_and_joins_without_the_token(tmp_pat
             await members.ready("ab")
             assert (service.config.member_id, service.is_learner) == (added.member.ID, False)
             await members.stop("a")
+
+
+def test_record_that_a_crash_has_cut_short_counts_as_none(tmp_path):
+    cluster = parse_cluster("a=http://127.0.0.1:1,b=http://127.0.0.1:2", "token")
+    record = tmp_path / "wal/CLUSTER"
+    record.parent.mkdir()
+    write_cluster(tmp_path, cluster, is_synced=False)
+    assert read_cluster(tmp_path) == cluster
+    data = record.read_bytes()
+    for size in range(len(data)):
+        for remains in (data[:size], data[:size].ljust(len(data), b"\0")):
+            record.write_bytes(remains)
+            assert read_cluster(tmp_path) is None
