@@ -149,7 +149,7 @@ ORDER = {
     """,
     "store/raft": """
         errors cluster_configuration config leader_silence election frames snapshots journal messages pysyncobj_loader
-        pysyncobj_seam life peers replication_pacing unanswered_heartbeats core * node
+        pysyncobj_seam life peers replication_pacing replicator apply_scheduler unanswered_heartbeats core * node
     """,
     "sweep": """
         observation setup undisturbed_runs specs checks disturbances runs verdict reports

@@ -27,6 +27,8 @@ PUBLIC_MODULES = re.compile(
     r"|client\.(client|transport_rest|transport_grpc|informer|controller|workqueue|leader)"
     r"|control\.scheduler\.extension|control\.cloud\.provider|node\.disks\.server"
 )
+_OLD_METHODS = {"minik8s.store.services.service": "minik8s._released.store_service"}
+"""The modules whose classes have lost methods without a successor, with the modules that define those."""
 
 
 class OldNames:
@@ -105,6 +107,8 @@ class _LoaderWithOldNames(SourceFileLoader):
         module.__dict__["__getattr__"] = partial(_find_name, module)
         super().exec_module(module)
         _add_attributes(module)
+        if definitions := _OLD_METHODS.get(module.__name__):
+            importlib.import_module(definitions).add_old_methods(module)
 
 
 class _OldAttribute:

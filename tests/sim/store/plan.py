@@ -84,7 +84,7 @@ _CONSTANTS = {
     "state.lease.CHECKPOINT_INTERVAL_S": (1,),
     "state.lease._SHORT_TTL_MAX_S": (2, 2, None),
     "state.long_reads._KEYS_AT_ONCE_MAX": (1, None),
-    "state.mvcc._SWEPT_AT_ONCE": (2, None),
+    "state.mvcc._PURGED_AT_ONCE": (2, None),
     "state.mvcc._COUNTS_MAX": (2, None),
     "state.snapshot._VERSIONS_PER_STEP": (4, None),
     "state.snapshot._RECORDS_PER_CHUNK": (5, 20, None),

@@ -207,7 +207,7 @@ def test_snapshot_replaces_an_unfinished_entry():
         deletion = asyncio.ensure_future(client.call("DeleteRange", at=leader, key=b"k", range_end=b"l"))
         await asyncio.sleep(0.3)
         assert slow.raft._core.is_within_entry()
-        slow.raft._core.apply_due_s += 15
+        slow.raft._core.apply_scheduler.due_s += 15
         world.network.cuts.update(cut := links([leader], [slow]))
         await deletion
         for _ in range(45):

@@ -106,7 +106,7 @@ def test_invalid_messages_from_a_follower_are_ignored():
     core = cluster.cores["L"]
     for next_index in (-5, 0, 1, 10**9):
         for success in (True, False):
-            core.step("F", AppendEntriesReply(core.term(), core._progress["F"].epoch, next_index, success))
+            core.step("F", AppendEntriesReply(core.term(), core.progress["F"].epoch, next_index, success))
     core.append(b"\0x")
     cluster.settle("L", "F")
     assert cluster.applied["F"][-1] == b"\0x"

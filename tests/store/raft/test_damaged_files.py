@@ -49,7 +49,7 @@ def template(tmp_path_factory):
             await cluster.nodes["leader"].propose(command)
             await cluster.read("victim")
         for name in cluster.tasks:
-            await until(lambda name=name: not cluster.nodes[name]._keeper._due.is_set(), "the end of a snapshot")
+            await until(lambda name=name: not cluster.nodes[name]._snapshotter._due.is_set(), "the end of a snapshot")
 
     async def create():
         async with Members(configs(directory, NAMES, **SETTINGS)) as cluster:

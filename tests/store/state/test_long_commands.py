@@ -216,7 +216,7 @@ async def test_lock_reads_a_long_queue_in_steps_and_notices_who_has_left_meanwhi
             others = rpc.DeleteRangeRequest(key=b"queue/z", range_end=b"queue0")
             service.machine.apply(commands.DELETE_RANGE + others.SerializeToString())
 
-        monkeypatch.setattr(service, "_pause_between_steps", let_others_leave)
+        monkeypatch.setattr(service._step_runner, "pause", let_others_leave)
         locked = await LockService(service).lock(lock_pb2.LockRequest(name=b"queue"))
         assert [record.key for record in service.mvcc.range(b"queue/", b"queue0")[0]] == [locked.key]
 

@@ -19,7 +19,7 @@ from tests.store.serving import serving
 def small_steps(monkeypatch):
     monkeypatch.setattr(long_reads, "_KEYS_AT_ONCE_MAX", 3)
     monkeypatch.setattr("minik8s.store.steps._ITEMS_PER_STEP", 3)
-    monkeypatch.setattr("minik8s.store.state.mvcc._SWEPT_AT_ONCE", 8)
+    monkeypatch.setattr("minik8s.store.state.mvcc._PURGED_AT_ONCE", 8)
 
 
 def change(mvcc: Mvcc, rng: random.Random) -> None:

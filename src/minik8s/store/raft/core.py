@@ -3,6 +3,7 @@
 The node calls `tick` when a deadline is due or something changed, `step` for a message of a peer, and `append` to
 propose an entry as leader. The core calls `send` to send a message, and `apply` for a committed entry, which may
 return the steps of its work. The core does no I/O and never waits. It reaches the library through `pysyncobj_seam`.
+`replicator` decides which entries a leader sends, and `apply_scheduler` when committed ones are applied.
 S1 to S11 are the bugs listed in DESIGN.md.
 """
 
@@ -11,10 +12,11 @@ from typing import Any
 
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
+from minik8s.store.raft.apply_scheduler import ApplyScheduler
 from minik8s.store.raft.cluster_configuration import ClusterConfiguration
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.election import ElectionState
-from minik8s.store.raft.journal import Entry, Journal
+from minik8s.store.raft.journal import Journal
 from minik8s.store.raft.life import MemberLife
 from minik8s.store.raft.messages import (
     AppendEntries,
@@ -29,14 +31,12 @@ from minik8s.store.raft.messages import (
     TimeoutNow,
     VoteGranted,
 )
-from minik8s.store.raft.peers import FollowerProgress, PeerTrackingMixin
+from minik8s.store.raft.peers import PeerTrackingMixin
 from minik8s.store.raft.pysyncobj_loader import load_syncobj_class
-from minik8s.store.raft.replication_pacing import ReplicationPacing
+from minik8s.store.raft.replicator import LogReplicator
 from minik8s.store.raft.unanswered_heartbeats import UnansweredHeartbeats
 
 log = get_logger(__name__)
-
-_BATCHES_AT_ONCE = 8
 
 
 class RaftCore(PeerTrackingMixin):
@@ -58,20 +58,18 @@ class RaftCore(PeerTrackingMixin):
         self._life = life or MemberLife(config.name)
         self.elections = elections
         self._send = send
-        self._apply = apply
-        self._unfinished_entry: Iterator[None] | None = None
-        self.apply_due_s = float("-inf")
-        """The end of the pause in applying committed entries."""
-        self._is_writable = is_writable
-        self._needs_snapshot = needs_snapshot
+        self.apply_scheduler = ApplyScheduler(
+            config, journal, clock, apply=apply, set_applied_index=self._set_applied_index
+        )
+        self._replicator = LogReplicator(
+            config, journal, clock, self, send=send, is_writable=is_writable, needs_snapshot=needs_snapshot
+        )
         self._transfer_term = 0
         self._won_term = 0
         self._handled_epoch = 0
         self._commit_floor = 0
-        self._pacing = ReplicationPacing(config)
-        self._has_deferred = False
         self._heartbeat_sent_s = float("-inf")
-        self._unanswered = UnansweredHeartbeats(config)
+        self._unanswered_heartbeats = UnansweredHeartbeats(config)
         super().__init__(config, journal, clock)
         if self._is_only_voter():
             self._set_election_due_s(float("-inf"))
@@ -80,12 +78,11 @@ class RaftCore(PeerTrackingMixin):
         """The time when `tick` is due if nothing else happens."""
         if not self.is_leader():
             return self._election_due_s()
-        heartbeat_s = self._heartbeat_due_s()
-        return min(heartbeat_s, self._pacing.next_round_s) if self._has_deferred else heartbeat_s
+        return min(self._heartbeat_due_s(), self._replicator.next_wake_s())
 
     def is_within_entry(self) -> bool:
         """Whether a part of the entry after `applied_index` is applied."""
-        return self._unfinished_entry is not None
+        return self.apply_scheduler.is_within_entry()
 
     # Events.
 
@@ -121,11 +118,11 @@ class RaftCore(PeerTrackingMixin):
         """Propose an entry. This member must be the leader."""
         assert self.is_leader()
         self.journal.add(command, self.journal.last_index + 1, self.term())
-        self._pacing.on_entry_logged(self._clock.monotonic_s())
+        self._replicator.on_entry_logged()
 
     def replicate_now(self, peer: str, index: int) -> None:
         """Send a follower the entries up to `index` and their commit without delay, as a client of it waits."""
-        if progress := self._progress.get(peer):
+        if progress := self.progress.get(peer):
             progress.awaited_index = max(progress.awaited_index, index)
 
     def propose_configuration(self, configuration: ClusterConfiguration, command: bytes) -> int:
@@ -139,7 +136,7 @@ class RaftCore(PeerTrackingMixin):
 
     def on_snapshot_installed(self, index: int) -> None:
         """Continue after a snapshot that ends with the entry at `index` has replaced log and state."""
-        self._unfinished_entry = None
+        self.apply_scheduler.drop_unfinished_entry()
         self._commit_floor = index
         self._set_commit_index(index)
         self._set_applied_index(index)
@@ -207,7 +204,7 @@ class RaftCore(PeerTrackingMixin):
                 if not self.is_leader() and self.elections.on_unanswered_leader(-number):
                     self._start_pre_vote()
             case LeadershipConfirmed(term, number) if term == self.term() and self.is_leader():
-                self._unanswered.on_response(peer, -number)
+                self._unanswered_heartbeats.on_response(peer, -number)
                 if (node := self._pysyncobj_node(peer)) in self._response_times_s:
                     self._response_times_s[node] = self._clock.monotonic_s()
 
@@ -231,8 +228,8 @@ class RaftCore(PeerTrackingMixin):
 
     def _ask_for_pre_vote(self, peer: str, round_number: int) -> None:
         if peer in self._configuration.voters:
-            last = self.journal.last_index
-            self._send(peer, PreVote(self.term(), round_number, last, self.journal.term_at(last)))
+            last_index = self.journal.last_index
+            self._send(peer, PreVote(self.term(), round_number, last_index, self.journal.term_at(last_index)))
 
     def _start_election(self) -> None:
         if not self._may_lead():
@@ -284,8 +281,8 @@ class RaftCore(PeerTrackingMixin):
         return self.is_leader() or self.elections.is_leader_fresh
 
     def _is_up_to_date(self, last_index: int, last_term: int) -> bool:
-        own = self.journal.last_index
-        return (last_term, last_index) >= (self.journal.term_at(own), own)
+        own_index = self.journal.last_index
+        return (last_term, last_index) >= (self.journal.term_at(own_index), own_index)
 
     def _follow_later_term(self, term: int) -> None:
         """Follow a later term, as follower."""
@@ -323,7 +320,7 @@ class RaftCore(PeerTrackingMixin):
         if self.journal.durable_term < self.term():
             self._reset_election_deadline()
             return
-        for name in self._progress:
+        for name in self.progress:
             self._reset_progress(name)
         self._become_leader()
 
@@ -345,7 +342,9 @@ class RaftCore(PeerTrackingMixin):
         if self.config.joins and not self.journal.join_index and self.journal.last_index <= 1:
             self.journal.record_join(message.commit_index)
         self._handled_epoch = message.epoch
-        prev_index, prev_term, entries = message.prev_index, message.prev_term, message.entries
+        prev_index = message.prev_index
+        prev_term = message.prev_term
+        entries = message.entries
         if self._is_disk_behind():
             entries = []  # The leader sends them again when it learns that they are missing.
         if prev_index < self.journal.first_index:
@@ -353,16 +352,16 @@ class RaftCore(PeerTrackingMixin):
             entries = entries[self.journal.first_index - prev_index :]
             prev_index = self.journal.first_index
             prev_term = self.journal.term_at(prev_index)
-        first = prev_index + 1
-        verified = prev_index + len(entries)
+        first_index = prev_index + 1
+        verified_index = prev_index + len(entries)
         self._deliver_to_pysyncobj(
             peer,
             type="append_entries",
             term=message.term,
             # Entries after those in this message may be from another leader, so the commit index is limited to them
             # (Raft §5.3: "min(leaderCommit, index of last new entry)").
-            commit_index=min(message.commit_index, verified),
-            entries=[(command, first + place, term) for place, (term, command) in enumerate(entries)],
+            commit_index=min(message.commit_index, verified_index),
+            entries=[(command, first_index + offset, term) for offset, (term, command) in enumerate(entries)],
             prevLogIdx=prev_index,
             prevLogTerm=prev_term,
         )
@@ -381,12 +380,12 @@ class RaftCore(PeerTrackingMixin):
 
     def on_ack(self, peer: str, message: AppendEntriesReply) -> bool:
         """Do the `step` for an acknowledgement. Returns whether a `tick` must follow: to commit, or to send more."""
-        is_routine = message.success and peer in self._progress and not self._progress[peer].is_probing
+        is_routine = message.success and peer in self.progress and not self.progress[peer].is_probing
         self._on_ack(peer, message)
         if not is_routine or not self.is_leader() or self._may_commit():
             return True
         has_all = self._next_indexes.get(self._nodes[peer], 0) > self.journal.last_index
-        return not has_all and not self._has_deferred
+        return not has_all and not self._replicator.has_deferred
 
     def _on_ack(self, peer: str, message: AppendEntriesReply) -> None:
         if message.term != self.term() or not self.is_leader():
@@ -394,13 +393,13 @@ class RaftCore(PeerTrackingMixin):
         node = self._pysyncobj_node(peer)
         if node not in self._match_indexes:
             return
-        progress = self._progress[peer]
+        progress = self.progress[peer]
         if not message.success and message.epoch != progress.epoch:
             return
         if not 2 <= message.next_index <= self.journal.last_index + 1:
             return
         next_indexes = self._next_indexes
-        before = next_indexes[node]
+        unsent_index = next_indexes[node]
         self._deliver_to_pysyncobj(
             peer,
             type="next_node_idx",
@@ -410,7 +409,7 @@ class RaftCore(PeerTrackingMixin):
         )
         if message.success:
             # Later batches are already sent. Sending them again is a waste; in stock PySyncObj it lost entries (S1).
-            next_indexes[node] = max(before, next_indexes[node])
+            next_indexes[node] = max(unsent_index, next_indexes[node])
             progress.is_probing = False
         else:
             # A member that returns without its data has less than it acknowledged. Its acknowledgements would be
@@ -424,94 +423,26 @@ class RaftCore(PeerTrackingMixin):
 
         That is not so if a client of a follower waits, or if a busy leader sends the index in rounds anyway.
         """
-        if not self.is_leader() or self._pacing.is_busy(self._clock.monotonic_s()):
+        if not self.is_leader() or self._replicator.is_busy():
             return False
-        return all(progress.awaited_index <= progress.sent_commit_index for progress in self._progress.values())
+        return all(progress.awaited_index <= progress.sent_commit_index for progress in self.progress.values())
 
     def replicate(self, *, is_heartbeat: bool = False) -> None:
-        """Send each follower the entries and the commit index that it lacks, unless they can wait for the next round
-        of a busy leader. If this is a heartbeat, send every follower a message."""
-        self._has_deferred = False
-        if not self.is_leader() or not self._followers:
-            return
-        is_round = self._begin_replication_round_if_due() or is_heartbeat
-        last_index, commit_index = self.journal.last_index, self.commit_index()
-        for peer, node in self._followers:
-            progress = self._progress[peer]
-            next_index = self._next_indexes[node]
-            lacks_entries = next_index <= last_index
-            lacks_commit = progress.sent_commit_index < min(commit_index, next_index - 1) and not progress.is_probing
-            if is_heartbeat:
-                progress.has_asked = False
-            elif not lacks_entries and not lacks_commit:
-                continue
-            if is_round or progress.awaited_index > progress.sent_commit_index:
-                if not self._send_entries(peer, progress) and (is_heartbeat or lacks_commit):
-                    self._send_append(peer, [])
-            elif not (lacks_entries and peer in self._pacing.prompt and self._send_entries(peer, progress)):
-                self._has_deferred = True
-
-    def _begin_replication_round_if_due(self) -> bool:
-        """Start a round if one is due. Returns whether all followers are served now."""
-        pacing, now_s = self._pacing, self._clock.monotonic_s()
-        if not pacing.is_busy(now_s):
-            return True
-        if now_s < pacing.next_round_s:
-            return False
-        voters, matches = self._voter_nodes, self._match_indexes
-        match_indexes = {peer: matches[node] for peer, node in self._followers if node in voters}
-        pacing.begin_round(now_s, match_indexes, (len(voters) + 1) // 2 + 1)
-        return True
-
-    def _send_entries(self, peer: str, progress: FollowerProgress) -> bool:
-        """Send a follower the entries that it lacks, as far as the connection takes them. Returns whether any were
-        sent."""
-        if peer in self._leaving and self._leaving[peer].index > self.commit_index():
-            # If it alone had its removal, it would neither stand for election nor vote for a shorter log.
-            return False
-        node = self._nodes[peer]
-        for sent in range(_BATCHES_AT_ONCE):
-            first = self._next_indexes[node]
-            is_waiting = progress.is_probing and progress.has_asked
-            if first > self.journal.last_index or is_waiting or not self._is_writable(peer):
-                return sent > 0
-            if first <= self.journal.first_index:
-                self._needs_snapshot(peer)
-                return sent > 0
-            entries = self.journal.entries_from(first, self.config.max_batch_bytes)
-            self._send_append(peer, entries)
-            self._next_indexes[node] = first + len(entries)
-            progress.has_asked = True
-        return True
-
-    def _send_append(self, peer: str, entries: list[Entry]) -> None:
-        # A heartbeat to a follower that needs a snapshot refers to the first entry that is left in the log.
-        previous = max(self._next_indexes[self._nodes[peer]] - 1, self.journal.first_index)
-        progress = self._progress[peer]
-        progress.sent_commit_index = min(self.commit_index(), previous + len(entries))
-        self._send(
-            peer,
-            AppendEntries(
-                self.term(),
-                progress.epoch,
-                self.commit_index(),
-                previous,
-                self.journal.term_at(previous),
-                [(term, command) for command, _, term in entries],
-            ),
-        )
+        """As leader, send the followers what they lack. If this is a heartbeat, send each of them a message."""
+        self._replicator.replicate(is_heartbeat=is_heartbeat)
 
     def _send_heartbeats(self) -> None:
         """Replaces PySyncObj's method, which sends the whole rest of the log at once, unpickles large entries (S11),
         and snapshots."""
-        now_s, due_s = self._clock.monotonic_s(), self._heartbeat_due_s()
+        now_s = self._clock.monotonic_s()
+        due_s = self._heartbeat_due_s()
         if self._is_established() and due_s > float("-inf"):  # otherwise this is no periodic heartbeat
             self.elections.on_own_heartbeat(now_s - due_s)
             self._ask_followers_if_unanswered()
         else:
-            self._unanswered.end_series()
+            self._unanswered_heartbeats.end_series()
         self._heartbeat_sent_s = now_s
-        interval_s = self.config.heartbeat_s / (2 if self._unanswered.count else 1)
+        interval_s = self.config.heartbeat_s / (2 if self._unanswered_heartbeats.count else 1)
         self._set_heartbeat_due_s(now_s + interval_s)
         self._forget_removed_members()
         self.replicate(is_heartbeat=True)
@@ -523,13 +454,14 @@ class RaftCore(PeerTrackingMixin):
     def _ask_followers_if_unanswered(self) -> None:
         """If no majority has responded in time, ask the followers for a response that does not wait for their disks."""
         times_s = self._response_times_s
-        heard = {node.id for node in self._voter_nodes if times_s[node] >= self._heartbeat_sent_s}
-        if self._configuration.is_majority({self.config.name, *self._unanswered.punctual_followers(heard)}):
-            self._unanswered.end_series()
+        responders = {node.id for node in self._voter_nodes if times_s[node] >= self._heartbeat_sent_s}
+        punctual_followers = self._unanswered_heartbeats.punctual_followers(responders)
+        if self._configuration.is_majority({self.config.name, *punctual_followers}):
+            self._unanswered_heartbeats.end_series()
             return
-        self._unanswered.count += 1
-        for peer, _ in self._followers:
-            self._send(peer, ConfirmLeadership(self.term(), -self._unanswered.count))
+        self._unanswered_heartbeats.count += 1
+        for peer in self.followers:
+            self._send(peer, ConfirmLeadership(self.term(), -self._unanswered_heartbeats.count))
 
     # Commit and apply.
 
@@ -542,10 +474,10 @@ class RaftCore(PeerTrackingMixin):
 
         The leader need not be part of that majority (thesis §10.2.1), so its slow disk delays nothing.
         """
-        voters, matches = self._voter_nodes, self._match_indexes
+        voters = self._voter_nodes
         if not voters:
             return self.journal.durable_index
-        indexes = sorted([self.journal.durable_index, *(matches[node] for node in voters)])
+        indexes = sorted([self.journal.durable_index, *(self._match_indexes[node] for node in voters)])
         index = indexes[len(voters) // 2]
         return index if index >= self.own_term_index() else 0
 
@@ -557,34 +489,16 @@ class RaftCore(PeerTrackingMixin):
         """Commit and apply entries. PySyncObj calls this when it has counted the members that have an entry. It counts
         this member's whole log, but only the part that is on disk may count (S2).
         """
-        commit = self.commit_index()
-        if commit > self._commit_floor:
-            commit = max(self._commit_floor, min(commit, self._committable_index()))
-        self._set_commit_index(commit)
-        self.journal.setRaftCommitIndex(commit)
-        now_s = self._clock.monotonic_s()
-        if now_s >= self.apply_due_s and not self._apply_entries(commit, now_s + self.config.apply_slice_s):
-            self.apply_due_s = self._clock.monotonic_s() + self.config.apply_pause_s
-
-    def _apply_entries(self, commit: int, deadline_s: float) -> bool:
-        """Apply entries until the deadline. Returns whether all up to `commit` are applied."""
-        for index in range(self.applied_index() + 1, commit + 1):
-            command, _, term = self.journal.entry_at(index)
-            continued, self._unfinished_entry = self._unfinished_entry, None
-            steps = continued or self._apply(index, term, command)
-            for _ in steps or ():
-                if self._clock.monotonic_s() >= deadline_s:
-                    self._unfinished_entry = steps
-                    return False
-            self._set_applied_index(index)
-            # A snapshot can begin only between two entries, so the pauses must not all be within them.
-            if index < commit and (continued or self._clock.monotonic_s() >= deadline_s):
-                return False
-        return True
+        commit_index = self.commit_index()
+        if commit_index > self._commit_floor:
+            commit_index = max(self._commit_floor, min(commit_index, self._committable_index()))
+        self._set_commit_index(commit_index)
+        self.journal.setRaftCommitIndex(commit_index)
+        self.apply_scheduler.apply_entries(self.applied_index() + 1, commit_index)
 
     # Conversion between PySyncObj's dictionaries and our messages.
 
-    def _deliver_to_pysyncobj(self, peer: str, **message: Any) -> None:
+    def _deliver_to_pysyncobj(self, peer: str, **message: object) -> None:
         self._deliver(self._pysyncobj_node(peer), message)
 
     def on_outgoing(self, peer: str, message: dict[str, Any]) -> None:
@@ -598,8 +512,27 @@ class RaftCore(PeerTrackingMixin):
 
 
 def make_core(
-    config: RaftConfig, journal: Journal, elections: ElectionState, clock: Clock, **callbacks: Any
+    config: RaftConfig,
+    journal: Journal,
+    elections: ElectionState,
+    clock: Clock,
+    *,
+    send: Callable[[str, Message], None],
+    apply: Callable[[int, int, bytes], Iterator[None] | None],
+    is_writable: Callable[[str], bool],
+    needs_snapshot: Callable[[str], None],
+    life: MemberLife | None = None,
 ) -> RaftCore:
     """Create the core of a member, with its own copy of PySyncObj that uses `clock`."""
-    bound: type[RaftCore] = type("BoundCore", (RaftCore, load_syncobj_class(clock.monotonic_s)), {})
-    return bound(config, journal, elections, clock, **callbacks)
+    core_class: type[RaftCore] = type("BoundCore", (RaftCore, load_syncobj_class(clock.monotonic_s)), {})
+    return core_class(
+        config,
+        journal,
+        elections,
+        clock,
+        send=send,
+        apply=apply,
+        is_writable=is_writable,
+        needs_snapshot=needs_snapshot,
+        life=life,
+    )

@@ -28,12 +28,12 @@ class ElectionState:
         self._rng = rng
         self._heard_s: float | None = None
         self._heard_term = 0
-        self._silence = LeaderSilenceLimit(config)
-        self._unanswered = (0, 0.0)
+        self._silence_limit = LeaderSilenceLimit(config)
+        self._question_series = (0, 0.0)
         """The number in the leader's last question whether it is heard, and when the first of its series arrived."""
         self._last_question_s = float("-inf")
         self._deaf_until_s = float("-inf")
-        self._vain_tries = 0
+        self._failed_attempts = 0
         self._round = 0
         self._round_term = 0
         self._open_round = 0
@@ -45,17 +45,17 @@ class ElectionState:
         """Record a message from the leader of the current term."""
         now_s = self._clock.monotonic_s()
         if term != self._heard_term:
-            self._heard_term, self._unanswered, self._deaf_until_s = term, (0, 0.0), float("-inf")
+            self._heard_term, self._question_series, self._deaf_until_s = term, (0, 0.0), float("-inf")
         elif self._heard_s is not None and (delay_s := now_s - self._heard_s - self._config.heartbeat_s) > 0:
-            self._silence.record_delay(delay_s, now_s)
+            self._silence_limit.record_delay(delay_s, now_s)
         self._heard_s = now_s
-        self._vain_tries = 0
+        self._failed_attempts = 0
 
     def on_own_heartbeat(self, delay_s: float) -> None:
         """Record how late this member sends a heartbeat. If that costs it the leadership, it is more patient with its
         successor. A longer delay than the election timeout is a failure, and no sign of a busy machine."""
         if delay_s < self._config.election_timeout_s:
-            self._silence.record_delay(delay_s, self._clock.monotonic_s())
+            self._silence_limit.record_delay(delay_s, self._clock.monotonic_s())
 
     def on_unanswered_leader(self, number: int) -> bool:
         """Record that the leader has heard no majority for `number` heartbeats in a row. Returns whether it is deaf.
@@ -65,10 +65,10 @@ class ElectionState:
         of the time starts again.
         """
         now_s = self._clock.monotonic_s()
-        previous, since_s = self._unanswered
+        previous, since_s = self._question_series
         continues = 0 < previous < number and now_s - self._last_question_s < 2 * self._config.heartbeat_s
-        self._unanswered, self._last_question_s = (number, since_s if continues else now_s), now_s
-        if now_s - self._unanswered[1] < self._silence.limit_s(now_s) - 1.75 * self._config.heartbeat_s:
+        self._question_series, self._last_question_s = (number, since_s if continues else now_s), now_s
+        if now_s - self._question_series[1] < self._silence_limit.limit_s(now_s) - 1.75 * self._config.heartbeat_s:
             return False
         self._deaf_until_s = now_s + self._config.heartbeat_s
         return True
@@ -91,24 +91,24 @@ class ElectionState:
         now_s = self._clock.monotonic_s()
         if self._heard_s is None or now_s < self._deaf_until_s:
             return False
-        return now_s - self._heard_s < self._silence.limit_s(now_s)
+        return now_s - self._heard_s < self._silence_limit.limit_s(now_s)
 
     @property
     def fresh_until_s(self) -> float:
         """The time at which a fresh leader stops being fresh, unless it is heard from again."""
         assert self._heard_s is not None
-        return self._heard_s + self._silence.limit_s(self._clock.monotonic_s())
+        return self._heard_s + self._silence_limit.limit_s(self._clock.monotonic_s())
 
     def timeout_s(self) -> float:
         """How long to wait before starting an election."""
         if self.is_leader_fresh:
-            return self._silence.election_timeout_s(self._clock.monotonic_s(), self._rng.random())
-        longest_s = self._config.election_timeout_s * min(2.0, _FIRST_TRY * 2 ** min(self._vain_tries, 8))
+            return self._silence_limit.election_timeout_s(self._clock.monotonic_s(), self._rng.random())
+        longest_s = self._config.election_timeout_s * min(2.0, _FIRST_TRY * 2 ** min(self._failed_attempts, 8))
         return longest_s * (_SHORTEST + (1 - _SHORTEST) * self._rng.random())
 
     def begin_pre_vote(self, term: int) -> int:
         """Start a round of PreVote in `term`. Returns its number."""
-        self._vain_tries += 1
+        self._failed_attempts += 1
         self._round += 1
         self._round_term, self._open_round = term, self._round
         self._supporters = {self._config.name}

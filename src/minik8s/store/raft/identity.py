@@ -3,6 +3,8 @@
 from collections.abc import Collection
 
 from minik8s.store.raft.cluster_configuration import decode_entry
+from minik8s.store.raft.config import RaftConfig
+from minik8s.store.raft.errors import MembersNotInFlags
 from minik8s.store.raft.journal import Journal
 from minik8s.store.raft.messages import decode_batch
 
@@ -30,6 +32,14 @@ class StoreIdentity:
 
     async def before_serving(self, *, has_changed_members: bool) -> None:
         """Is awaited when the member has caught up, before it serves. Raises StartError, and what `propose` does."""
+
+
+def check_peers(config: RaftConfig, journal: Journal, identity: StoreIdentity) -> None:
+    """Check that the settings name each member that the data knows, if they decide who votes. Raises StartError."""
+    if config.joins or journal.configuration_at(journal.getRaftCommitIndex()):
+        return
+    if missing := {*identity.started_members(), *first_authors(journal)} - config.peers.keys():
+        raise MembersNotInFlags(config.data_dir, missing)
 
 
 def first_authors(journal: Journal) -> set[str]:

@@ -2,7 +2,7 @@
 
     propose ─▶ Proposer ─▶ RaftCore (PySyncObj) ─▶ Journal ─▶ JournalWriter ─▶ RaftStorage (syncs in a thread)
                   ▲            │    ▲ └──▶ DurabilityGate ─▶ MessageNetwork ─▶ peers
-    result ◀──────┴── apply ◀──┘    └─────────────────────── MessageNetwork ◀─ peers
+    result ◀─ EntryApplier ◀───┘    └─────────────────────── MessageNetwork ◀─ peers
 
 The node passes data between these parts and makes no decisions. Everything runs on the event loop's thread, in
 `_process_pending_work`, which EventLoopDriver calls after new input and when the next deadline is due.
@@ -11,7 +11,7 @@ The node passes data between these parts and makes no decisions. Everything runs
 import asyncio
 import random
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any, cast
+from typing import Any
 
 import msgspec
 
@@ -19,15 +19,15 @@ from minik8s.kit.process.log import get_logger
 from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import Clock
 from minik8s.store.raft.catch_up import CatchUpTracker
-from minik8s.store.raft.cluster_configuration import decode_entry
 from minik8s.store.raft.config import RaftConfig
 from minik8s.store.raft.core import RaftCore, make_core
 from minik8s.store.raft.disk import FileRaftStorage, RaftStorage
 from minik8s.store.raft.durability_gate import DurabilityGate
 from minik8s.store.raft.election import ElectionState
-from minik8s.store.raft.errors import MemberDataDamaged, MemberDataLost, MemberRemoved, MembersNotInFlags, NotStarted
+from minik8s.store.raft.entry_applier import EntryApplier
+from minik8s.store.raft.errors import MemberDataDamaged, MemberDataLost, MemberRemoved, NotStarted
 from minik8s.store.raft.event_loop_driver import EventLoopDriver
-from minik8s.store.raft.identity import StoreIdentity, first_authors
+from minik8s.store.raft.identity import StoreIdentity, check_peers
 from minik8s.store.raft.journal import Journal, RecoveredLogState
 from minik8s.store.raft.leadership import LeadershipNotifier
 from minik8s.store.raft.life import MemberLife
@@ -51,17 +51,17 @@ from minik8s.store.raft.messages import (
 from minik8s.store.raft.network import MessageNetwork
 from minik8s.store.raft.proposer import Proposer
 from minik8s.store.raft.read_index import ReadIndex, read_core_state
+from minik8s.store.raft.snapshot_installer import SnapshotInstaller
 from minik8s.store.raft.snapshot_transfer import SnapshotReceiver, SnapshotSender
 from minik8s.store.raft.snapshots import SnapshotHeader
 from minik8s.store.raft.snapshotter import RaftSnapshotter
 from minik8s.store.raft.state_machine import InOneStep, ReplicatedStateMachine, SteppedStateMachine
 from minik8s.store.raft.transport import SocketNetwork
 from minik8s.store.raft.writer import JournalWriter
-from minik8s.store.steps import Steps
 
 log = get_logger(__name__)
 
-_EXPIRY_S = 0.1  # How often waiting proposals and reads are checked for timeouts.
+_TIMEOUT_CHECK_S = 0.1  # How often waiting proposals and reads are checked for timeouts.
 
 
 class RaftNode:
@@ -97,7 +97,7 @@ class RaftNode:
         """Set once the log of the start is applied, as far as it is known to be committed."""
         self._replay_index = 0
         self._machine = machine
-        self._steps = machine if isinstance(machine, SteppedStateMachine) else InOneStep(machine)
+        self._stepped_machine = machine if isinstance(machine, SteppedStateMachine) else InOneStep(machine)
         self._has_run = has_run
         self._state_bytes = state_bytes
         self._clock = clock
@@ -123,51 +123,58 @@ class RaftNode:
         )
         self._leadership = LeadershipNotifier(self.name)
         self._restored_callbacks: list[Callable[[], None]] = []
-        self._connections: dict[str, int] = {}
+        self._connection_counts: dict[str, int] = {}
         self._core_or_none: RaftCore | None = None
         self._journal = Journal()
-        self._turns = EventLoopDriver(self._process_pending_work)
-        self.life.listeners.append(self._turns.schedule_soon)
-        self._expired_s = 0.0
-        self._linked: dict[str, tuple[str, int]] = {}
+        self._driver = EventLoopDriver(self._process_pending_work)
+        self.life.listeners.append(self._driver.schedule_soon)
+        self._timeouts_checked_s = 0.0
+        self._peer_addresses: dict[str, tuple[str, int]] = {}
         self._group: asyncio.TaskGroup | None = None
-        self._witnesses: set[str] = set()
+        self._data_loss_witnesses: set[str] = set()
         self._removal: MemberRemoved | None = None
-        self._held: list[tuple[str, ProposeBatch]] = []
+        self._held_batches: list[tuple[str, ProposeBatch]] = []
         """Batches of followers that arrived during a transfer of leadership."""
         self._membership = RaftMembership(
             config,
             clock,
             self._network.send,
-            self._turns.schedule_soon,
+            self._driver.schedule_soon,
             lambda: self._core,
             self.read_index,
             is_damaged=is_damaged,
             number=first_number,
         )
-        self._sender = SnapshotSender(config, self._disk, clock, self._network.send, self.life, self._replace_snapshot)
-        self._receiver = SnapshotReceiver(config, self._disk, self._network.send, self._install_snapshot, self.life)
-        self._keeper: RaftSnapshotter | None = None
+        self._snapshot_sender = SnapshotSender(
+            config, self._disk, clock, self._network.send, self.life, self._replace_snapshot
+        )
+        self._snapshot_receiver = SnapshotReceiver(
+            config, self._disk, self._network.send, self._install_snapshot, self.life
+        )
+        # These parts need the log, so `_recover_state` creates them.
+        self._writer: JournalWriter
+        self._snapshotter: RaftSnapshotter
+        self._snapshot_installer: SnapshotInstaller
 
     # Called by the store.
 
     async def run(self) -> None:
         """Take part in the cluster until cancelled. Raises StartError (damaged or unwritable log, port in use, bad
         certificate)."""
-        life = asyncio.ensure_future(self._run_member())
+        running = asyncio.ensure_future(self._run_member())
         try:
-            await asyncio.shield(life)
+            await asyncio.shield(running)
         finally:
-            if not life.done():
+            if not running.done():
                 if self.is_leader:
                     await self._membership.transfer_before_stop()
                 await self._save_commit_index()
-                life.cancel()
-                await asyncio.wait([life])
+                running.cancel()
+                await asyncio.wait([running])
 
     async def _save_commit_index(self) -> None:
         """Write the commit index before a stop, so that the next start has the same state even without a leader."""
-        if self.config.hand_over_s and self._turns.is_running:
+        if self.config.hand_over_s and self._driver.is_running:
             self._journal.record_commit()
             await self._writer.flush(self.config.hand_over_s)
 
@@ -176,7 +183,7 @@ class RaftNode:
             state = await self._disk.open()
             self._recover_state(state)
             self._replay_index = self.last_index
-            error = self._turns.start()
+            first_error = self._driver.start()
             log.info("raft started", member=self.name, term=self.term, log=self.last_index, commit=self.commit_index)
             self._proposer.is_open = self._reads.is_open = True
             self.opened.set()
@@ -186,8 +193,8 @@ class RaftNode:
                 group.create_task(self._run_network())
                 group.create_task(self._start_snapshots(group))
                 group.create_task(self._catch_up.run(self._prepare_to_serve, lambda: self.leader is not None))
-                self._turns.schedule_soon()
-                await error
+                self._driver.schedule_soon()
+                await first_error
         finally:
             self._stop()
 
@@ -204,9 +211,8 @@ class RaftNode:
     async def _start_snapshots(self, group: asyncio.TaskGroup) -> None:
         # After a crash, a snapshot without a log would look like a log that was lost.
         await self._writer.wait_for_first_term()
-        assert self._keeper
-        group.create_task(self._receiver.run())
-        group.create_task(self._keeper.run(lambda: self.applied_index, self._core.is_within_entry))
+        group.create_task(self._snapshot_receiver.run())
+        group.create_task(self._snapshotter.run(lambda: self.applied_index, self._core.is_within_entry))
 
     def _recover_state(self, state: RecoveredLogState) -> None:
         """Restore the state on disk, and create the parts of the node. Raises StartError."""
@@ -221,41 +227,44 @@ class RaftNode:
         if state.snapshot:
             self._restore_snapshot()
         if not self._identity.is_recorded:
-            self._check_peers()
+            check_peers(self.config, self._journal, self._identity)
         gate = DurabilityGate(self._journal, self._network.send)
         self._writer = JournalWriter(self._journal, self._disk, gate, self._on_log_written)
-        self._keeper = RaftSnapshotter(
+        self._snapshotter = RaftSnapshotter(
             self.config,
             self._journal,
             self._disk,
             self._machine,
             self._clock,
             snapshot_index=snapshot_index,
-            sending=self._sender.oldest_sent_index,
+            sending=self._snapshot_sender.oldest_sent_index,
             state_bytes=self._state_bytes,
             set_problem=self.life.set_problem,
         )
-        self._keeper.shorten_recovered_log()
+        self._snapshotter.shorten_recovered_log()
+        applier = EntryApplier(
+            self.config,
+            self._journal,
+            self._stepped_machine,
+            self._proposer,
+            on_applied=self._snapshotter.on_entry_applied,
+            on_removed=self._on_removed,
+        )
         self._core_or_none = make_core(
             self.config,
             self._journal,
             self._elections,
             self._clock,
             send=gate.send,
-            apply=self._apply_entry,
+            apply=applier.apply_steps,
             is_writable=self._network.is_writable,
             needs_snapshot=self._send_snapshot,
             life=self.life,
         )
+        self._snapshot_installer = SnapshotInstaller(
+            self._core, self._stepped_machine, self._disk, self._clock, on_installed=self._on_snapshot_installed
+        )
         self.life.update(is_joining=self._core.is_joining())
-
-    def _check_peers(self) -> None:
-        """Check that the settings name each member that the data knows, if they decide who votes. Raises StartError."""
-        journal = self._journal
-        if self.config.joins or journal.configuration_at(journal.getRaftCommitIndex()):
-            return
-        if missing := {*self._identity.started_members(), *first_authors(journal)} - self.config.peers.keys():
-            raise MembersNotInFlags(self.config.data_dir, missing)
 
     def _restore_snapshot(self) -> None:
         try:
@@ -271,7 +280,7 @@ class RaftNode:
         """
         outcome = self._proposer.queue_command(command)
         if not self._proposer.is_batching:
-            self._turns.schedule_soon()
+            self._driver.schedule_soon()
         return await outcome
 
     async def read_index(self) -> None:
@@ -281,7 +290,7 @@ class RaftNode:
         """
         done = self._reads.register_read()
         if not self._reads.is_batching:
-            self._turns.schedule_soon()
+            self._driver.schedule_soon()
         await done
 
     def unapplied_commands(self) -> Iterator[bytes]:
@@ -320,7 +329,7 @@ class RaftNode:
     def configuration(self) -> Mapping[str, tuple[tuple[str, int], bool]]:
         """The members by name: address, and whether it is a learner. As of the end of the log."""
         configuration = self._journal.configuration if self._core_or_none else self.config.initial_configuration
-        return {name: (place.address, place.is_learner) for name, place in configuration.members.items()}
+        return {name: (member.address, member.is_learner) for name, member in configuration.members.items()}
 
     @property
     def term(self) -> int:
@@ -356,21 +365,21 @@ class RaftNode:
 
     def on_connected(self, peer: str) -> None:
         log.debug("peer connected", member=self.name, peer=peer)
-        self._connections[peer] = self._connections.get(peer, 0) + 1
-        self._turns.call_and_schedule(self._core.on_connected, peer)
+        self._connection_counts[peer] = self._connection_counts.get(peer, 0) + 1
+        self._driver.call_and_schedule(self._core.on_connected, peer)
 
     def on_disconnected(self, peer: str) -> None:
         log.debug("peer disconnected", member=self.name, peer=peer)
-        self._turns.call_and_schedule(self._core.on_disconnected, peer)
+        self._driver.call_and_schedule(self._core.on_disconnected, peer)
 
     def on_message(self, peer: str, message: Message) -> None:
         if isinstance(message, AppendEntries):
-            self._turns.call_and_schedule_if_true(self._core.on_append, peer, message)
+            self._driver.call_and_schedule_if_true(self._core.on_append, peer, message)
             self._catch_up.on_leader_commit(message.commit_index, self.applied_index)
         elif isinstance(message, AppendEntriesReply):
-            self._turns.call_and_schedule_if_true(self._core.on_ack, peer, message)
+            self._driver.call_and_schedule_if_true(self._core.on_ack, peer, message)
         else:
-            self._turns.call_and_schedule(self._dispatch_message, peer, message)
+            self._driver.call_and_schedule(self._dispatch_message, peer, message)
 
     def has_empty_raft_state(self) -> bool:
         return not self._journal.getCurrentTerm()  # Not `term`, which PySyncObj raises to that of a snapshot.
@@ -392,9 +401,9 @@ class RaftNode:
 
     def on_data_lost(self, peer: str) -> None:
         # A peer that is behind may remember an earlier member of this name. Half of all peers cannot be behind.
-        self._witnesses.add(peer)
-        if not self.config.joins or 2 * len(self._witnesses) >= len(self.config.peers) - 1:
-            self._turns.fail(MemberDataLost(self.name, self.config.data_dir, peer))
+        self._data_loss_witnesses.add(peer)
+        if not self.config.joins or 2 * len(self._data_loss_witnesses) >= len(self.config.peers) - 1:
+            self._driver.fail(MemberDataLost(self.name, self.config.data_dir, peer))
 
     # Internal.
 
@@ -413,7 +422,7 @@ class RaftNode:
     def _dispatch_message(self, peer: str, message: Message) -> None:
         match message:
             case ProposeBatch() if self._membership.is_handing_over:
-                self._held.append((peer, message))
+                self._held_batches.append((peer, message))
             case ProposeBatch():
                 self._on_propose(peer, message)
             case ProposalRefused():
@@ -427,7 +436,7 @@ class RaftNode:
             case SnapshotChunk():
                 self._on_snapshot_chunk(peer, message)
             case SnapshotChunkAck():
-                self._sender.on_ack(peer, message)
+                self._snapshot_sender.on_ack(peer, message)
             case _:
                 self._core.step(peer, message)
 
@@ -442,29 +451,31 @@ class RaftNode:
 
     def _process_pending_work(self) -> None:
         core = self._core
-        commit_index, last_index = core.commit_index(), self._journal.last_index
+        commit_index = core.commit_index()
+        last_index = self._journal.last_index
         core.tick_without_replicating()
         self._update_life(core)
         self._leadership.notify_if_changed(core)
         self._update_network_peers()
         leader = core.leader()
-        connection = self._connections.get(leader or "", 0)
+        connection = self._connection_counts.get(leader or "", 0)
         # The cluster learns from a member's commands that it has data, so they wait until it has some.
         if self._membership.is_handing_over or not self._journal.durable_term:
             leader = None
-        elif self._held:
-            held, self._held = self._held, []
-            for peer, message in held:
+        elif self._held_batches:
+            batches = self._held_batches
+            self._held_batches = []
+            for peer, message in batches:
                 self._on_propose(peer, message)
         linger_until_s = self._proposer.send_batches(term=core.term(), leader=leader, connection=connection)
         gather_until_s = self._reads.process_reads()
         has_only_committed = core.commit_index() > commit_index and self._journal.last_index == last_index
         if has_only_committed and core.may_announce_commit_later():
-            self._turns.schedule_after_responses()
+            self._driver.schedule_after_responses()
         else:
             core.replicate()
         self._writer.wake()
-        apply_due_s = core.apply_due_s if core.applied_index() < core.commit_index() else None
+        apply_due_s = core.apply_scheduler.due_s if core.applied_index() < core.commit_index() else None
         self._set_timer(core.next_wake_s(), linger_until_s, gather_until_s, apply_due_s)
 
     def _update_life(self, core: RaftCore) -> None:
@@ -487,55 +498,33 @@ class RaftNode:
             if other_s is not None and other_s < due_s:
                 due_s = other_s
         if self._proposer.has_work or self._reads.has_work:
-            if now_s - self._expired_s >= _EXPIRY_S:
-                self._expired_s = now_s
+            if now_s - self._timeouts_checked_s >= _TIMEOUT_CHECK_S:
+                self._timeouts_checked_s = now_s
                 self._proposer.fail_timed_out()
                 self._reads.fail_timed_out()
-            due_s = min(due_s, self._expired_s + _EXPIRY_S)
-        self._turns.schedule_within(due_s - now_s)
+            due_s = min(due_s, self._timeouts_checked_s + _TIMEOUT_CHECK_S)
+        self._driver.schedule_within(due_s - now_s)
 
     def _on_log_written(self) -> None:
         if self._removal and not self._journal.is_dirty:
-            self._turns.fail(self._removal)
+            self._driver.fail(self._removal)
         if self._core.is_leader() or self._core.awaits_own_vote():  # No other member waits for its own disk.
-            self._turns.schedule_soon()
+            self._driver.schedule_soon()
 
     def _append_entry(self, entry: bytes) -> None:
         self._core.append(entry)
 
-    def _apply_entry(self, index: int, term: int, entry: bytes) -> Steps[None]:
-        batch = decode_batch(entry)
-        self._proposer.requeue_older_term_batches(term)
-        if batch:
-            results: list[Any] = []
-            for command in batch.commands:
-                if results:
-                    yield
-                results.append((yield from self._steps.apply_steps(command)))
-            self._proposer.on_batch_applied(batch, results)
-        elif configuration := decode_entry(entry):
-            self._on_members_changed(index, set(configuration.members))
-        assert self._keeper
-        self._keeper.on_entry_applied(index, len(entry))
-
-    def _on_members_changed(self, index: int, members: set[str]) -> None:
-        """React to a change of the members. If this member was removed, this is its last entry."""
-        log.info("members changed", member=self.name, members=",".join(sorted(members)))
-        if index <= self._journal.join_index:
-            return
-        before = self._journal.configuration_at(index - 1)
-        was_member = self.name in before.members if before else not self.config.joins
-        if was_member and self.name not in members and self.name not in self._journal.configuration.members:
-            # Removal is reported after it is on disk, so that a restarted member knows of it.
-            self._journal.record_commit()
-            self._removal = MemberRemoved(self.name, self.config.data_dir)
-            self.life.update(is_removed=True)
+    def _on_removed(self) -> None:
+        # Removal is reported after it is on disk, so that a restarted member knows of it.
+        self._journal.record_commit()
+        self._removal = MemberRemoved(self.name, self.config.data_dir)
+        self.life.update(is_removed=True)
 
     def _update_network_peers(self) -> None:
         """Set the members that the network keeps connections to."""
-        if (linked := self._core.peer_addresses()) is not self._linked:
-            self._linked = linked
-            self._network.set_peers(linked)
+        if (addresses := self._core.peer_addresses()) is not self._peer_addresses:
+            self._peer_addresses = addresses
+            self._network.set_peers(addresses)
 
     # Snapshots.
 
@@ -543,62 +532,31 @@ class RaftNode:
         core = self._core
         if self._group:
             term = core.term()
-            self._sender.start(
+            self._snapshot_sender.start(
                 self._group, peer, term, lambda: core.term() == term and core.is_leader() and core.needs_snapshot(peer)
             )
 
     def _replace_snapshot(self) -> None:
-        assert self._keeper
-        self._keeper.replace_snapshot()
+        self._snapshotter.replace_snapshot()
 
     def _on_snapshot_chunk(self, peer: str, chunk: SnapshotChunk) -> None:
-        """Process a part of a snapshot, if it is from the current leader."""
-        if chunk.term == self.term and peer == self.leader:
-            if self._journal.contains_entry(chunk.index, chunk.snapshot_term):
-                # The log has received these entries in the meantime.
-                self._core.acknowledge(peer, min(chunk.index, self._journal.last_index))
-            else:
-                self._catch_up.fall_behind()
-                self._receiver.on_chunk(peer, chunk)
+        if self._snapshot_installer.accept_chunk(peer, chunk):
+            self._catch_up.fall_behind()
+            self._snapshot_receiver.on_chunk(peer, chunk)
 
     async def _install_snapshot(self, peer: str, header: SnapshotHeader) -> None:
-        """Replace log and state by a leader's snapshot, which is complete and on disk."""
-        core, keeper = self._core, self._keeper
-        assert keeper
-        replace_state = await self._load_snapshot() if self._lacks_entries_of(header) else None
-        if replace_state and self._lacks_entries_of(header):  # Another leader may have sent them meanwhile.
-            log.info("installing a snapshot", member=self.name, index=header.index, was=core.applied_index())
-            replace_state()
-            self._journal.install_snapshot(header)
-            core.on_snapshot_installed(header.index)
-            keeper.on_snapshot_installed(header.index)
-            # The snapshot may contain commands that are in flight.
-            self._proposer.on_entries_skipped()
-            for callback in self._restored_callbacks:
-                callback()
-        if peer == core.leader():
-            core.acknowledge(peer, min(header.index, core.commit_index()))
-        self._turns.schedule_soon()
+        await self._snapshot_installer.install(peer, header)
+        self._driver.schedule_soon()
 
-    def _lacks_entries_of(self, header: SnapshotHeader) -> bool:
-        return header.index > self.commit_index and not self._journal.contains_entry(header.index, header.term)
-
-    async def _load_snapshot(self) -> Callable[[], None]:
-        steps = self._steps.load_steps(self._disk.snapshot_chunks())
-        deadline_s = self._clock.monotonic_s() + self.config.apply_slice_s
-        while True:
-            try:
-                next(steps)
-            except StopIteration as end:
-                return cast(Callable[[], None], end.value)
-            except ValueError as error:
-                raise StartError(f"{self.config.data_dir}: {error}") from error
-            if self._clock.monotonic_s() >= deadline_s:
-                await asyncio.sleep(self.config.apply_pause_s)
-                deadline_s = self._clock.monotonic_s() + self.config.apply_slice_s
+    def _on_snapshot_installed(self, index: int) -> None:
+        self._snapshotter.on_snapshot_installed(index)
+        # The snapshot may contain commands that are in flight.
+        self._proposer.on_entries_skipped()
+        for callback in self._restored_callbacks:
+            callback()
 
     def _stop(self) -> None:
-        self._turns.stop()
+        self._driver.stop()
         self._proposer.close()
         self._membership.close()
         self._reads.close()

@@ -45,12 +45,12 @@ class PeerTrackingMixin(PySyncObjSeam):
         self.config = config
         self._clock = clock
         self._nodes: dict[str, PySyncObjNode] = {}
-        self._progress: dict[str, FollowerProgress] = {}
-        self._followers: list[tuple[str, PySyncObjNode]] = []
+        self.progress: dict[str, FollowerProgress] = {}
+        self.followers: list[str] = []
         """The connected members to which this one replicates its log if it leads."""
         self._leaving: dict[str, RemovedPeer] = {}
         self._configuration = ClusterConfiguration({})
-        self._linked: dict[str, tuple[str, int]] = {}
+        self._peer_addresses: dict[str, tuple[str, int]] = {}
         super().__init__(config, journal)
         self._apply_configuration()
 
@@ -64,7 +64,7 @@ class PeerTrackingMixin(PySyncObjSeam):
 
     def peer_addresses(self) -> dict[str, tuple[str, int]]:
         """The peers to keep connections to, with their addresses. A new dictionary at each change."""
-        return self._linked
+        return self._peer_addresses
 
     def update_peer_addresses(self) -> None:
         """Compute `peer_addresses` anew."""
@@ -74,7 +74,7 @@ class PeerTrackingMixin(PySyncObjSeam):
             addresses = {**addresses, **self.config.peers}
         addresses |= {name: leaving.address for name, leaving in self._leaving.items()}
         addresses.pop(self.config.name, None)
-        self._linked = addresses
+        self._peer_addresses = addresses
 
     def needs_snapshot(self, peer: str) -> bool:
         """As leader: whether a member needs entries that only the snapshot contains."""
@@ -84,6 +84,25 @@ class PeerTrackingMixin(PySyncObjSeam):
     def match_index(self, peer: str) -> int:
         """As leader: the index up to which a member's log is known to match."""
         return self._match_indexes.get(self._pysyncobj_node(peer), 0)
+
+    def next_index(self, follower: str) -> int:
+        """As leader: the index of the entry that a follower gets next."""
+        return self._next_indexes[self._nodes[follower]]
+
+    def set_next_index(self, follower: str, index: int) -> None:
+        self._next_indexes[self._nodes[follower]] = index
+
+    def voting_followers(self) -> list[str]:
+        """As leader: the connected followers that count for a majority."""
+        return [peer for peer in self.followers if self._nodes[peer] in self._voter_nodes]
+
+    def quorum(self) -> int:
+        """As leader: the size of a majority, with this member."""
+        return (len(self._voter_nodes) + 1) // 2 + 1
+
+    def is_removal_uncommitted(self, peer: str) -> bool:
+        """As leader: whether the log has the removal of a member, but has not committed it."""
+        return peer in self._leaving and self._leaving[peer].index > self.commit_index()
 
     def is_responsive(self, peer: str) -> bool:
         """As leader: whether a member has responded within the shortest election timeout."""
@@ -149,12 +168,12 @@ class PeerTrackingMixin(PySyncObjSeam):
 
     def _update_followers(self) -> None:
         targets = self._replication_targets()
-        self._followers = [(name, self._nodes[name]) for name in self.connected_peers() if self._nodes[name] in targets]
+        self.followers = [name for name in self.connected_peers() if self._nodes[name] in targets]
 
     def _pysyncobj_node(self, name: str) -> PySyncObjNode:
         if name not in self._nodes:
             self._nodes[name] = PySyncObjNode(name)
-            self._progress[name] = FollowerProgress()
+            self.progress[name] = FollowerProgress()
         return self._nodes[name]
 
     def _replication_targets(self) -> set[PySyncObjNode]:
@@ -173,4 +192,4 @@ class PeerTrackingMixin(PySyncObjSeam):
 
     def _reset_progress(self, peer: str) -> None:
         """Search again for the last matching entry of a follower's log."""
-        self._progress[peer] = FollowerProgress(epoch=self._progress[peer].epoch + 1)
+        self.progress[peer] = FollowerProgress(epoch=self.progress[peer].epoch + 1)

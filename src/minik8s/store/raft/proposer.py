@@ -68,7 +68,7 @@ class Proposer:
     _queue: deque[Proposal] = field(default_factory=deque)
     _in_flight: dict[int, SentBatch] = field(default_factory=dict)
     _sequence: int = 0
-    _passed_term: int = 0
+    _applied_term: int = 0
     _pending_count: int = 0
     _pending_bytes: int = 0
     _linger_until_s: float | None = None
@@ -147,9 +147,9 @@ class Proposer:
     def requeue_older_term_batches(self, term: int) -> None:
         """Queue batches of terms before `term` again: an entry of `term` was applied, so they cannot be committed any
         more."""
-        if term == self._passed_term:
+        if term == self._applied_term:
             return
-        self._passed_term = term
+        self._applied_term = term
         for sequence in [sequence for sequence, sent in self._in_flight.items() if sent.term < term]:
             self._requeue_batch(sequence)
 
@@ -173,8 +173,8 @@ class Proposer:
 
     def on_propose(self, peer: str, message: ProposeBatch, *, term: int, is_leader: bool) -> None:
         """Log a peer's batch, if this member leads the batch's term. Otherwise refuse it."""
-        seen = self._accepted.get(peer)
-        if seen and seen.incarnation == message.incarnation and message.sequence <= seen.sequence:
+        accepted = self._accepted.get(peer)
+        if accepted and accepted.incarnation == message.incarnation and message.sequence <= accepted.sequence:
             # Already logged. If it were refused, the peer would send it again.
             return
         if is_leader and message.term == term:
@@ -195,13 +195,13 @@ class Proposer:
 
     def _batch_deadline_s(self) -> float | None:
         """Until when the next batch should wait for more commands; None if few commands are in flight."""
-        under_way = max(self._pending_count, 2 * self._last_batch_count)
-        if under_way < self.config.linger_above or not self._in_flight:
+        command_count = max(self._pending_count, 2 * self._last_batch_count)
+        if command_count < self.config.linger_above or not self._in_flight:
             self._linger_until_s = None
             return None
         now_s = self.clock.monotonic_s()
         if self._linger_until_s is None:
-            share = min(1.0, under_way / (8 * self.config.linger_above))
+            share = min(1.0, command_count / (8 * self.config.linger_above))
             self._linger_until_s = now_s + share * self.config.linger_max_s
         if now_s < self._linger_until_s:
             return self._linger_until_s
@@ -210,14 +210,14 @@ class Proposer:
 
     def _take_batch(self) -> list[Proposal]:
         batch: list[Proposal] = []
-        size = 0
-        while self._queue and size < self.config.max_batch_bytes:
+        size_bytes = 0
+        while self._queue and size_bytes < self.config.max_batch_bytes:
             proposal = self._queue.popleft()
             if proposal.outcome.done():
                 self._resolve_proposal(proposal)
                 continue
             batch.append(proposal)
-            size += len(proposal.command) + ITEM_OVERHEAD_BYTES
+            size_bytes += len(proposal.command) + ITEM_OVERHEAD_BYTES
         return batch
 
     def _send_batch(self, proposals: list[Proposal], *, term: int, leader: str, connection: int) -> None:

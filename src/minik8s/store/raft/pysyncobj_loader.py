@@ -21,6 +21,8 @@ from pysyncobj.transport import Transport
 class PySyncObjNode(Node):
     """A member as PySyncObj identifies it, by name. The hash is fixed, so that sets always have the same order."""
 
+    id: str
+
     def __init__(self, id: str) -> None:
         super().__init__(id)
         self._hash = zlib.crc32(id.encode())

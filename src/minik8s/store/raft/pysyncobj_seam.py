@@ -4,7 +4,8 @@ It names what RaftCore reads from the library, tells it, and does in its place. 
 enforces which rule of Raft, and lists the library's bugs S1 to S11.
 """
 
-from typing import TYPE_CHECKING, Any
+from abc import abstractmethod
+from typing import TYPE_CHECKING
 
 from pysyncobj.config import SyncObjConf
 
@@ -13,7 +14,42 @@ from minik8s.store.raft.journal import Entry, Journal
 from minik8s.store.raft.pysyncobj_loader import OutgoingMessageAdapter, PySyncObjNode
 
 if TYPE_CHECKING:
-    from pysyncobj import SyncObj as _SyncObj  # `make_core` adds a private copy of this class
+
+    class _SyncObj:
+        """What we use of the library's class, which has no types. `make_core` adds a private copy of that class."""
+
+        _SyncObj__raftState: int
+        _SyncObj__raftCurrentTerm: int
+        _SyncObj__raftLeader: PySyncObjNode | None
+        _SyncObj__raftCommitIndex: int
+        _SyncObj__raftLastApplied: int
+        _SyncObj__noopIDx: int | None
+        _SyncObj__raftElectionDeadline: float
+        _SyncObj__newAppendEntriesTime: float
+        _SyncObj__raftNextIndex: dict[PySyncObjNode, int]
+        _SyncObj__raftMatchIndex: dict[PySyncObjNode, int]
+        _SyncObj__lastResponseTime: dict[PySyncObjNode, float]
+        _SyncObj__connectedNodes: set[PySyncObjNode]
+        _SyncObj__otherNodes: set[PySyncObjNode]
+        _SyncObj__readonlyNodes: set[PySyncObjNode]
+
+        def __init__(
+            self,
+            selfNode: PySyncObjNode,
+            otherNodes: list[PySyncObjNode],
+            conf: SyncObjConf,
+            *,
+            nodeClass: type[PySyncObjNode],
+            transportClass: type[OutgoingMessageAdapter],
+        ) -> None: ...
+        def doTick(self, timeToWait: float) -> None: ...
+        def _SyncObj__onNodeConnected(self, node: PySyncObjNode) -> None: ...
+        def _SyncObj__onNodeDisconnected(self, node: PySyncObjNode) -> None: ...
+        def _SyncObj__onMessageReceived(self, node: PySyncObjNode, message: dict[str, object]) -> None: ...
+        def _SyncObj__setCurrentTerm(self, term: int, votedFor: str | None) -> None: ...
+        def _SyncObj__setState(self, state: int) -> None: ...
+        def _SyncObj__onBecomeLeader(self) -> None: ...
+
 else:
     _SyncObj = object
 
@@ -70,8 +106,8 @@ class PySyncObjSeam(_SyncObj):
         return self._SyncObj__raftLastApplied
 
     def own_term_index(self) -> int:
-        """The index of the no-op entry that started this leader's term."""
-        return self._SyncObj__noopIDx
+        """The index of the no-op entry that started this leader's term; 0 if this member has never led."""
+        return self._SyncObj__noopIDx or 0
 
     def _is_candidate(self) -> bool:
         return self._SyncObj__raftState == _CANDIDATE
@@ -107,7 +143,7 @@ class PySyncObjSeam(_SyncObj):
     def _disconnect_node(self, node: PySyncObjNode) -> None:
         self._SyncObj__onNodeDisconnected(node)
 
-    def _deliver(self, node: PySyncObjNode, message: dict[str, Any]) -> None:
+    def _deliver(self, node: PySyncObjNode, message: dict[str, object]) -> None:
         self._SyncObj__onMessageReceived(node, message)
 
     def _enter_term(self, term: int) -> None:
@@ -124,6 +160,21 @@ class PySyncObjSeam(_SyncObj):
         super()._SyncObj__onBecomeLeader()
 
     # What RaftCore does when the library calls.
+
+    @abstractmethod
+    def _election_timeout_s(self) -> float: ...
+
+    @abstractmethod
+    def _on_election_won(self) -> None: ...
+
+    @abstractmethod
+    def _reply_to_append(self, peer: str, next_index: int | None, success: bool) -> None: ...
+
+    @abstractmethod
+    def _send_heartbeats(self) -> None: ...
+
+    @abstractmethod
+    def _commit_and_apply(self) -> None: ...
 
     def _SyncObj__generateRaftTimeout(self) -> float:
         return self._election_timeout_s()

@@ -1,4 +1,4 @@
-"""Decides which followers a busy leader serves at once, and which ones in rounds. Pure; RaftCore asks it.
+"""Decides which followers a busy leader serves at once, and which ones in rounds. Pure; LogReplicator asks it.
 
 A message costs a follower far more than an entry in it. So a leader that logs many entries sends them at once only to
 as many followers as a majority needs. The other entries and the commit index follow in rounds, a few milliseconds

@@ -6,10 +6,9 @@ used at this member for some time. Clients then get "invalid auth token", and au
 
 import functools
 import hashlib
-import inspect
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable
-from typing import Any, Protocol
+from typing import Protocol
 
 from minik8s.kit.crypto.subject import identity_in_certificate
 from minik8s.kit.time.clock import Clock
@@ -94,28 +93,6 @@ class CallerIdentifier:
         now_s = self._clock.monotonic_s()
         while self._tokens and next(iter(self._tokens.values()))[1] <= now_s:
             self._tokens.popitem(last=False)
-
-
-def adapt_overrides_without_caller(subclass: type, base: type) -> None:
-    """Let a subclass override the methods of `base` without their parameter `caller`, which earlier releases lack.
-
-    The caller is lost in such a method. So while authentication is enabled, its calls are refused as anonymous.
-    """
-    for name, method in vars(base).items():
-        override = getattr(subclass, name, None)
-        if inspect.iscoroutinefunction(method) and inspect.isfunction(override) and override is not method:
-            declared = inspect.signature(override, follow_wrapped=False).parameters.values()
-            accepts_caller = any(each.name == "caller" or each.kind == each.VAR_POSITIONAL for each in declared)
-            if list(inspect.signature(method).parameters)[2:] == ["caller"] and not accepts_caller:
-                setattr(subclass, name, _ignoring_caller(override))
-
-
-def _ignoring_caller(method: Callable[..., Awaitable[Any]]) -> Callable[..., Awaitable[Any]]:
-    @functools.wraps(method)
-    async def call(self: object, request: object, caller: Caller | None = None) -> Any:
-        return await method(self, request)
-
-    return call
 
 
 def token_digest(token: str) -> bytes:

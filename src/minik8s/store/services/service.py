@@ -1,8 +1,8 @@
 """etcd's KV, Watch and Lease services without gRPC: they take requests, and return responses or raise EtcdError.
 
-`server` serves them over gRPC, `local` in the same process. Range, Put, DeleteRange and Txn take and return encoded
-messages, for speed. Reads are linearizable through `consensus.read_index`, unless the request is serializable. Writes
-are proposed to consensus, and the response contains the result of the state machine.
+`servers.grpc_server` serves them over gRPC, and `in_process_store` in the same process. Range, Put, DeleteRange and Txn
+take and return encoded messages, for speed. Reads are linearizable through `consensus.read_index`, unless the request
+is serializable. Writes are proposed to consensus, and the response contains the result of the state machine.
 
 The `caller` of a request matters only while authentication is enabled. Reads check its permissions here, and writes in
 the state machine. Calls that take no `caller` need no permission for keys: the server decides who may make them.
@@ -10,34 +10,21 @@ Before a permission is checked, `admit` waits until the member's state (`raft.li
 """
 
 import random
-from asyncio import Lock, sleep
-from collections.abc import Iterator, Mapping
-from contextlib import closing, contextmanager
-from typing import Any, TypeVar, cast
+from asyncio import sleep
+from contextlib import closing
+from typing import TypeVar, cast
 
-import msgspec
-
-from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.store import protobuf_encoding
 from minik8s.store.consensus import Consensus
 from minik8s.store.errors import (
-    LEARNER_NOT_READY,
     LEASE_EXISTS,
     LEASE_TTL_TOO_LARGE,
-    MEMBER_NOT_FOUND,
-    MEMBER_NOT_LEARNER,
     NO_LEADER,
     NO_SPACE,
-    NOT_LEADER,
-    PEER_URLS_EXIST,
-    REQUEST_TIMED_OUT,
     REQUEST_TOO_LARGE,
-    STOPPED,
     TOO_MANY_REQUESTS,
-    TRANSFER_TIMED_OUT,
-    UNHEALTHY_CLUSTER,
     USER_EMPTY,
     EtcdError,
     EtcdErrorKind,
@@ -45,12 +32,16 @@ from minik8s.store.errors import (
 )
 from minik8s.store.raft import errors as raft
 from minik8s.store.raft.life import Admission, CallKind
-from minik8s.store.services import passwords, request_validation
-from minik8s.store.services.callers import ANONYMOUS, Caller, CallerIdentifier, adapt_overrides_without_caller
+from minik8s.store.services import request_validation, space_quota
+from minik8s.store.services.callers import ANONYMOUS, Caller, CallerIdentifier
+from minik8s.store.services.consensus_errors import convert_consensus_errors, to_etcd_error
 from minik8s.store.services.lease_timers import LeaseTimers
+from minik8s.store.services.response_headers import ResponseHeaderEncoder
+from minik8s.store.services.service_config import ServiceConfig
+from minik8s.store.services.step_runner import STEP_PAUSE_S, StepRunner
 from minik8s.store.services.watch import WatchHub
 from minik8s.store.services.watch_stream import WatchStream
-from minik8s.store.state import alarms, commands, key_permissions, long_reads, snapshot, txn
+from minik8s.store.state import commands, key_permissions, long_reads, snapshot, txn
 from minik8s.store.state import range as ranges
 from minik8s.store.state.auth_store import READ
 from minik8s.store.state.state_machine import ApplyResult, StoreStateMachine
@@ -66,43 +57,6 @@ _T = TypeVar("_T")
 _LEASE_TTL_MAX_S = 9_000_000_000
 _UNPINNED_TXN_S = 0.02
 _KEPT_BYTES_MAX = 64 << 20
-_STEP_PAUSE_S = 0.002  # A write takes several passes of the event loop, which must not wait for a step each.
-_ETCD_ERRORS: dict[type[raft.RaftError], EtcdErrorKind] = {
-    raft.NoLeader: NO_LEADER,
-    raft.NotStarted: STOPPED,
-    raft.TooManyProposals: TOO_MANY_REQUESTS,
-    raft.CommandTooLarge: REQUEST_TOO_LARGE,
-    raft.MemberExists: PEER_URLS_EXIST,
-    raft.MemberNotFound: MEMBER_NOT_FOUND,
-    raft.MemberNotLearner: MEMBER_NOT_LEARNER,
-    raft.LearnerNotReady: LEARNER_NOT_READY,
-    raft.MembershipRefused: UNHEALTHY_CLUSTER,  # ChangeUnderWay, QuorumAtRisk
-    raft.NotLeader: NOT_LEADER,
-    raft.TransferFailed: TRANSFER_TIMED_OUT,
-    raft.RaftError: REQUEST_TIMED_OUT,  # ProposalTimeout, ReadTimeout
-}
-
-
-class ServiceConfig(DataclassCompatible, msgspec.Struct, frozen=True):
-    """The identity of a store member and its cluster, and the limits for requests."""
-
-    member_id: int
-    cluster_id: int
-    # The id and peerURLs of the initial members, by name.
-    members: Mapping[str, rpc_pb2.Member] = msgspec.field(default_factory=dict)
-    token: str = ""  # of the cluster, for the ids of members to come
-    request_bytes_max: int = 3 * 512 * 1024
-    operations_max: int = 128  # in one list of a transaction
-    pending_max: int = 5000  # proposals in flight; more are refused with "too many requests"
-    lease_ttl_min_s: int = 2
-    quota_bytes: int = 2 << 30  # of all versions held; not above 0 means unlimited
-    token_ttl_s: float = 300.0  # from the last use of a token
-    accepts_certificate_users: bool = True  # the common name of a client certificate is the name of a user
-    password_cost: int = passwords.COST
-    response_bytes_max: int = (1 << 31) - 1  # as in etcd; protobuf cannot read a larger message
-    index_quota_bytes_min: int = 256 << 20  # The index of the versions may be as large as the quota, or as this.
-    watchers_max: int = 1_000_000  # on one member
-    leases_max: int = 1_000_000  # Grants that are in flight can exceed it.
 
 
 class KvWatchLeaseService:
@@ -138,41 +92,34 @@ class KvWatchLeaseService:
             token_ttl_s=config.token_ttl_s,
             accepts_certificates=config.accepts_certificate_users,
         )
-        self._step_turn = Lock()
+        self._step_runner = StepRunner()
         self._kept_bytes_in_flight = 0
-        # The last header and its encoded parts, with the cluster id, term and revision that they contain.
-        self._identity: tuple[int, int] | None = None
-        self._header_revision: int | None = None
-        self._ids = self._term = self._last_header = b""
+        self._headers = ResponseHeaderEncoder()
         machine.observers += [self.hub, self.expiry]
         machine.step_observers.append(self.expiry.command_continues)
         machine.token_observers.append(self.callers.token_issued)
         self.life.listeners.append(self._end_refused_streams)
 
-    def __init_subclass__(cls, **options: Any) -> None:
-        super().__init_subclass__(**options)
-        adapt_overrides_without_caller(cls, KvWatchLeaseService)
-
     # KV
 
     async def range(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
-        parsed = protobuf_encoding.decode(rpc_pb2.RangeRequest, request)
-        request_validation.check_range(parsed)
-        await (self.admit(CallKind.LOCAL_READ) if parsed.serializable else self.read_index())
-        if self._step_turn.locked() and long_reads.may_be_long(self.mvcc, parsed.key, parsed.range_end):
+        decoded = protobuf_encoding.decode(rpc_pb2.RangeRequest, request)
+        request_validation.check_range(decoded)
+        await (self.admit(CallKind.LOCAL_READ) if decoded.serializable else self.read_index())
+        if self._step_runner.is_busy() and long_reads.may_be_long(self.mvcc, decoded.key, decoded.range_end):
             await self._wait_for_first_step()
         if self.auth.is_enabled:
-            await self.check_read(caller, parsed.key, parsed.range_end)
+            await self.check_read(caller, decoded.key, decoded.range_end)
         self.machine.alarms.check_read()
         header = self._encode_header(self.mvcc.revision)
-        if parsed.range_end:
-            return await self.run_steps(long_reads.range_steps(self.mvcc, parsed, header))
-        return header + ranges.execute_range(self.mvcc, parsed)
+        if decoded.range_end:
+            return await self.run_steps(long_reads.range_steps(self.mvcc, decoded, header))
+        return header + ranges.execute_range(self.mvcc, decoded)
 
     async def put(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
-        parsed = protobuf_encoding.decode(rpc_pb2.PutRequest, request)
-        request_validation.check_put(parsed)
-        kept_keys = [parsed.key] if parsed.ignore_value else []
+        decoded = protobuf_encoding.decode(rpc_pb2.PutRequest, request)
+        request_validation.check_put(decoded)
+        kept_keys = [decoded.key] if decoded.ignore_value else []
         return self._encode_response(await self._propose_puts(commands.PUT + request, caller, kept_keys))
 
     async def delete_range(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
@@ -180,20 +127,20 @@ class KvWatchLeaseService:
         return await self._encode_large_response(await self.propose(commands.DELETE_RANGE + request, caller))
 
     async def txn(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
-        parsed = protobuf_encoding.decode(rpc_pb2.TxnRequest, request)
-        request_validation.check_txn(parsed, self.config.operations_max)
-        if not txn.is_read_only(parsed):
-            applied = await self._propose_puts(commands.TXN + request, caller, txn.kept_value_keys(parsed))
-            return await self._encode_large_response(applied)
-        await (self.admit(CallKind.LOCAL_READ) if txn.is_serializable(parsed) else self.read_index())
-        if self._step_turn.locked() and long_reads.may_be_long(self.mvcc):
+        decoded = protobuf_encoding.decode(rpc_pb2.TxnRequest, request)
+        request_validation.check_txn(decoded, self.config.operations_max)
+        if not txn.is_read_only(decoded):
+            result = await self._propose_puts(commands.TXN + request, caller, txn.kept_value_keys(decoded))
+            return await self._encode_large_response(result)
+        await (self.admit(CallKind.LOCAL_READ) if txn.is_serializable(decoded) else self.read_index())
+        if self._step_runner.is_busy() and long_reads.may_be_long(self.mvcc):
             await self._wait_for_first_step()
         if self.auth.is_enabled:
             user = await self.callers.user_of(caller)
-            key_permissions.check_txn(self.auth, user, parsed)
+            key_permissions.check_txn(self.auth, user, decoded)
         self.machine.alarms.check_read()
         revision = self.mvcc.revision
-        body = await self._read_txn(parsed)
+        body = await self._read_txn(decoded)
         return await self._encode_large_response(ApplyResult(revision, body))
 
     async def _propose_puts(self, command: bytes, caller: Caller, kept_keys: list[bytes]) -> ApplyResult:
@@ -221,45 +168,35 @@ class KvWatchLeaseService:
         return await self.run_steps(txn.read_only_txn_steps(self.machine.space, request))
 
     async def compact(self, request: rpc_pb2.CompactionRequest) -> rpc_pb2.CompactionResponse:
-        applied = await self.propose(commands.COMPACT + request.SerializeToString())
+        result = await self.propose(commands.COMPACT + request.SerializeToString())
         await self.purge_compacted()
-        return rpc_pb2.CompactionResponse(header=self.response_header(applied.revision))
+        return rpc_pb2.CompactionResponse(header=self.response_header(result.revision))
 
     async def purge_compacted(self) -> None:
         """Delete the versions that are compacted, in steps between which requests are served."""
         while self.mvcc.purge_compacted():  # noqa: ASYNC110  It works, and waits for nothing.
-            await sleep(_STEP_PAUSE_S)
+            await sleep(STEP_PAUSE_S)
 
     async def run_steps(self, steps: Steps[_T]) -> _T:
         """Run the first step at once, and serve other requests before each further one."""
-        with closing(steps):
-            while True:
-                try:
-                    next(steps)
-                except StopIteration as end:
-                    return cast(_T, end.value)
-                await self._pause_between_steps()
-
-    async def _pause_between_steps(self) -> None:
-        async with self._step_turn:  # Several long reads take turns, or they would fill each other's pauses.
-            await sleep(_STEP_PAUSE_S)
+        return await self._step_runner.run(steps)
 
     async def _wait_for_first_step(self) -> None:
         """Wait for a turn. The first step of a read is its longest, so those of many must not run together."""
-        await self._pause_between_steps()
+        await self._step_runner.pause()
         await self.admit(CallKind.LOCAL_READ)
 
     async def _wait_for_keys_of_leases(self) -> None:
         """Wait for the end of a long command. The lists of a lease's keys have no versions that could hide it."""
         while self.mvcc.hides_pending:  # noqa: ASYNC110  The state is pure, and has no events.
-            await sleep(_STEP_PAUSE_S)
+            await sleep(STEP_PAUSE_S)
 
     # Watch
 
     def open_watch_stream(self) -> WatchStream:
         """Open a stream, which must be closed with `close_watch_stream`."""
         stream = WatchStream(
-            self.hub, self._encode_header, fragment_bytes=self.config.request_bytes_max, pause=self._pause_between_steps
+            self.hub, self._encode_header, fragment_bytes=self.config.request_bytes_max, pause=self._step_runner.pause
         )
         self.streams.add(stream)
         self._end_refused_streams()
@@ -292,24 +229,24 @@ class KvWatchLeaseService:
                 raise EtcdError(LEASE_EXISTS)
         if len(self.machine.space.leases) >= self.config.leases_max:
             raise limit_reached("leases", self.config.leases_max)
-        decided = rpc_pb2.LeaseGrantRequest(
+        grant = rpc_pb2.LeaseGrantRequest(
             ID=request.ID or self._new_lease_id(), TTL=max(request.TTL, self.config.lease_ttl_min_s)
         )
-        applied = await self.propose(commands.LEASE_GRANT + decided.SerializeToString())
-        return rpc_pb2.LeaseGrantResponse.FromString(self._encode_response(applied))
+        result = await self.propose(commands.LEASE_GRANT + grant.SerializeToString())
+        return rpc_pb2.LeaseGrantResponse.FromString(self._encode_response(result))
 
     async def lease_revoke(
         self, request: rpc_pb2.LeaseRevokeRequest, caller: Caller = ANONYMOUS
     ) -> rpc_pb2.LeaseRevokeResponse:
-        applied = await self.propose(commands.LEASE_REVOKE + request.SerializeToString(), caller)
-        return rpc_pb2.LeaseRevokeResponse(header=self.response_header(applied.revision))
+        result = await self.propose(commands.LEASE_REVOKE + request.SerializeToString(), caller)
+        return rpc_pb2.LeaseRevokeResponse(header=self.response_header(result.revision))
 
     async def lease_keep_alive(
         self, request: rpc_pb2.LeaseKeepAliveRequest, caller: Caller = ANONYMOUS
     ) -> rpc_pb2.LeaseKeepAliveResponse:
         """Renew a lease through the log, so that any member can do it, and an old leader cannot miss it."""
-        applied = await self.propose(commands.LEASE_RENEW + request.SerializeToString(), caller)
-        return rpc_pb2.LeaseKeepAliveResponse.FromString(self._encode_response(applied))
+        result = await self.propose(commands.LEASE_RENEW + request.SerializeToString(), caller)
+        return rpc_pb2.LeaseKeepAliveResponse.FromString(self._encode_response(result))
 
     async def lease_time_to_live(
         self, request: rpc_pb2.LeaseTimeToLiveRequest, caller: Caller = ANONYMOUS
@@ -327,7 +264,8 @@ class KvWatchLeaseService:
             # After a restart, this member's timer may have started long after the lease.
             remaining_s = min(self.expiry.remaining_s(lease.id), lease.ttl_s - leases.checkpointed_age_s(lease))
             # -1 means gone. A lease whose timer has run out lives on if it is renewed, or the leader changes.
-            response.TTL, response.grantedTTL = max(int(remaining_s), 0), lease.ttl_s
+            response.TTL = max(int(remaining_s), 0)
+            response.grantedTTL = lease.ttl_s
             if request.keys:
                 keys = list(lease.keys)
                 await self.run_steps(self.auth.check_keys_steps(user, READ, keys))
@@ -338,7 +276,8 @@ class KvWatchLeaseService:
         self, request: rpc_pb2.LeaseLeasesRequest, caller: Caller = ANONYMOUS
     ) -> rpc_pb2.LeaseLeasesResponse:
         await self.read_index()
-        user, keys = "", []
+        user = ANONYMOUS
+        keys: list[bytes] = []
         if self.auth.is_enabled:
             user = await self.callers.user_of(caller)
             await self._wait_for_keys_of_leases()
@@ -348,15 +287,6 @@ class KvWatchLeaseService:
         await self.run_steps(self.auth.check_keys_steps(user, READ, keys))
         await self.run_steps(_add_leases(response, lease_ids))
         return response
-
-    # Auth
-
-    async def auth_status(self, request: bytes, caller: Caller = ANONYMOUS) -> bytes:
-        """Return whether authentication is enabled, as this member knows it. For programs written against earlier
-        releases: the server calls `AuthService.status`, which is linearizable."""
-        self.auth.check_root(await self.callers.user_of(caller))
-        status = rpc_pb2.AuthStatusResponse(enabled=self.auth.is_enabled, authRevision=self.auth.records.revision)
-        return self._encode_header(self.mvcc.revision) + status.SerializeToString()
 
     # Used by the calls above, the server and the periodic tasks.
 
@@ -430,7 +360,7 @@ class KvWatchLeaseService:
         try:
             await self.consensus.read_index()
         except raft.RaftError as error:
-            raise _etcd_error(error) from error
+            raise to_etcd_error(error) from error
 
     async def propose(self, command: bytes, caller: Caller | None = None) -> ApplyResult:
         """Apply `command` on every member, for a caller or for this member itself. Raises EtcdError, from the state
@@ -444,14 +374,15 @@ class KvWatchLeaseService:
             raise EtcdError(REQUEST_TOO_LARGE)
         if self.pending >= self.config.pending_max:
             raise EtcdError(TOO_MANY_REQUESTS)
-        if self._exceeds_quota(command):
-            await self._check_space_quota(command)
+        if space_quota.is_exceeded_by(command, self.config, self.mvcc):
+            await space_quota.raise_alarm(self.config, self.machine, self.propose)
+            raise EtcdError(NO_SPACE)
         self.pending += 1
         try:
-            result: Any = await self.consensus.propose(commands.as_user(user, command) if user else command)
+            result: object = await self.consensus.propose(commands.as_user(user, command) if user else command)
         except raft.RaftError as error:
             self.failed += 1
-            raise _etcd_error(error) from error
+            raise to_etcd_error(error) from error
         finally:
             self.pending -= 1
         if isinstance(result, EtcdError):
@@ -462,32 +393,6 @@ class KvWatchLeaseService:
             raise EtcdError(result.kind)
         assert isinstance(result, ApplyResult)
         return result
-
-    def _exceeds_quota(self, command: bytes) -> bool:
-        """Small keys need many times their size in memory, so their index has a quota, too."""
-        quota_bytes = self.config.quota_bytes
-        return quota_bytes > 0 and (
-            self.mvcc.size_bytes + len(command) > quota_bytes
-            or self.mvcc.index_bytes > max(quota_bytes, self.config.index_quota_bytes_min)
-        )
-
-    async def _check_space_quota(self, command: bytes) -> None:
-        """Reject a command that adds data, as the quota is reached, and raise the alarm NOSPACE for the whole
-        cluster."""
-        if not alarms.command_adds_data(command[:1], command[1:]):
-            return
-        if not self.machine.alarms.list_alarms(rpc_pb2.NOSPACE):
-            log.error(
-                "the storage quota is reached: compact and delete keys, then disarm the alarm",
-                quota_bytes=self.config.quota_bytes,
-                size_bytes=self.mvcc.size_bytes,
-                index_bytes=self.mvcc.index_bytes,
-            )
-            raised = rpc_pb2.AlarmRequest(
-                action=rpc_pb2.AlarmRequest.ACTIVATE, memberID=self.config.member_id, alarm=rpc_pb2.NOSPACE
-            )
-            await self.propose(commands.ALARM + raised.SerializeToString())
-        raise EtcdError(NO_SPACE)
 
     async def transfer_leadership(self, name: str) -> None:
         """Transfer leadership to another member. Raises EtcdError."""
@@ -510,27 +415,15 @@ class KvWatchLeaseService:
 
     def _encode_header(self, revision: int) -> bytes:
         """Encode the header as the first field of a response."""
-        identity = (self.cluster_id, self.consensus.term)
-        if identity != self._identity:
-            self._identity, self._header_revision = identity, None
-            self._ids = protobuf_encoding.integer_field(1, identity[0]) + protobuf_encoding.integer_field(
-                2, self.config.member_id
-            )
-            self._term = protobuf_encoding.integer_field(4, identity[1])
-        if revision != self._header_revision:  # The response to a write and its events have the same header.
-            self._header_revision = revision
-            self._last_header = protobuf_encoding.message_field(
-                1, self._ids + protobuf_encoding.integer_field(3, revision) + self._term
-            )
-        return self._last_header
+        return self._headers.encode(self.cluster_id, self.config.member_id, revision, self.consensus.term)
 
-    def _encode_response(self, applied: ApplyResult) -> bytes:
-        return self._encode_header(applied.revision) + applied.body
+    def _encode_response(self, result: ApplyResult) -> bytes:
+        return self._encode_header(result.revision) + result.body
 
-    async def _encode_large_response(self, applied: ApplyResult) -> bytes:
-        if not is_large(len(applied.body)):
-            return self._encode_response(applied)
-        return await self.run_steps(join_steps([self._encode_header(applied.revision), applied.body]))
+    async def _encode_large_response(self, result: ApplyResult) -> bytes:
+        if not is_large(len(result.body)):
+            return self._encode_response(result)
+        return await self.run_steps(join_steps([self._encode_header(result.revision), result.body]))
 
     def _new_lease_id(self) -> int:
         return self.rng.getrandbits(62) + 1
@@ -546,16 +439,3 @@ def _add_leases(response: rpc_pb2.LeaseLeasesResponse, lease_ids: list[int]) -> 
     for part in in_parts(lease_ids):
         response.leases.extend([rpc_pb2.LeaseStatus(ID=lease_id) for lease_id in part])
         yield from pause_after(part)
-
-
-@contextmanager
-def convert_consensus_errors() -> Iterator[None]:
-    """Convert the errors of Raft to those of etcd. Only after "request timed out" is the outcome of a write unknown."""
-    try:
-        yield
-    except raft.RaftError as error:
-        raise _etcd_error(error) from error
-
-
-def _etcd_error(error: raft.RaftError) -> EtcdError:
-    return EtcdError(next(problem for kind, problem in _ETCD_ERRORS.items() if isinstance(error, kind)))

@@ -76,9 +76,9 @@ class WatchHub:
         self.mvcc = mvcc
         self._watchers: dict[KeyRange, dict[Watcher, RevisionListener]] = {}
         self._ranges = RangeIndex()  # the keys of _watchers
-        self._waiting: set[RevisionListener] = set()
+        self._waiting_streams: set[RevisionListener] = set()
         # Most watchers are at the newest revision, so each event is encoded once for all of them.
-        self._encoded = _new_event_cache()
+        self._encoded_events = _new_event_cache()
         # For large revisions, the positions of their changes in the order of the keys.
         self._key_orders: BoundedCache[int, Sequence[int]] = BoundedCache(_SORTED_REVISIONS_MAX)
         self.watcher_count = 0
@@ -102,24 +102,24 @@ class WatchHub:
 
     def notify_on_next_revision(self, stream: RevisionListener) -> None:
         """Notify `stream` once, of the next revision."""
-        self._waiting.add(stream)
+        self._waiting_streams.add(stream)
 
     def forget_stream(self, stream: RevisionListener) -> None:
         """Forget a closed stream. Its watchers are removed separately."""
-        self._waiting.discard(stream)
+        self._waiting_streams.discard(stream)
 
     def revision_committed(self, revision: int) -> None:
         self.changes_read = 0
         if self._watchers:
             changes = self.mvcc.changes_at(revision)
-            written = [record.key for record in changes if record.version]
-            if written:
-                self._mark_matching_unsynced(written, revision, is_deletion=False)
-            if len(written) < len(changes):
-                deleted = [record.key for record in changes if not record.version]
-                self._mark_matching_unsynced(deleted, revision, is_deletion=True)
-        if self._waiting:
-            waiting, self._waiting = self._waiting, set()
+            written_keys = [record.key for record in changes if record.version]
+            if written_keys:
+                self._mark_matching_unsynced(written_keys, revision, is_deletion=False)
+            if len(written_keys) < len(changes):
+                deleted_keys = [record.key for record in changes if not record.version]
+                self._mark_matching_unsynced(deleted_keys, revision, is_deletion=True)
+        if self._waiting_streams:
+            waiting, self._waiting_streams = self._waiting_streams, set()
             for stream in waiting:
                 stream.revision_committed(revision)
 
@@ -132,18 +132,18 @@ class WatchHub:
     def state_restored(self, revision_before: int) -> None:
         """Let every watcher continue at its position, never before it (etcd's issue 15271). If that was compacted, it
         is cancelled."""
-        current = self.mvcc.revision
+        current_revision = self.mvcc.revision
         for watcher, stream in chain.from_iterable(watchers.items() for watchers in self._watchers.values()):
-            if not watcher.is_behind and watcher.next_revision <= current:
+            if not watcher.is_behind and watcher.next_revision <= current_revision:
                 # The watcher has received everything up to here; other revisions contain nothing for it.
                 watcher.next_revision = max(watcher.next_revision, revision_before + 1)
-                if watcher.next_revision <= current:
+                if watcher.next_revision <= current_revision:
                     self._mark_unsynced(watcher, stream)
-        self._encoded = _new_event_cache()
+        self._encoded_events = _new_event_cache()
         self._key_orders.clear()
-        waiting, self._waiting = self._waiting, set()
+        waiting, self._waiting_streams = self._waiting_streams, set()
         for stream in waiting:
-            stream.revision_committed(current)
+            stream.revision_committed(current_revision)
 
     def candidate_positions(self, watcher: Watcher, revision: int) -> Sequence[int]:
         """Return the positions of those changes in an available revision that may match the watcher, without order."""
@@ -169,8 +169,8 @@ class WatchHub:
 
     def encoded_event(self, record: KeyVersion, *, prev_kv: bool) -> bytes:
         """Encode the Event of a change as field 11 of WatchResponse (events)."""
-        encoded = self._encoded.get((record, prev_kv))
-        return encoded or self._encoded.put((record, prev_kv), self._encode_event(record, prev_kv))
+        encoded = self._encoded_events.get((record, prev_kv))
+        return encoded or self._encoded_events.put((record, prev_kv), self._encode_event(record, prev_kv))
 
     def encode_steps(self, watcher: Watcher) -> Steps[list[bytes]]:
         """Encode the events of the watcher's next revision, as they are in the first step. They are too many for the
@@ -209,9 +209,9 @@ class WatchHub:
         stream.mark_unsynced(watcher)
 
     def _encode_event(self, record: KeyVersion, prev_kv: bool) -> bytes:
-        before = record.mod_revision - 1
-        has_previous = prev_kv and before >= self.mvcc.compact_revision
-        return _event_field(record, self.mvcc.get(record.key, before) if has_previous else None)
+        previous_revision = record.mod_revision - 1
+        has_previous = prev_kv and previous_revision >= self.mvcc.compact_revision
+        return _event_field(record, self.mvcc.get(record.key, previous_revision) if has_previous else None)
 
 
 def _event_field(record: KeyVersion, previous: KeyVersion | None) -> bytes:

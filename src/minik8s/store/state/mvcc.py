@@ -37,7 +37,7 @@ from minik8s.store.state.key_versions import (
 from minik8s.store.steps import Steps, finish, in_parts, pause_after, sort_steps
 from minik8s.wire.etcd import kv_pb2
 
-_SWEPT_AT_ONCE = 2000  # versions; a few milliseconds
+_PURGED_AT_ONCE = 2000  # versions; a few milliseconds
 _COUNTS_MAX = 64
 _VERSION_OVERHEAD_BYTES = 400  # the objects of a version that has a key and a revision to itself
 
@@ -52,7 +52,7 @@ class Mvcc:
         self.index_bytes = 0  # an estimate of the memory that they need beyond `size_bytes`
         self._versions: dict[bytes, list[KeyVersion]] = {}  # oldest first; never empty
         self._keys = SortedList()  # the keys of _versions
-        self._live = SortedList()  # those whose newest version is no tombstone
+        self._live_keys = SortedList()  # those whose newest version is no tombstone
         self._batches: list[tuple[KeyVersion, ...]] = []
         self._first_batch = 2  # the revision of _batches[0]
         self._pending: list[KeyVersion] = []
@@ -60,7 +60,7 @@ class Mvcc:
         self._committed_key_count = 0
         self._pins: list[PinnedRange] = []
         # For each compaction, the changes whose keys may have versions to delete.
-        self._unswept: deque[Iterator[KeyVersion]] = deque()
+        self._unpurged_changes: deque[Iterator[KeyVersion]] = deque()
         # The last count of a range at a past revision, for its next page: (end, revision) → (key, count).
         self._counts: BoundedCache[tuple[bytes, int], tuple[bytes, int]] = BoundedCache(_COUNTS_MAX)
 
@@ -72,7 +72,7 @@ class Mvcc:
     @property
     def key_count(self) -> int:
         """The number of keys that exist now."""
-        return self._committed_key_count if self.hides_pending else len(self._live)
+        return self._committed_key_count if self.hides_pending else len(self._live_keys)
 
     @property
     def version_count(self) -> int:
@@ -94,16 +94,18 @@ class Mvcc:
 
         Raises EtcdError if `revision` is not available.
         """
-        at = self.resolve_revision(revision)
+        read_revision = self.resolve_revision(revision)
         if not end:
-            record = self.get(key, at)
+            record = self.get(key, read_revision)
             return ([record], 1) if record else ([], 0)
-        if self._is_newest(at):
-            first, last = self._range_bounds(self._live, key, end)
+        if self._is_newest(read_revision):
+            first, last = self._range_bounds(self._live_keys, key, end)
             stop = min(last, first + limit) if limit else last
-            return [self._versions[k][-1] for k in self._live[first:stop]], max(last - first, 0)
-        records = list(islice(self._records_at(key, end, at), min(limit, len(self._keys)) or None))
-        return records, self.count(key, end, revision=at) if limit and len(records) == limit else len(records)
+            return [self._versions[live_key][-1] for live_key in self._live_keys[first:stop]], max(last - first, 0)
+        records = list(islice(self._records_at(key, end, read_revision), min(limit, len(self._keys)) or None))
+        if limit and len(records) == limit:
+            return records, self.count(key, end, revision=read_revision)
+        return records, len(records)
 
     def count(self, key: bytes, end: bytes, *, revision: int = 0) -> int:
         """Return the number of keys in [key, end) at `revision`. Raises the same errors as `range`."""
@@ -122,15 +124,17 @@ class Mvcc:
         first, last = self._range_bounds(self._keys, key, end)
         visits_max = min(visits_max, max(last - first, 0))
         earlier_key, count = self._counts.get((end, revision), (key, None))
-        passed = first - self._keys.bisect_left(earlier_key)
-        changes = self._count_changes_since(revision, visits_max) if passed or count is None else math.inf
-        if count is not None and earlier_key <= key and passed <= min(changes, visits_max):
-            count -= sum(1 for _ in self._records_at(earlier_key, key, revision)) if passed else 0
+        skipped_count = first - self._keys.bisect_left(earlier_key)
+        changes = self._count_changes_since(revision, visits_max) if skipped_count or count is None else math.inf
+        if count is not None and earlier_key <= key and skipped_count <= min(changes, visits_max):
+            count -= sum(1 for _ in self._records_at(earlier_key, key, revision)) if skipped_count else 0
         elif changes < visits_max:
-            later = chain(*self._batches_since(revision), self._pending)
+            later_changes = chain(*self._batches_since(revision), self._pending)
             # Version 1 creates a key, and version 0 deletes it.
             count = self.count(key, end) + sum(
-                -1 if record.version else 1 for record in later if record.version < 2 and in_range(record.key, key, end)
+                -1 if record.version else 1
+                for record in later_changes
+                if record.version < 2 and in_range(record.key, key, end)
             )
         elif last - first <= visits_max:
             count = sum(1 for _ in self._records_at(key, end, revision))
@@ -150,7 +154,7 @@ class Mvcc:
 
     def count_candidates(self, key: bytes, end: bytes, revision: int) -> int:
         """Return how many keys `range` visits without a limit. Raises the same errors."""
-        keys = self._live if self._is_newest(self.resolve_revision(revision)) else self._keys
+        keys = self._live_keys if self._is_newest(self.resolve_revision(revision)) else self._keys
         first, last = self._range_bounds(keys, key, end)
         return max(last - first, 0)
 
@@ -183,7 +187,7 @@ class Mvcc:
             key=key, create_revision=created, mod_revision=revision, version=version, value=value, lease=lease
         )
         if old is None:
-            self._live.add(key)
+            self._live_keys.add(key)
         self._append_record(KeyVersion(key, created, revision, version, lease, _encode_key_value(key_value)))
 
     def delete(self, key: bytes) -> None:
@@ -194,15 +198,15 @@ class Mvcc:
         """Delete keys, which must exist, in the given order."""
         revision = self.revision + 1
         field, mod_revision = protobuf_encoding.message_field, protobuf_encoding.integer_field(3, revision)
-        rebuilds_index = len(keys) * 4 > len(self._live)  # Then a new list takes less time.
+        rebuilds_index = len(keys) * 4 > len(self._live_keys)  # Then a new list takes less time.
         for part in in_parts(keys):
             for key in part:
                 self._append_record(KeyVersion(key, 0, revision, 0, 0, field(2, field(1, key) + mod_revision)))
                 if not rebuilds_index:
-                    self._live.remove(key)
+                    self._live_keys.remove(key)
             yield from pause_after(part)
         if rebuilds_index:
-            yield from self._index_live_keys(self._live)
+            yield from self._index_live_keys(self._live_keys)
         yield from pause_after(keys)
 
     def commit(self) -> bool:
@@ -212,7 +216,7 @@ class Mvcc:
         self.revision += 1
         self._batches.append(tuple(self._pending))
         self._pending.clear()
-        self._committed_key_count = len(self._live)
+        self._committed_key_count = len(self._live_keys)
         return True
 
     def compact(self, revision: int) -> None:
@@ -229,23 +233,23 @@ class Mvcc:
             raise EtcdError(COMPACTED)
         if revision > self.revision:
             raise EtcdError(FUTURE_REVISION)
-        self._unswept.append(_drain(deque(self._batches[: max(revision - self._first_batch + 1, 0)])))
+        self._unpurged_changes.append(_drain(deque(self._batches[: max(revision - self._first_batch + 1, 0)])))
         self.compact_revision = revision
-        forgotten = max(revision - self._first_batch, 0)
-        del self._batches[:forgotten]
-        self._first_batch += forgotten
+        dropped_count = max(revision - self._first_batch, 0)
+        del self._batches[:dropped_count]
+        self._first_batch += dropped_count
         self.purge_compacted()
 
     def purge_compacted(self) -> bool:
         """Delete some of the versions that are compacted. Returns whether more are left."""
-        room = _SWEPT_AT_ONCE
-        while self._unswept and room:
-            records = list(islice(self._unswept[0], room))
+        room = _PURGED_AT_ONCE
+        while self._unpurged_changes and room:
+            records = list(islice(self._unpurged_changes[0], room))
             if room := room - len(records):
-                self._unswept.popleft()
+                self._unpurged_changes.popleft()
             for record in records:
                 self._drop_compacted_versions(record.key, self.compact_revision)
-        return bool(self._unswept)
+        return bool(self._unpurged_changes)
 
     def skip_revisions(self, revisions: int) -> None:
         """Increase the revision as if there had been more changes, all compacted. Clients with an earlier revision must
@@ -254,10 +258,10 @@ class Mvcc:
         if self.revision > self.compact_revision:
             self.compact(self.revision)
         self._purge_all_compacted()
-        before = self.changes_at(self.revision)
+        last_changes = self.changes_at(self.revision)
         self.revision += revisions
         self.compact_revision, self._batches, self._first_batch = self.revision, [], self.revision + 1
-        for record in before:
+        for record in last_changes:
             self._drop_compacted_versions(record.key, self.revision)  # Compaction keeps deletions at that revision.
 
     def hash_kv(self, revision: int = 0) -> tuple[int, int]:
@@ -266,14 +270,14 @@ class Mvcc:
 
         Hashes are comparable only at equal compact revisions. Raises the same errors as `range`.
         """
-        at = self.resolve_revision(revision)
+        read_revision = self.resolve_revision(revision)
         self._purge_all_compacted()
         crc = 0
         for key in self._keys:
             for record in self._versions[key]:
-                if record.mod_revision <= at:
+                if record.mod_revision <= read_revision:
                     crc = zlib.crc32(record.framed, crc)
-        return crc, at
+        return crc, read_revision
 
     def snapshot(self) -> MvccSnapshot:
         """Return the current state, which can be read while it changes."""
@@ -306,18 +310,18 @@ class Mvcc:
             yield
         for part in in_parts(_checked_changes(pin)):
             for record in part:
-                if (held := versions.get(record.key)) is None:
+                if (key_versions := versions.get(record.key)) is None:
                     versions[record.key] = [record]
                     continue
                 if record.mod_revision == pin.compact_revision:
                     # The key was put and deleted in one revision, and compaction kept only the deletion.
-                    mvcc._add_sizes([held.pop()], sign=-1)
-                held.append(record)
+                    mvcc._add_sizes([key_versions.pop()], sign=-1)
+                key_versions.append(record)
             mvcc._add_sizes(part)
             yield
         mvcc._keys = SortedList((yield from sort_steps(versions)))
         yield from mvcc._index_live_keys(mvcc._keys)
-        mvcc._committed_key_count = len(mvcc._live)
+        mvcc._committed_key_count = len(mvcc._live_keys)
         return mvcc
 
     def replace_state(self, other: "Mvcc") -> None:
@@ -329,7 +333,7 @@ class Mvcc:
         return (versions[-1] for versions in self._versions.values() if versions[-1].version)
 
     def _is_newest(self, revision: int) -> bool:
-        """Whether `_live` and the last version of each key show this revision."""
+        """Whether `_live_keys` and the last version of each key show this revision."""
         return revision == self.revision + bool(self._pending)
 
     def _records_at(self, key: bytes, end: bytes, revision: int, visits_max: int | None = None) -> Iterator[KeyVersion]:
@@ -340,7 +344,7 @@ class Mvcc:
         return self._batches[max(revision + 1 - self._first_batch, 0) :]
 
     def _count_changes_since(self, revision: int, count_max: float) -> float:
-        """Count the changes after a revision. Infinity means too many, or that `_live` is half changed."""
+        """Count the changes after a revision. Infinity means too many, or that `_live_keys` is half changed."""
         if self.revision - revision > count_max or (self.hides_pending and self._pending):
             return math.inf
         return sum(map(len, self._batches_since(revision))) + len(self._pending)
@@ -350,7 +354,7 @@ class Mvcc:
         for part in in_parts(sorted_keys):
             live += [key for key in part if self._versions[key][-1].version]
             yield from pause_after(part)
-        self._live = SortedList(live)
+        self._live_keys = SortedList(live)
         yield from pause_after(live)
 
     def _add_sizes(self, records: list[KeyVersion], sign: int = 1) -> None:
@@ -376,18 +380,18 @@ class Mvcc:
         versions = self._versions.get(key)
         if versions is None:
             return
-        keep = count_compactable_versions(versions, revision)
-        if not keep:
+        compactable_count = count_compactable_versions(versions, revision)
+        if not compactable_count:
             return
         for pin in self._pins:
             pin.keep(key)
-        self._add_sizes(versions[:keep], sign=-1)
-        if keep == len(versions):
+        self._add_sizes(versions[:compactable_count], sign=-1)
+        if compactable_count == len(versions):
             del self._versions[key]
             self._keys.remove(key)
         else:
             # Create a new list, as a pin may refer to the old one.
-            self._versions[key] = versions[keep:]
+            self._versions[key] = versions[compactable_count:]
 
     @staticmethod
     def _range_bounds(keys: SortedList, key: bytes, end: bytes) -> tuple[int, int]:

@@ -38,7 +38,7 @@ class StateChangeObserver(Protocol):
     """Is notified of changes of the state on this member."""
 
     def revision_committed(self, revision: int) -> None:
-        """A revision was created. `mvcc.batch(revision)` contains its changes."""
+        """A revision was created. `mvcc.changes_at(revision)` contains its changes."""
 
     def lease_renewed(self, lease: Lease) -> None:
         """A lease was granted or renewed, or a new leader restarted its timer."""
@@ -147,21 +147,21 @@ class StoreStateMachine:
             yield
             self.space.mvcc.hides_pending = False
 
-    def _replace_state(self, image: LoadedSnapshot) -> None:
-        before = self.space.mvcc.revision
-        ended = [lease.id for lease in self.space.leases if not image.space.leases.find(lease.id)]
+    def _replace_state(self, loaded: LoadedSnapshot) -> None:
+        revision_before = self.space.mvcc.revision
+        ended_lease_ids = [lease.id for lease in self.space.leases if not loaded.space.leases.find(lease.id)]
         # Change the state in place, as watchers and services refer to it.
-        self.space.mvcc.replace_state(image.space.mvcc)
-        self.space.leases = image.space.leases
-        self.members, self.cluster_id, self.alarms.raised = image.members, image.cluster_id, image.raised_alarms
-        self.auth.restore(image.auth.records)
-        for lease_id in ended:
+        self.space.mvcc.replace_state(loaded.space.mvcc)
+        self.space.leases = loaded.space.leases
+        self.members, self.cluster_id, self.alarms.raised = loaded.members, loaded.cluster_id, loaded.raised_alarms
+        self.auth.restore(loaded.auth.records)
+        for lease_id in ended_lease_ids:
             for observer in self.observers:
                 observer.lease_ended(lease_id)
         for lease in self.space.leases:
             self._notify_lease_renewed(lease)
         for observer in self.observers:
-            observer.state_restored(before)
+            observer.state_restored(revision_before)
         self._notify_members_changed()
 
     def _apply_put(self, payload: bytes) -> bytes:
@@ -234,11 +234,7 @@ class StoreStateMachine:
     def _apply_publish_member(self, payload: bytes) -> bytes:
         member = rpc_pb2.Member.FromString(payload)
         # A member that was removed and added again under the same name has a new id.
-        self.members = {
-            member_status.ID: member_status
-            for member_status in self.members.values()
-            if member_status.name != member.name
-        }
+        self.members = {other.ID: other for other in self.members.values() if other.name != member.name}
         self.members[member.ID] = member
         self._notify_members_changed()
         return b""

@@ -1,0 +1,79 @@
+"""Replaces the log and state of a follower by its leader's snapshot, unless the log has those entries after all.
+
+`snapshot_transfer` brings the file. The state is loaded beside the old one, with pauses, and replaces it in one step.
+"""
+
+import asyncio
+from collections.abc import Callable
+from typing import cast
+
+from minik8s.kit.process.log import get_logger
+from minik8s.kit.process.run import StartError
+from minik8s.kit.time.clock import Clock
+from minik8s.store.raft.core import RaftCore
+from minik8s.store.raft.disk import RaftStorage
+from minik8s.store.raft.messages import SnapshotChunk
+from minik8s.store.raft.snapshots import SnapshotHeader
+from minik8s.store.raft.state_machine import SteppedStateMachine
+
+log = get_logger(__name__)
+
+
+class SnapshotInstaller:
+    """Decides whether a follower needs a snapshot, and installs it. Then it calls `on_installed` with its index."""
+
+    def __init__(
+        self,
+        core: RaftCore,
+        machine: SteppedStateMachine,
+        disk: RaftStorage,
+        clock: Clock,
+        *,
+        on_installed: Callable[[int], None],
+    ) -> None:
+        self._core = core
+        self._config = core.config
+        self._journal = core.journal
+        self._machine = machine
+        self._disk = disk
+        self._clock = clock
+        self._on_installed = on_installed
+
+    def accept_chunk(self, peer: str, chunk: SnapshotChunk) -> bool:
+        """Returns whether to store a chunk. If the log has the snapshot's entries, acknowledges them instead."""
+        if chunk.term != self._core.term() or peer != self._core.leader():
+            return False
+        if self._journal.contains_entry(chunk.index, chunk.snapshot_term):
+            self._core.acknowledge(peer, min(chunk.index, self._journal.last_index))
+            return False
+        return True
+
+    async def install(self, peer: str, header: SnapshotHeader) -> None:
+        """Replace log and state by a leader's snapshot, which is complete and on disk. Raises StartError."""
+        core = self._core
+        replace_state = await self._load_snapshot() if self._lacks_entries_of(header) else None
+        if replace_state and self._lacks_entries_of(header):  # Another leader may have sent them meanwhile.
+            log.info("installing a snapshot", member=self._config.name, index=header.index, was=core.applied_index())
+            replace_state()
+            self._journal.install_snapshot(header)
+            core.on_snapshot_installed(header.index)
+            self._on_installed(header.index)
+        if peer == core.leader():
+            core.acknowledge(peer, min(header.index, core.commit_index()))
+
+    def _lacks_entries_of(self, header: SnapshotHeader) -> bool:
+        return header.index > self._core.commit_index() and not self._journal.contains_entry(header.index, header.term)
+
+    async def _load_snapshot(self) -> Callable[[], None]:
+        steps = self._machine.load_steps(self._disk.snapshot_chunks())
+        deadline_s = self._clock.monotonic_s() + self._config.apply_slice_s
+        while True:
+            try:
+                next(steps)
+            except StopIteration as end:
+                return cast(Callable[[], None], end.value)
+            except ValueError as error:
+                raise StartError(f"{self._config.data_dir}: {error}") from error
+            if self._clock.monotonic_s() >= deadline_s:
+                await asyncio.sleep(self._config.apply_pause_s)
+                deadline_s = self._clock.monotonic_s() + self._config.apply_slice_s

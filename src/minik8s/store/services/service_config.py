@@ -1,0 +1,31 @@
+"""The settings of the services of one member."""
+
+from collections.abc import Mapping
+
+import msgspec
+
+from minik8s.kit.data.dataclass_compat import DataclassCompatible
+from minik8s.store.services import passwords
+from minik8s.wire.etcd import rpc_pb2
+
+
+class ServiceConfig(DataclassCompatible, msgspec.Struct, frozen=True):
+    """The identity of a store member and its cluster, and the limits for requests."""
+
+    member_id: int
+    cluster_id: int
+    # The id and peerURLs of the initial members, by name.
+    members: Mapping[str, rpc_pb2.Member] = msgspec.field(default_factory=dict)
+    token: str = ""  # of the cluster, for the ids of members to come
+    request_bytes_max: int = 3 * 512 * 1024
+    operations_max: int = 128  # in one list of a transaction
+    pending_max: int = 5000  # proposals in flight; more are refused with "too many requests"
+    lease_ttl_min_s: int = 2
+    quota_bytes: int = 2 << 30  # of all versions held; not above 0 means unlimited
+    token_ttl_s: float = 300.0  # from the last use of a token
+    accepts_certificate_users: bool = True  # the common name of a client certificate is the name of a user
+    password_cost: int = passwords.COST
+    response_bytes_max: int = (1 << 31) - 1  # as in etcd; protobuf cannot read a larger message
+    index_quota_bytes_min: int = 256 << 20  # The index of the versions may be as large as the quota, or as this.
+    watchers_max: int = 1_000_000  # on one member
+    leases_max: int = 1_000_000  # Grants that are in flight can exceed it.
