@@ -3,6 +3,7 @@
 import asyncio
 
 from minik8s.store.raft.event_loop_driver import EventLoopDriver
+from tests.clocks import HandClock
 from tests.factories import scenario
 from tests.store.raft.cores import HandCluster
 from tests.store.raft.members import QUICK, Members, configs
@@ -11,14 +12,19 @@ from tests.waiting import until
 
 @scenario
 async def test_follower_learns_the_commit_index_without_a_further_write_or_a_heartbeat(tmp_path, monkeypatch):
-    async with Members(configs(tmp_path, "ab", busy_entries_per_s=1e9, **QUICK)) as cluster:
+    clock = HandClock()
+    monkeypatch.setattr("tests.store.raft.members.SystemClock", lambda: clock)
+    async with Members(configs(tmp_path, "ab", **QUICK)) as cluster:
+
+        def advance_until_ready():
+            clock.at_s += 0.01
+            return all(node.leader and not node.life.why_not_ready() for node in cluster.nodes.values())
+
+        await until(advance_until_ready)
         leader = await cluster.leader()
         follower = cluster.nodes["b" if leader.name == "a" else "a"]
-        for name in "ab":
-            await cluster.read(name)
-        for node in (leader, follower):  # While time stands still, there are neither heartbeats nor elections.
+        for node in (leader, follower):  # Time stands still, and no timer wakes a member.
             monkeypatch.setattr(node._driver, "schedule_within", lambda wait_s: None)
-            monkeypatch.setattr(node._clock, "monotonic_s", lambda now_s=node._clock.monotonic_s(): now_s)
         await until(lambda: not leader._driver._timer and not follower._driver._timer)
         for count in (1, 2, 3):
             await leader.propose(b"write")
