@@ -13,8 +13,9 @@ import msgspec
 
 from minik8s.api.core_v1 import NODES, PODS, Node, Pod
 from minik8s.client.client import Client
-from tests.control.apiserver.harness import ADMIN, local_api, scenario
+from tests.control.apiserver.harness import ADMIN, local_api
 from tests.control.controllers import running
+from tests.scenario import scenario
 
 __all__ = ["in_process_cluster", "make_node", "make_pod", "scenario"]
 
@@ -59,8 +60,8 @@ async def in_process_cluster(*objects: Pod | Node, controllers: Sequence[Any] = 
     """
     async with local_api() as api:
         client = Client(api.as_user(ADMIN), field_manager="test")
-        for each in objects:
-            await _store(client, each)
+        for obj in objects:
+            await _store(client, obj)
         async with running.controllers(api, *controllers):
             yield client
 

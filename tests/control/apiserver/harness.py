@@ -9,10 +9,8 @@ is off unless a test asks for it.
 
 import asyncio
 import contextlib
-import functools
 import random
-from collections.abc import AsyncIterator, Callable, Coroutine
-from typing import Any
+from collections.abc import AsyncIterator
 
 from msgspec.structs import replace
 
@@ -24,6 +22,7 @@ from minik8s.kit.time.clock import Clock, SystemClock
 from minik8s.store.errors import EtcdError
 from minik8s.store.in_process_store import LocalStore
 from minik8s.wire.etcd import rpc_pb2
+from tests.scenario import scenario
 from tests.waiting import until
 
 __all__ = ["ADMIN", "leave_policy", "local_api", "local_core", "local_store", "running", "scenario"]
@@ -101,17 +100,3 @@ async def running(coroutine) -> AsyncIterator[None]:
         task.cancel()
         with contextlib.suppress(asyncio.CancelledError):
             await task
-
-
-def scenario(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[..., None]:
-    """An async test as one that pytest can call; it has 20 seconds."""
-
-    @functools.wraps(test)
-    def run(*args: Any, **kwargs: Any) -> None:
-        async def main() -> None:
-            async with asyncio.timeout(120):
-                await test(*args, **kwargs)
-
-        asyncio.run(main())
-
-    return run

@@ -4,7 +4,7 @@ import asyncio
 
 from minik8s.store.raft.event_loop_driver import EventLoopDriver
 from tests.clocks import HandClock
-from tests.factories import scenario
+from tests.scenario import scenario
 from tests.store.raft.cores import HandCluster
 from tests.store.raft.members import QUICK, Members, configs
 from tests.waiting import until
