@@ -4,18 +4,21 @@ Run as a program, this file tries the copy that it then finds as `minik8s`.
 """
 
 import asyncio
+import json
 import os
 import re
 import shutil
 import subprocess
 import sys
+import urllib.request
+import warnings
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 ROOT = Path(__file__).resolve().parent.parent
-_STEP = re.compile(r"`(src/[^`]+\.py)`|^```(?:python|diff)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+_STEP = re.compile(r"`(src/[^`]+\.py|proto/[^`]+\.proto)`|^```(?:python|diff)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 
 def steps() -> Iterator[tuple[str, str]]:
@@ -54,6 +57,9 @@ def changed(lines: list[str], change: str) -> list[str]:
 @pytest.mark.slow
 def test_every_recipe_in_the_extending_guide_works_as_written(tmp_path: Path) -> None:
     shutil.copytree(ROOT / "src", tmp_path / "src", ignore=shutil.ignore_patterns("*.egg-info"))
+    shutil.copytree(ROOT / "proto", tmp_path / "proto")
+    (tmp_path / "scripts").mkdir()
+    shutil.copy(ROOT / "scripts/gen", tmp_path / "scripts")
     for path, block in steps():
         place = tmp_path / path
         if block.startswith('"""'):
@@ -61,6 +67,7 @@ def test_every_recipe_in_the_extending_guide_works_as_written(tmp_path: Path) ->
             place.write_text(block)
         else:
             place.write_text("\n".join(changed(place.read_text().splitlines(), block)) + "\n")
+    subprocess.run([sys.executable, tmp_path / "scripts/gen"], check=True, timeout=600)
     environment = os.environ | {"PYTHONPATH": f"{tmp_path / 'src'}:{ROOT}", "PYTHONDONTWRITEBYTECODE": "1"}
     done = subprocess.run(
         [sys.executable, __file__, str(tmp_path)], env=environment, capture_output=True, text=True, timeout=600
@@ -69,7 +76,7 @@ def test_every_recipe_in_the_extending_guide_works_as_written(tmp_path: Path) ->
 
 
 async def try_the_api() -> None:
-    """A field selector, an admission plugin, a kind and a controller, on an API server in process."""
+    """A field selector, an admission plugin, a kind, a field and a controller, on an API server in process."""
     import msgspec
 
     from minik8s.api.errors import StatusError
@@ -115,6 +122,10 @@ async def try_the_api() -> None:
         assert "text: Required value" in await refusal("example.com/v1/notes", {"metadata": {"name": "n"}})
         await call("create", "example.com/v1/notes", body={"metadata": {"name": "n"}, "text": "hello"})
         assert (await call("get", "example.com/v1/notes", name="n"))["text"] == "hello"
+        note = {"metadata": {"name": "urgent"}, "text": "hello", "priority": -1}
+        assert "priority: Invalid value: -1" in await refusal("example.com/v1/notes", note)
+        assert "priority" in await refusal("example.com/v1/notes", note | {"priority": "high"})
+        assert (await call("create", "example.com/v1/notes", body=note | {"priority": 7}))["priority"] == 7
         assert "notes" in [kind.plural for kind in builtin_kinds.KINDS]
 
         keep = {"example.com/keep-s": "0"}
@@ -154,7 +165,21 @@ def try_the_flag(directory: Path) -> None:
     assert nodes.command.make_context("nodes", list(given), resilient_parsing=False).params["rack"] == "r9"
 
 
+def try_the_call() -> None:
+    """A call of the store, which the gateway passes to the gRPC method."""
+    from minik8s.store.embedded import EmbeddedMember
+
+    with EmbeddedMember() as member, member.client() as client:
+        client.put("a", "")
+        client.put("b", "")
+        without_proxy = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with without_proxy.open(f"http://{member.endpoint}/v3/maintenance/countkeys", b"{}", timeout=100) as response:
+            assert json.load(response)["count"] == "2"
+
+
 if __name__ == "__main__":
+    warnings.filterwarnings("error", r"\S+ is deprecated; ", DeprecationWarning)  # The old names of minik8s.
     asyncio.run(try_the_api())
+    try_the_call()
     try_the_weight()
     try_the_flag(Path(sys.argv[1]))
