@@ -14,7 +14,7 @@ from minik8s.control.apiserver.fields.topology_builtin import kind_topology, zer
 from minik8s.kit.data.json_tree import deep_copy
 
 POD = kind_topology(Pod)
-TERMS = FieldTrackingRules(POD, zero_value_of("Pod", Pod))
+TERMS = FieldTrackingRules(POD, zero_value_of(Pod))
 NOW = "2026-01-01T00:00:00Z"
 NAMES = st.sampled_from(["a", "b", "c"])
 TEXTS = st.sampled_from(["1", "2", ""])

@@ -1,6 +1,5 @@
 """Few values are listed."""
 
-from minik8s.control.apiserver.rest.openapi_enums import VALUES
 from tests.control.apiserver.rest.published import PATHS, document
 
 
@@ -11,4 +10,8 @@ def test_openapi_lists_the_enum_values_of_enum_fields():
         for name, component in document(path)["components"]["schemas"].items()
         for field, schema in component.get("properties", {}).items()
     }
-    assert {place: tuple(fields[place]) for place in VALUES} == VALUES
+    assert fields["PodSpec.restartPolicy"] == ["Always", "Never", "OnFailure"]
+    assert fields["EndpointSlice.addressType"] == ["FQDN", "IPv4", "IPv6"]
+    assert fields["NetworkPolicySpec.policyTypes"] == ["Egress", "Ingress"]
+    assert "client auth" in fields["CertificateSigningRequestSpec.usages"]
+    assert fields["PodSpec.nodeName"] is None

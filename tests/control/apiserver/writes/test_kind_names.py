@@ -99,7 +99,7 @@ def test_no_step_of_a_write_names_a_builtin_kind():
         f"{path.name}:{node.lineno}: {node.value}"
         for path in [*(SOURCE / "writes").glob("*.py"), *(SOURCE / "fields").glob("*.py")]
         for node in ast.walk(ast.parse(path.read_text()))
-        if isinstance(node, ast.Constant) and node.value in kinds and path.name != "merge_type_tables.py"
+        if isinstance(node, ast.Constant) and node.value in kinds
     ]
     assert named == [], "make this fact a field or a hook of Resource, and set it in the file of the kind"
 

@@ -19,7 +19,6 @@ import msgspec
 from minik8s.api.documents import Document
 from minik8s.api.syntax import quantity
 from minik8s.control.apiserver.bodies.field_types import Field, FieldType, fields_of_model
-from minik8s.control.apiserver.bodies.optional_empty_fields import is_kept_when_empty
 
 _FORMS = frozenset({"quantity", "time", "microtime", "bytes"})
 # The zero values of required fields. Objects and times have none.
@@ -73,13 +72,13 @@ def _build_normalization_plan(model: type[msgspec.Struct], is_complete: bool) ->
         ()
         if is_complete
         else tuple((each.name, _ZEROS[each.shape.form]) for each in fields if defaults_to_zero_value(each)),
-        frozenset(each.name for each in fields if _is_omitted_when_empty(model, each)),
+        frozenset(each.name for each in fields if _is_omitted_when_empty(each)),
     )
 
 
-def _is_omitted_when_empty(model: type[msgspec.Struct], field: Field) -> bool:
+def _is_omitted_when_empty(field: Field) -> bool:
     """Whether a field is removed if it has a zero value."""
-    return not field.required and field.shape.form in _EMPTY and not is_kept_when_empty(model.__name__, field.name)
+    return not field.required and field.shape.form in _EMPTY and not field.facts.kept_when_empty
 
 
 def defaults_to_zero_value(field: Field) -> bool:
@@ -97,7 +96,7 @@ def _may_need_normalization(shape: FieldType, above: tuple[type, ...], is_comple
         return False
     return any(
         (not is_complete and defaults_to_zero_value(field))
-        or _is_omitted_when_empty(shape.model, field)
+        or _is_omitted_when_empty(field)
         or _may_need_normalization(field.shape, (*above, shape.model), is_complete)
         for field in fields_of_model(shape.model).values()
     )

@@ -2,7 +2,7 @@
 
 Called by `rest.http` before the body is processed. A body is `k8s\\0` and a runtime.Unknown, with the kind and the
 encoded message. `protobuf_fields.txt` describes the messages, and `protobuf_fields_removed.txt` those of API versions
-that newer releases removed (created by scripts/gen-protobuf-fields). Both are loaded when a body first needs them.
+that newer releases removed (created by scripts/gen-field-facts). Both are loaded when a body first needs them.
 
 Protobuf cannot distinguish zero values from missing ones, unless the field is a pointer in Go. So zero values are
 omitted, as in Go's JSON encoder. `normalization` adds those of required fields.

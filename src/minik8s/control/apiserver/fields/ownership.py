@@ -122,7 +122,7 @@ def _topology_and_empty_object(resource: Resource) -> tuple[ObjectTopology, Docu
     """Returns the field topology of a kind in one version, and the initial content of its objects."""
     if resource.custom:
         return topology_custom.kind_topology(resource.custom.schema), {"metadata": {}}
-    return topology_builtin.kind_topology(resource.model), topology_builtin.zero_value_of(resource.kind, resource.model)
+    return topology_builtin.kind_topology(resource.model), topology_builtin.zero_value_of(resource.model)
 
 
 def _convert_to_version(

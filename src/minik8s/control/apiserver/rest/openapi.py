@@ -17,13 +17,12 @@ from lightkube.models import authentication_v1, autoscaling_v1, core_v1, meta_v1
 from lightkube.models.version import Info
 
 from minik8s.api.documents import Document
-from minik8s.api.patches.merge_strategies import field_merge_rule
+from minik8s.api.field_facts import is_atomic
 from minik8s.control.apiserver.bodies.field_types import Field, FieldType, fields_of_model
-from minik8s.control.apiserver.fields.topology_builtin import is_atomic, openapi_extensions
+from minik8s.control.apiserver.fields.topology_builtin import openapi_extensions
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.rest import custom_schemas
 from minik8s.control.apiserver.rest.discovery import group_version_path
-from minik8s.control.apiserver.rest.openapi_enums import DEFAULTS, VALUES
 from minik8s.control.apiserver.rest.openapi_paths import resource_paths
 
 VERSION = "v1.36.0"
@@ -287,18 +286,16 @@ def _property_schema(model: type[msgspec.Struct], field: Field, description: str
         schema = _schema_of_field_type(field.shape)
     if "$ref" in schema:
         schema = {"allOf": [schema]}  # Keywords next to a `$ref` are ignored, so it is wrapped.
-    rule = field_merge_rule(model, field.name)
-    flags = (("merge", rule.merge), ("retainKeys", rule.retain_keys), ("replace", rule.replace)) if rule else ()
-    strategies = [name for name, is_given in flags if is_given]
-    if strategies:
-        schema["x-kubernetes-patch-strategy"] = ",".join(strategies)
-    if rule and rule.key:
-        schema["x-kubernetes-patch-merge-key"] = rule.key
-    schema |= openapi_extensions(model, field)
-    if values := VALUES.get(place):
-        schema.get("items", schema)["enum"] = values
-    if (default := DEFAULTS.get(place)) is not None:
-        schema["default"] = default
+    facts = field.facts
+    if facts.patch_strategy:
+        schema["x-kubernetes-patch-strategy"] = ",".join(facts.patch_strategy)
+    if facts.merge_key:
+        schema["x-kubernetes-patch-merge-key"] = facts.merge_key
+    schema |= openapi_extensions(field)
+    if facts.enum:
+        schema.get("items", schema)["enum"] = facts.enum
+    if facts.default is not None:
+        schema["default"] = facts.default
     return {"description": description, **schema}
 
 
