@@ -123,9 +123,9 @@ class ApiServerCore:
         webhook = WebhookAuthorizer(decider, clock=clock, rng=rng) if decider else None
         self.authorizer = modes.build_authorizer_chain(config.authorization_modes, self.cache, policy, webhook)
         leases = EventLeases(store, clock=clock, event_ttl_s=config.event_ttl_s)
-        looks = ObjectReader(self.registry, self.cache, stored)
+        object_reader = ObjectReader(self.registry, self.cache, stored)
         self.webhooks = WebhookClient(
-            looks,
+            object_reader,
             rng=rng,
             has_running_pods=config.has_running_pods,
             proxies=config.proxies,
@@ -134,7 +134,7 @@ class ApiServerCore:
         self.hook_observers: list[Callable[[WebhookCallSample], None]] = []
         self.companions: list[Callable[[], Coroutine[Any, Any, None]]] = []  # run after bootstrap
         self.has_fairness = False  # whether a new cluster gets the default FlowSchemas
-        around = AdmissionDependencies(
+        admission_dependencies = AdmissionDependencies(
             self.cache,
             self.served,
             self.webhooks,
@@ -145,26 +145,26 @@ class ApiServerCore:
             call=lambda request: self.api.as_user(SERVER).call(request),
             observers=self.hook_observers,
         )
-        self._closing = around.closing
+        self._closing = admission_dependencies.closing
         chain = admission.build_admission_chain(
             config.admission,
-            around,
+            admission_dependencies,
             service_cidr=config.service_cidr,
             has_running_pods=config.has_running_pods,
         )
         quota = ResourceQuota(clock, config.admission.limited_resources) if config.admission.is_enabled(QUOTA) else None
-        self._gate = AdmissionPipeline(chain, looks, quota=quota)
-        pipeline = WritePipeline(self.registry, leases, self._gate, clock=clock, rng=rng)
+        self._admission = AdmissionPipeline(chain, object_reader, quota=quota)
+        pipeline = WritePipeline(self.registry, leases, self._admission, clock=clock, rng=rng)
         self.api = KubernetesApi(self.served, Reader(self.registry, self.cache, rng=rng), pipeline, self.authorizer)
         self.remotes = AggregatedDiscovery()
         self.aggregator = Aggregator(
-            self.cache, looks, rng.choice, config.stand_ins, has_running_pods=config.has_running_pods
+            self.cache, object_reader, rng.choice, config.stand_ins, has_running_pods=config.has_running_pods
         )
         self.api.remote_reads = AggregatedApiReader(self.aggregator, self.served)
-        self._looks = looks
+        self._object_reader = object_reader
         self.authenticator = authn.build_authenticator(
             config.authentication,
-            looks,
+            object_reader,
             self.authorizer,
             clock=clock,
             rng=rng,
@@ -173,28 +173,30 @@ class ApiServerCore:
         )
         self._store = store
         self._rng = rng
-        self._register_virtual_resources(looks)
+        self._register_virtual_resources(object_reader)
         self._compactor = Compactor(store, interval_s=config.compaction_interval_s)
 
-    def _register_virtual_resources(self, looks: ObjectReader) -> None:
+    def _register_virtual_resources(self, object_reader: ObjectReader) -> None:
         """Registers the handlers of resources that are not stored: reviews, tokens, bindings and evictions."""
-        reviews = AuthenticationReviewHandler(self.authenticator, self._gate, self.clock)
+        reviews = AuthenticationReviewHandler(self.authenticator, self._admission, self.clock)
         self.api.answers["authentication.k8s.io", "tokenreviews"] = reviews.review_token
         self.api.answers["authentication.k8s.io", "selfsubjectreviews"] = reviews.review_self
-        access = AccessReviewHandler(self.authorizer, self._gate)
+        access = AccessReviewHandler(self.authorizer, self._admission)
         self.api.answers["authorization.k8s.io", "selfsubjectaccessreviews"] = access.review_self_access
         self.api.answers["authorization.k8s.io", "selfsubjectrulesreviews"] = access.review_self_rules
         self.api.answers["authorization.k8s.io", "subjectaccessreviews"] = access.review_subject_access
         self.api.answers["authorization.k8s.io", "localsubjectaccessreviews"] = access.review_local_access
         tokens = TokenRequestHandler(
-            self.config.authentication.accounts, looks, self._gate, self.clock, self._rng, self.authorizer
+            self.config.authentication.accounts, object_reader, self._admission, self.clock, self._rng, self.authorizer
         )
         self.api.answers["", "serviceaccounts/token"] = tokens.create
-        bindings = BindingHandler(self.api.pipeline, self._gate)
+        bindings = BindingHandler(self.api.pipeline, self._admission)
         self.api.answers["", "bindings"] = self.api.answers["", "pods/binding"] = bindings.bind_pod
-        self.api.answers["", "componentstatuses"] = ComponentStatusHandler(self._store, looks, self.clock).get_or_list
+        self.api.answers["", "componentstatuses"] = ComponentStatusHandler(
+            self._store, object_reader, self.clock
+        ).get_or_list
         self.api.answers["", "pods/eviction"] = EvictionHandler(
-            self.api.pipeline, self._gate, self.registry, clock=self.clock
+            self.api.pipeline, self._admission, self.registry, clock=self.clock
         ).evict_pod
 
     def _custom_resource_converter(self, definition: Document) -> Converter:
@@ -237,7 +239,7 @@ class ApiServerCore:
             self.aggregator,
             self.remotes,
             handler,
-            self._looks,
+            self._object_reader,
             authentication=self.config.extension_authentication,
             clock=self.clock,
             rng=self._rng,
@@ -267,7 +269,7 @@ class ApiServerCore:
                     await self.api.reader.wait_until_current()  # The authorizer reads the cache.
                 first_policy.set()
                 self.api.first_policy = None
-                await create_missing_ip_addresses(handler, self._looks)
+                await create_missing_ip_addresses(handler, self._object_reader)
                 self.is_bootstrapped = True
             except StatusError as error:
                 log.warning("cannot create the built-in objects yet; retrying", error=error.message)

@@ -75,21 +75,21 @@ class KubernetesApi:
         """Returns the handler for one request of a user, for which `authorize` has succeeded."""
         return UserRequestHandler(self, user, is_authorized=True)
 
-    async def authorize(self, intent: authz.Attributes, annotations: dict[str, str] | None = None) -> None:
+    async def authorize(self, attributes: authz.Attributes, annotations: dict[str, str] | None = None) -> None:
         """Raises StatusError Forbidden unless the user may make the request.
 
         The authorizer adds `annotations` for the audit log. While the default RBAC roles are being created, a request
         that would be refused waits for them: the client would only retry much later.
         """
         try:
-            await authz.require_authorized(self.authorizer, intent, annotations)
+            await authz.require_authorized(self.authorizer, attributes, annotations)
         except StatusError:
-            if self.first_policy is None or not intent.is_resource_request:
+            if self.first_policy is None or not attributes.is_resource_request:
                 raise
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(FIRST_POLICY_S):
                     await self.first_policy.wait()
-            await authz.require_authorized(self.authorizer, intent, annotations)
+            await authz.require_authorized(self.authorizer, attributes, annotations)
 
     def find_resource(self, group: str, version: str, plural: str) -> Resource:
         """Returns a served resource. Raises StatusError NotFound."""

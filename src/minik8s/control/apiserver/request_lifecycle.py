@@ -126,19 +126,19 @@ class RequestLifecycle:
         """The number of requests that are served or wait for a seat, without long-running ones."""
         return self.in_flight.total_in_flight + (self.fairness.queued_count if self.fairness else 0)
 
-    def flow_for_request(self, intent: Attributes, request: Request | None) -> Flow | None:
+    def flow_for_request(self, attributes: Attributes, request: Request | None) -> Flow | None:
         """Returns the flow of a request for priority and fairness, or None if it never waits.
 
         Of long-running requests, only watches wait.
         """
-        if self.fairness is None or (is_long_running(request) and intent.verb != "watch"):
+        if self.fairness is None or (is_long_running(request) and attributes.verb != "watch"):
             return None
-        return self.fairness.flow_for_request(intent)
+        return self.fairness.flow_for_request(attributes)
 
     @contextlib.asynccontextmanager
     async def serving(
         self,
-        intent: Attributes,
+        attributes: Attributes,
         request: Request | None,
         origin: RequestOrigin,
         audit_id: str,
@@ -161,10 +161,10 @@ class RequestLifecycle:
         trail = None
         if self._audit:
             await self._audit.wait_for_queue_space()
-            trail = self._audit.begin_request_audit(intent, origin, audit_id)
+            trail = self._audit.begin_request_audit(attributes, origin, audit_id)
         is_long = is_stream or is_long_running(request)
         begin = partial(self._record_audit_stage, trail if is_long else None, "ResponseStarted")
-        exchange = RequestContext(request, trail, begin, self.ending)
+        context = RequestContext(request, trail, begin, self.ending)
         now_s = self._clock.monotonic_s()
         started_s = ticket.arrived_s if ticket else now_s
         self._record_audit_stage(trail, "RequestReceived")
@@ -173,23 +173,23 @@ class RequestLifecycle:
                 brought, ticket = ticket, None
                 ticket = self.fairness.admit_or_enqueue(flow, request, now_s, brought)
                 if not ticket.runs:
-                    await self.fairness.wait_for_dispatch(ticket, intent, requested_timeout_s(request))
+                    await self.fairness.wait_for_dispatch(ticket, attributes, requested_timeout_s(request))
                     now_s = self._clock.monotonic_s()
                 if is_long:
-                    exchange.on_start = partial(self.fairness.cancel_queued, ticket)
+                    context.on_start = partial(self.fairness.cancel_queued, ticket)
             elif ticket and self.fairness:
                 self.fairness.cancel_queued(ticket)
             if is_long:
                 with self._track_long_running(request):
-                    yield exchange
+                    yield context
             else:
-                kind = self._acquire_max_in_flight_slot(intent, request)
+                kind = self._acquire_max_in_flight_slot(attributes, request)
                 try:
                     left_s = self._request_timeout_s(request, timeout) - (now_s - started_s)
                     if left_s <= 0:
                         raise self._timeout_error(request)
                     async with asyncio.timeout(left_s) as timer:
-                        yield exchange
+                        yield context
                 except TimeoutError:
                     if not timer.expired():
                         raise
@@ -199,22 +199,22 @@ class RequestLifecycle:
         except StatusError as error:
             if flow and not (ticket and ticket.runs):
                 self.metrics.record_termination(request, error.code)
-            exchange.record_error(error)
+            context.record_error(error)
             raise
         except asyncio.CancelledError:
-            if exchange.code != SWITCHED:  # Either side may close a stream.
-                exchange.code = 499  # The usual code for «client closed request».
+            if context.code != SWITCHED:  # Either side may close a stream.
+                context.code = 499  # The usual code for «client closed request».
             raise
         except BaseException:
-            exchange.code = 500
+            context.code = 500
             raise
         finally:
             ended_s = self._clock.monotonic_s()
             if ticket and self.fairness:
                 self.fairness.release_seats(ticket, ended_s)
             seconds = None if is_long else ended_s - started_s
-            self.metrics.record_response(exchange.request, exchange.code, seconds)
-            self._record_audit_stage(trail, "ResponseComplete", exchange.code)
+            self.metrics.record_response(context.request, context.code, seconds)
+            self._record_audit_stage(trail, "ResponseComplete", context.code)
             self._ended.set()
 
     async def wait_until(self, is_so: Callable[[], bool], timeout_s: float) -> None:
@@ -229,10 +229,10 @@ class RequestLifecycle:
                             await self._ended.wait()
 
     def audit_failed_authentication(
-        self, intent: Attributes, origin: RequestOrigin, audit_id: str, error: StatusError
+        self, attributes: Attributes, origin: RequestOrigin, audit_id: str, error: StatusError
     ) -> None:
         """Writes a request that failed authentication to the audit log."""
-        trail = self._audit.begin_request_audit(intent, origin, audit_id) if self._audit else None
+        trail = self._audit.begin_request_audit(attributes, origin, audit_id) if self._audit else None
         if trail:
             trail.status = error.status()
             self._record_audit_stage(trail, "ResponseComplete", error.code)
@@ -253,10 +253,10 @@ class RequestLifecycle:
         finally:
             self.long_running -= 1
 
-    def _acquire_max_in_flight_slot(self, intent: Attributes, request: Request | None) -> str:
+    def _acquire_max_in_flight_slot(self, attributes: Attributes, request: Request | None) -> str:
         """Counts a request as in flight, and returns its kind. Raises StatusError TooManyRequests."""
         try:
-            return self.in_flight.admit(intent.user, intent.verb)
+            return self.in_flight.admit(attributes.user, attributes.verb)
         except StatusError as error:
             self.metrics.record_termination(request, error.code)
             raise

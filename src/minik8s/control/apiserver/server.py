@@ -121,7 +121,9 @@ class ApiServer:
         fairness = (
             self._make_fair_queueing() if config.calls.has_fairness and config.calls.in_flight.total_limit else None
         )
-        self._calls = RequestLifecycle(config.calls, self._metrics, clock=clock, audit=self._audit, fairness=fairness)
+        self._lifecycle = RequestLifecycle(
+            config.calls, self._metrics, clock=clock, audit=self._audit, fairness=fairness
+        )
         self._kubelets = KubeletTls(config.kubelet_identity)
         self._proxies = ProxyBackends(
             self._kubelets,
@@ -132,7 +134,7 @@ class ApiServer:
         self._started_s = clock.now_s()
         self._is_stopping = False
         self._listener: asyncio.Server | None = None
-        in_flight, objects = self._calls.in_flight, self.core.cache
+        in_flight, objects = self._lifecycle.in_flight, self.core.cache
         self.registry.register(
             CallbackGauge(
                 "apiserver_current_inflight_requests", "Requests in flight.", "request_kind", lambda: in_flight.counts
@@ -176,16 +178,16 @@ class ApiServer:
                 await stack.enter_async_context(self._audit.run_background_writer())
             self.secure_port = await stack.enter_async_context(self._serving_http())
             context = _make_tls_context(self._config, self._config.proxy_ca_file)
-            face = self.grpc = GrpcServer(
+            grpc_server = self.grpc = GrpcServer(
                 self.api,
                 self.core.authenticator,
-                self._calls,
+                self._lifecycle,
                 context,
                 rng=self._rng,
                 health=GrpcHealthService(self._lag),
                 faults=self._faults,
             )
-            serving = face.serving(self._config.bind_address, self._config.grpc_port)
+            serving = grpc_server.serving(self._config.bind_address, self._config.grpc_port)
             self.grpc_port = await stack.enter_async_context(serving)
             published = self.core.config
             if 0 in (published.secure_port, published.grpc_port):  # Publish the ports that the kernel has chosen.
@@ -202,7 +204,7 @@ class ApiServer:
                 await asyncio.shield(core)
             except asyncio.CancelledError:
                 if not core.done():
-                    await self._drain(face)
+                    await self._drain(grpc_server)
                 raise
             finally:
                 core.cancel()
@@ -212,7 +214,7 @@ class ApiServer:
         """Creates API Priority and Fairness, and its controller."""
         calls = self._config.calls
         core, seats = self.core, calls.in_flight.total_limit
-        gate = FairQueueing(
+        fair_queueing = FairQueueing(
             core.cache,
             core.served,
             seats=seats,
@@ -221,39 +223,41 @@ class ApiServer:
             exempt=calls.exempt,
             clock=self._clock,
         )
-        self.registry.register(FairnessMetrics(gate.dispatcher))
+        self.registry.register(FairnessMetrics(fair_queueing.dispatcher))
         core.has_fairness = True
-        core.companions.append(FairnessKeeper(core.api.as_user(SERVER), gate.changed, self._clock).run)
-        return gate
+        core.companions.append(FairnessKeeper(core.api.as_user(SERVER), fair_queueing.changed, self._clock).run)
+        return fair_queueing
 
     def _openid_discovery_documents(self) -> Mapping[str, tuple[bytes, str]]:
         address = f"https://{self._config.bind_address}:{self.secure_port}"
         return openid_discovery.build_discovery_documents(self._config.core.authentication.accounts, address)
 
-    async def _drain(self, face: GrpcServer) -> None:
+    async def _drain(self, grpc_server: GrpcServer) -> None:
         """Shuts down in upstream's order: not ready, no new connections, then the end of watches and open requests.
 
         Watches send their buffered events and end without error: clients resume at another API server. A second
         cancellation stops this at once.
         """
         self._is_stopping = True
-        log.info("shutting down", in_flight=self._calls.in_flight.total_in_flight, watches=self._calls.long_running)
+        log.info(
+            "shutting down", in_flight=self._lifecycle.in_flight.total_in_flight, watches=self._lifecycle.long_running
+        )
         await sleep(self._config.shutdown_delay_s)
-        self._calls.is_draining = True
+        self._lifecycle.is_draining = True
         if self._listener:
             await close_servers(self._listener)
-        stopping = asyncio.ensure_future(face.drain(self._config.calls.request_timeout_s))
+        stopping = asyncio.ensure_future(grpc_server.drain(self._config.calls.request_timeout_s))
         self.core.cache.end_watches()
         try:
-            await self._calls.wait_until(
-                lambda: not self._calls.active_request_count, self._config.calls.request_timeout_s
+            await self._lifecycle.wait_until(
+                lambda: not self._lifecycle.active_request_count, self._config.calls.request_timeout_s
             )
-            await self._calls.wait_until(lambda: not self._calls.long_running, _STREAMS_TIMEOUT_S)
-            self._calls.ending.set()
-            await self._calls.wait_until(lambda: not self._calls.long_running, _STREAMS_TIMEOUT_S)
+            await self._lifecycle.wait_until(lambda: not self._lifecycle.long_running, _STREAMS_TIMEOUT_S)
+            self._lifecycle.ending.set()
+            await self._lifecycle.wait_until(lambda: not self._lifecycle.long_running, _STREAMS_TIMEOUT_S)
         finally:
             stopping.cancel()
-        log.info("drained", in_flight=self._calls.in_flight.total_in_flight, open=self._calls.long_running)
+        log.info("drained", in_flight=self._lifecycle.in_flight.total_in_flight, open=self._lifecycle.long_running)
 
     def _process_info_for_zpages(self) -> ServerProcessInfo:
         version = version_info(self._config.core.kubernetes_release)["gitVersion"].removeprefix("v").partition("+")[0]
@@ -283,7 +287,7 @@ class ApiServer:
             kubelets=self._kubelets,
             gateway=KubeletStreamProxy(self.api, self._kubelets),
             proxies=self._proxies,
-            calls=self._calls,
+            calls=self._lifecycle,
             metrics=self._metrics,
             checks=self.checks(),
             probes={"etcd": self._probe_store},
@@ -303,13 +307,17 @@ class ApiServer:
             max_field_size=LINE_BYTES_MAX,
         )
         await runner.setup()
-        speaker, gate = runner.server, self._calls.fairness
-        assert speaker
+        make_protocol, fair_queueing = runner.server, self._lifecycle.fairness
+        assert make_protocol
         address, port = self._config.bind_address, self._config.secure_port
         context = _make_tls_context(self._config, self._config.proxy_ca_file)
         try:
             self._listener = await asyncio.get_running_loop().create_server(
-                lambda: DeferredParsingProtocol(speaker(), gate, self._metrics) if gate else speaker(),
+                lambda: (
+                    DeferredParsingProtocol(make_protocol(), fair_queueing, self._metrics)
+                    if fair_queueing
+                    else make_protocol()
+                ),
                 address,
                 port,
                 ssl=context,

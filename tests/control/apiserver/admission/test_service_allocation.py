@@ -319,5 +319,5 @@ async def test_default_service_cidr_exists_and_missing_ipaddress_objects_are_rec
         address = (await made.create("services", service()))["spec"]["clusterIP"]
         await made.call("delete", "ipaddresses", address)
         await made.core.api.reader.wait_until_current()
-        await create_missing_ip_addresses(made.core.api.as_user(ADMIN), made.core._looks)
+        await create_missing_ip_addresses(made.core.api.as_user(ADMIN), made.core._object_reader)
         assert await holder(made, address) == "s"

@@ -95,7 +95,7 @@ async def test_a_websocket_reaches_the_server_behind_the_service(tmp_path):
         async with session.ws_connect(f"{path}/watched?a=b", protocols=["chat"]) as socket:
             await socket.send_str("hello")
             assert (socket.protocol, await socket.receive_str()) == ("chat", "HELLO")
-            assert (server._calls.long_running, server._calls.in_flight.total_in_flight) == (1, 0)
+            assert (server._lifecycle.long_running, server._lifecycle.in_flight.total_in_flight) == (1, 0)
         _, target, seen, names, _ = scene.extension.passed_on[-1]
         assert (target, names) == (f"{path}/watched?a=b", ["front-proxy-client"])
         assert (seen["X-Remote-User"], seen["Host"]) == ("kubernetes-admin", "fruit.shop.svc")

@@ -47,14 +47,14 @@ async def test_client_disconnect_ends_the_stream(world):
             socket = await n1.run("sleep", wants="stdin stdout", protocols=[protocol])
             await until(lambda: n1.open == 1)
             socket._response.connection.transport.abort()  # no goodbye
-            await until(lambda: not n1.open and not n1.server._calls.long_running)
+            await until(lambda: not n1.open and not n1.server._lifecycle.long_running)
 
 
 @scenario
 async def test_server_shutdown_is_reported_to_the_client(world):
     async with stage(world) as n1, n1.run("sleep", wants="stdin stdout") as socket:
         await socket.receive()
-        n1.server._calls.ending.set()
+        n1.server._lifecycle.ending.set()
         (failure,) = await messages(socket)
         assert (status_of(failure)["code"], status_of(failure)["reason"]) == (503, "ServiceUnavailable")
         await until(lambda: not n1.open)

@@ -183,7 +183,7 @@ async def test_streams_appear_in_audit_log_and_metrics(world, tmp_path):
             await messages(socket)
         with pytest.raises(aiohttp.WSServerHandshakeError):
             await n1.session.ws_connect(f"{PODS}/p/exec", protocols=[V5], params=query("x", container="missing"))
-        await until(lambda: not n1.server._calls.long_running)
+        await until(lambda: not n1.server._lifecycle.long_running)
     events = [json.loads(line) for line in path.read_text().splitlines()]
     assert [(event["stage"], event.get("responseStatus", {}).get("code")) for event in events] == [
         ("RequestReceived", None),

@@ -237,7 +237,7 @@ async def test_patch_in_slow_admission_does_not_block_other_writes_and_is_retrie
         client = Client(core.api)
         await client.create("configmaps", {"metadata": {"name": "a"}, "data": {"x": "1"}})
         has_answered, seen = asyncio.Event(), []
-        admit = core._gate.admit
+        admit = core._admission.admit
 
         async def admit_slowly(call, document, old, *rest, **options):
             if b"slow" in call.request.body:
@@ -245,7 +245,7 @@ async def test_patch_in_slow_admission_does_not_block_other_writes_and_is_retrie
                 await has_answered.wait()
             return await admit(call, document, old, *rest, **options)
 
-        monkeypatch.setattr(core._gate, "admit", admit_slowly)
+        monkeypatch.setattr(core._admission, "admit", admit_slowly)
         slow = asyncio.ensure_future(client.patch("configmaps", "a", {"data": {"slow": "1"}}))
         while not seen:
             await asyncio.sleep(0)

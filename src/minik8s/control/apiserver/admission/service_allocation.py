@@ -49,17 +49,17 @@ class ServiceAddressAllocator(AdmissionPlugin):
     async def mutate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Runs on create and update. Raises StatusError Invalid for conflicting fields and for values out of range."""
         old = attributes.old
-        spec, before = document["spec"], (old or {}).get("spec", {})
+        spec, old_spec = document["spec"], (old or {}).get("spec", {})
         fill_cluster_ips_from_cluster_ip(document, old)  # A webhook may have set only clusterIP.
-        settle = partial(default_ip_families, document, old, tuple(self._networks))
+        set_ip_families = partial(default_ip_families, document, old, tuple(self._networks))
         if causes := await run_in_thread_if_large(
-            attributes.resource, attributes.size_bytes, partial(validate_until_cause_limit, settle)
+            attributes.resource, attributes.size_bytes, partial(validate_until_cause_limit, set_ip_families)
         ):
             raise _invalid_service_error(attributes, causes)
-        await self._allocate_cluster_ips(document, before, attributes)
+        await self._allocate_cluster_ips(document, old_spec, attributes)
         taken = _used_node_ports(spec) | _taken_node_ports(attributes)
         causes = (
-            self._allocate_node_ports_on_update(document, before, taken)
+            self._allocate_node_ports_on_update(document, old_spec, taken)
             if old
             else self._fill_node_ports(document, taken)
         )
@@ -68,9 +68,11 @@ class ServiceAddressAllocator(AdmissionPlugin):
         if needs_health_check_node_port(document) and not (old and needs_health_check_node_port(old)):
             self._allocate_health_check_port(spec, taken)
 
-    async def _allocate_cluster_ips(self, service: Document, before: Document, attributes: AdmissionAttributes) -> None:
+    async def _allocate_cluster_ips(
+        self, service: Document, old_spec: Document, attributes: AdmissionAttributes
+    ) -> None:
         """Sets the cluster IPs that the Service lacks, and checks those that an update adds."""
-        new = addresses_to_allocate(service, before)
+        new = addresses_to_allocate(service, old_spec)
         if not new:
             return
         spec = service["spec"]
@@ -129,28 +131,30 @@ class ServiceAddressAllocator(AdmissionPlugin):
         ports, wants_all = spec.get("ports", []), wants_node_ports(service)
         requested = {port.get("port"): port["nodePort"] for port in reversed(ports) if port.get("nodePort")}
         assigned: dict[int, int] = {}  # by the port of the Service
-        held: set[int] = set()
+        allocated: set[int] = set()
         for index, port in enumerate(ports):
-            place = port.get("port", 0)
+            service_port = port.get("port", 0)
             if not port.get("nodePort"):
                 if not wants_all:
                     continue
-                port["nodePort"] = assigned.get(place) or requested.get(place) or self._allocate_node_port(taken)
+                port["nodePort"] = (
+                    assigned.get(service_port) or requested.get(service_port) or self._allocate_node_port(taken)
+                )
             number = port["nodePort"]
-            if number != assigned.get(place):
-                if number in held or number not in self._node_ports:
+            if number != assigned.get(service_port):
+                if number in allocated or number not in self._node_ports:
                     return [self._unavailable_port_cause(f"spec.ports[{index}].nodePort", number)]
-                held.add(number)
-                assigned.setdefault(place, number)
+                allocated.add(number)
+                assigned.setdefault(service_port, number)
         return []
 
-    def _allocate_node_ports_on_update(self, service: Document, before: Document, taken: set[int]) -> list[Cause]:
+    def _allocate_node_ports_on_update(self, service: Document, old_spec: Document, taken: set[int]) -> list[Cause]:
         """Sets missing node ports in an update, and checks new ones. Existing ones are kept."""
-        had = {port.get("nodePort") for port in before.get("ports", ())}
+        old_node_ports = {port.get("nodePort") for port in old_spec.get("ports", ())}
         for index, port in enumerate(service["spec"].get("ports", ())):
             number = port.get("nodePort", 0)
-            if service["spec"]["type"] in _WITH_NODE_PORTS and number and number not in had:
-                if number not in self._node_ports or number == before.get("healthCheckNodePort"):
+            if service["spec"]["type"] in _WITH_NODE_PORTS and number and number not in old_node_ports:
+                if number not in self._node_ports or number == old_spec.get("healthCheckNodePort"):
                     return [self._unavailable_port_cause(f"spec.ports[{index}].nodePort", number)]
             elif not number and wants_node_ports(service):
                 port["nodePort"] = self._allocate_node_port(taken)
@@ -207,7 +211,7 @@ def _used_node_ports(spec: Document) -> set[int]:
 def _taken_node_ports(attributes: AdmissionAttributes) -> set[int]:
     """The node ports that are known to belong to a Service."""
     names = (name.partition("/") for name in attributes.taken_values)
-    return {int(number) for sort, _, number in names if sort == "servicenodeports"}
+    return {int(number) for range_name, _, number in names if range_name == "servicenodeports"}
 
 
 def _invalid_service_error(attributes: AdmissionAttributes, causes: list[Cause]) -> StatusError:

@@ -28,7 +28,7 @@ log = get_logger(__name__)
 class Impersonation(Protocol):
     """Changes the user of a request by its Impersonate-* headers."""
 
-    async def apply(self, intent: Attributes, credentials: RequestCredentials, /) -> Attributes:
+    async def apply(self, attributes: Attributes, credentials: RequestCredentials, /) -> Attributes:
         """Returns the attributes with the impersonated user, if there is one. Raises StatusError Forbidden."""
         ...
 
@@ -64,14 +64,14 @@ class Authenticator(msgspec.Struct, frozen=True):
         if reasons:
             log.info("unable to authenticate the request", error=", ".join(reasons))
             raise unauthorized()
-        is_open = not self.anonymous_paths or credentials.path in self.anonymous_paths
-        if not (self.is_anonymous_allowed and is_open):
+        is_anonymous_path = not self.anonymous_paths or credentials.path in self.anonymous_paths
+        if not (self.is_anonymous_allowed and is_anonymous_path):
             raise unauthorized()
         return ANONYMOUS
 
-    async def impersonate(self, intent: Attributes, credentials: RequestCredentials) -> Attributes:
+    async def impersonate(self, attributes: Attributes, credentials: RequestCredentials) -> Attributes:
         """Returns the caller's attributes with the user whom they act as. Raises StatusError Forbidden, BadRequest."""
-        return await self.impersonation.apply(intent, credentials) if self.impersonation else intent
+        return await self.impersonation.apply(attributes, credentials) if self.impersonation else attributes
 
     async def close(self) -> None:
         """Closes the connections to webhooks."""

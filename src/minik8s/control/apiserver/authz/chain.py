@@ -41,13 +41,13 @@ class AuthorizerChain:
     def __init__(self, authorizers: Sequence[AuthorizationMode]) -> None:
         self._authorizers = tuple(authorizers)
 
-    async def authorize(self, intent: Attributes) -> AuthorizationResult:
+    async def authorize(self, attributes: Attributes) -> AuthorizationResult:
         """Returns the decision about a request."""
-        if MASTERS in intent.user.groups:
+        if MASTERS in attributes.user.groups:
             return _ALLOW
         reasons, errors = [], []
         for authorizer in self._authorizers:
-            verdict = await authorizer.authorize(intent)
+            verdict = await authorizer.authorize(attributes)
             if verdict.decision is not Decision.NO_OPINION:
                 return verdict
             if verdict.reason:
@@ -66,10 +66,10 @@ class AuthorizerChain:
         errors: list[str] = []
         is_complete = True
         for authorizer in self._authorizers:
-            more, why, is_all = await authorizer.rules_for(user, namespace)
-            rules += more
-            errors += why
-            is_complete = is_complete and is_all
+            authorizer_rules, authorizer_errors, has_all_rules = await authorizer.rules_for(user, namespace)
+            rules += authorizer_rules
+            errors += authorizer_errors
+            is_complete = is_complete and has_all_rules
         return rules, errors, is_complete
 
     async def close(self) -> None:
@@ -81,14 +81,14 @@ class AuthorizerChain:
 class AlwaysAllowAuthorizer:
     """The mode AlwaysAllow: all requests are allowed."""
 
-    async def authorize(self, intent: Attributes) -> AuthorizationResult:
+    async def authorize(self, attributes: Attributes) -> AuthorizationResult:
         """Allows the request."""
         return _ALLOW
 
     async def rules_for(self, user: User, namespace: str) -> tuple[list[ParsedPolicyRule], list[str], bool]:
         """Returns rules for all verbs and resources."""
-        everything = ParsedPolicyRule(verbs=("*",), groups=("*",), resources=("*",))
-        return [everything, ParsedPolicyRule(verbs=("*",), urls=("*",))], [], True
+        all_resources = ParsedPolicyRule(verbs=("*",), groups=("*",), resources=("*",))
+        return [all_resources, ParsedPolicyRule(verbs=("*",), urls=("*",))], [], True
 
     async def close(self) -> None:
         """Does nothing."""
@@ -97,7 +97,7 @@ class AlwaysAllowAuthorizer:
 class AlwaysDenyAuthorizer:
     """The mode AlwaysDeny: only members of system:masters may make requests."""
 
-    async def authorize(self, intent: Attributes) -> AuthorizationResult:
+    async def authorize(self, attributes: Attributes) -> AuthorizationResult:
         """Does not allow the request."""
         return AuthorizationResult(Decision.NO_OPINION, "Everything is forbidden.")
 

@@ -117,8 +117,11 @@ class WatchCache:
 
     def find_by_store_key(self, key: bytes) -> StoredObject | None:
         """Returns the cached object at a key of the store, or None. It may be slightly outdated."""
-        place = self._kind_cache_and_name_for_key(key) if self.filled.is_set() else None
-        entry = place[0].entries.get(place[1]) if place and place[1] not in place[0].unreadable else None
+        location = self._kind_cache_and_name_for_key(key) if self.filled.is_set() else None
+        if location is None:
+            return None
+        kind, name = location
+        entry = None if name in kind.unreadable else kind.entries.get(name)
         if entry is None:
             return None
         return stored_from_fields(key, entry.body, entry.revision, entry.created, entry.version)
@@ -201,8 +204,9 @@ class WatchCache:
         async for page in read_pages(self._store, ROOT, limits, revision):
             revision = revision or page.header.revision
             for kv in page.kvs:
-                if place := self._kind_cache_and_name_for_key(kv.key):
-                    resource, key = place[0].resource, place[1]
+                if location := self._kind_cache_and_name_for_key(kv.key):
+                    kind, key = location
+                    resource = kind.resource
                     entries.append((resource.storage_prefix, key, _entry_from_key_value(resource, key, kv)))
                 else:
                     undefined.apply(kv.key, stored_from_key_value(kv))
@@ -274,11 +278,11 @@ class WatchCache:
             self._advance_revision(response.header.revision)
 
     def _apply_event(self, kv: kv_pb2.KeyValue, *, is_put: bool) -> None:
-        place = self._kind_cache_and_name_for_key(kv.key)
-        if place is None:
+        location = self._kind_cache_and_name_for_key(kv.key)
+        if location is None:
             self._undefined.apply(kv.key, stored_from_key_value(kv) if is_put else None)
             return
-        kind, key = place
+        kind, key = location
         entry = _entry_from_key_value(kind.resource, key, kv) if is_put else None
         if is_put and entry is None:
             kind.apply_unreadable_change(key, kv.mod_revision)
@@ -300,7 +304,7 @@ class WatchCache:
         if revision <= self.revision:
             return
         self.revision = revision
-        for waiting in [each for each in self._waiting if each[0] <= revision]:
+        for waiting in [waiter for waiter in self._waiting if waiter[0] <= revision]:
             self._waiting.remove(waiting)
             if not waiting[1].done():
                 waiting[1].set_result(None)
@@ -326,7 +330,8 @@ class WatchCache:
 
     def _sync_kind_caches(self, revision: int) -> None:
         """Creates the missing caches of defined kinds, starting at `revision`, and removes those of other kinds."""
-        defined = {each.storage_prefix: each for each in self._definer.resources_to_cache()} if self._definer else {}
+        custom_resources = self._definer.resources_to_cache() if self._definer else ()
+        defined = {resource.storage_prefix: resource for resource in custom_resources}
         for resource in defined.values():
             self._define_kind(resource, revision)
         for prefix in self._kinds.keys() - defined.keys():

@@ -82,7 +82,7 @@ BODY_BYTES_MAX = 3 * 1024 * 1024
 _LONG_BATCH_EVENTS = 100
 _IS_AUDIT_ID = re.compile(r"[A-Za-z0-9._-]{1,64}")
 _AUDIT_ID = web.RequestKey("audit_id", str)
-_EXCHANGE = web.RequestKey("exchange", RequestContext)
+_CONTEXT = web.RequestKey("context", RequestContext)
 _FLOW = web.RequestKey("flow", Flow)
 
 
@@ -106,26 +106,31 @@ class RestDependencies(msgspec.Struct, frozen=True):
     is_store_unreachable: Callable[[], bool] = bool
 
 
-def make_application(parts: RestDependencies, *, clock: Clock, rng: random.Random) -> web.Application:
+def make_application(dependencies: RestDependencies, *, clock: Clock, rng: random.Random) -> web.Application:
     """Returns the aiohttp application of the REST API."""
-    face = _RestHandlers(parts, clock, rng)
-    app = web.Application(client_max_size=BODY_BYTES_MAX, middlewares=[face.render_errors_and_add_headers])
+    handlers = _RestHandlers(dependencies, clock, rng)
+    app = web.Application(client_max_size=BODY_BYTES_MAX, middlewares=[handlers.render_errors_and_add_headers])
     app.on_response_prepare.append(_record_response_start)
-    app.router.add_route("*", "/{path:.*}", face.serve)
+    app.router.add_route("*", "/{path:.*}", handlers.serve)
     return app
 
 
 class _RestHandlers:
     """The request handlers of the REST API."""
 
-    def __init__(self, parts: RestDependencies, clock: Clock, rng: random.Random) -> None:
-        self._parts = parts
+    def __init__(self, dependencies: RestDependencies, clock: Clock, rng: random.Random) -> None:
+        self._dependencies = dependencies
         self._clock = clock
-        self._pages = NonResourceHandler(
-            parts.documents, parts.checks, parts.registry, parts.facts, fairness=parts.calls.fairness, clock=clock
+        self._non_resource_handler = NonResourceHandler(
+            dependencies.documents,
+            dependencies.checks,
+            dependencies.registry,
+            dependencies.facts,
+            fairness=dependencies.calls.fairness,
+            clock=clock,
         )
         self._rng = rng
-        self._lines = WatchEventCache()
+        self._event_cache = WatchEventCache()
 
     @web.middleware
     async def render_errors_and_add_headers(
@@ -134,8 +139,8 @@ class _RestHandlers:
         """Converts errors to Status responses, and adds the headers that every response has."""
         http = request  # aiohttp requires the parameter name; elsewhere a `request` is an API Request.
         # As upstream: clients may set the audit ID of a request.
-        chosen = http.headers.get("Audit-ID", "")
-        http[_AUDIT_ID] = chosen if _IS_AUDIT_ID.fullmatch(chosen) else ids.new_uuid(self._rng)
+        sent_audit_id = http.headers.get("Audit-ID", "")
+        http[_AUDIT_ID] = sent_audit_id if _IS_AUDIT_ID.fullmatch(sent_audit_id) else ids.new_uuid(self._rng)
         deferred = deferred_protocol_of_request(http)
         try:
             response = await handler(http)
@@ -157,7 +162,7 @@ class _RestHandlers:
         finally:
             if deferred:
                 deferred.on_response_sent(is_read=http.content.is_eof())
-        http.pop(_EXCHANGE, None)  # The request has been logged and counted.
+        http.pop(_CONTEXT, None)  # The request has been logged and counted.
         if not response.prepared:
             self._add_headers(http, response)
         return response
@@ -168,19 +173,19 @@ class _RestHandlers:
         # As in Go, the first value of a repeated parameter counts.
         query = {name: http.query[name] for name in http.query} if http.query_string else {}
         info = routes.request_info(http.method, http.path, query)
-        intent = await self._authenticate(http, info.attributes, origin)
-        user, request = intent.user, info.request
+        attributes = await self._authenticate(http, info.attributes, origin)
+        user, request = attributes.user, info.request
         if http.path.startswith(("/apis", "/openapi")):  # Otherwise custom and aggregated APIs would seem not to exist.
-            await self._parts.api.reader.wait_until_started()
+            await self._dependencies.api.reader.wait_until_started()
         remote = self._find_extension_server(http.path)
         is_stream = remote is not None and upgrade_protocol(http.headers) != ""
-        calls = self._parts.calls
-        if flow := calls.flow_for_request(intent, request):
+        lifecycle = self._dependencies.calls
+        if flow := lifecycle.flow_for_request(attributes, request):
             http[_FLOW] = flow
         deferred = deferred_protocol_of_request(http)
         ticket = deferred.on_request_parsed(user, http.raw_headers) if deferred else None
-        async with calls.serving(
-            intent,
+        async with lifecycle.serving(
+            attributes,
             request,
             origin,
             audit_id,
@@ -188,29 +193,29 @@ class _RestHandlers:
             ticket=ticket,
             is_stream=is_stream,
             timeout=query.get("timeout", ""),
-        ) as exchange:
-            http[_EXCHANGE] = exchange
-            await self._parts.api.authorize(intent, exchange.annotations)
+        ) as context:
+            http[_CONTEXT] = context
+            await self._dependencies.api.authorize(attributes, context.annotations)
             response: web.StreamResponse
             if remote:
-                response = await self._proxy_to_extension_server(http, user, remote, exchange)
+                response = await self._proxy_to_extension_server(http, user, remote, context)
             elif request is None:
                 response = await self._serve_non_resource(http)
             elif info.unserved:
-                await self._parts.api.find_resource_after_sync(request.group, request.version, request.resource)
+                await self._dependencies.api.find_resource_after_sync(request.group, request.version, request.resource)
                 raise info.unserved()
             else:
-                response = await self._serve_resource(http, user, request, exchange)
-            exchange.code = response.status
+                response = await self._serve_resource(http, user, request, context)
+            context.code = response.status
         return response
 
     async def _serve_non_resource(self, http: web.Request) -> web.Response:
         """Serves non-resource paths: discovery, OpenAPI, /version, health checks and metrics."""
-        for name, probe in self._parts.probes.items():
+        for name, probe in self._dependencies.probes.items():
             if health.runs_check(http.path, http.query.getall("exclude", ()), name):
                 await probe()
-        response = self._pages.serve(http)
-        if http.path == "/livez" and self._parts.is_store_unreachable():
+        response = self._non_resource_handler.serve(http)
+        if http.path == "/livez" and self._dependencies.is_store_unreachable():
             response.headers[health.STORE_UNREACHABLE_HEADER] = "true"
         return response
 
@@ -219,22 +224,26 @@ class _RestHandlers:
 
         Groups that are served locally take precedence.
         """
-        steps = path.removeprefix("/openapi/v3").split("/", 4)
-        if len(steps) < 4 or steps[1] != "apis" or self._parts.documents.serves_group_version(f"{steps[2]}/{steps[3]}"):
+        segments = path.removeprefix("/openapi/v3").split("/", 4)
+        if (
+            len(segments) < 4
+            or segments[1] != "apis"
+            or self._dependencies.documents.serves_group_version(f"{segments[2]}/{segments[3]}")
+        ):
             return None
-        return self._parts.aggregator.find_remote_api(steps[2], steps[3])
+        return self._dependencies.aggregator.find_remote_api(segments[2], segments[3])
 
     async def _proxy_to_extension_server(
-        self, http: web.Request, user: User, remote: AggregatedApi, exchange: RequestContext
+        self, http: web.Request, user: User, remote: AggregatedApi, context: RequestContext
     ) -> web.StreamResponse:
         """Proxies a request to an extension API server."""
-        aggregator = self._parts.aggregator
+        aggregator = self._dependencies.aggregator
         try:
             if protocol := upgrade_protocol(http.headers):
                 switching = aggregator.forward_upgrade_request(
                     remote, user, protocol, target=http.rel_url, **forwarded_request(http)
                 )
-                return await relay_upgraded(http, exchange, switching)
+                return await relay_upgraded(http, context, switching)
             response = await aggregator.forward_request(
                 remote, user, target=http.rel_url, body=request_body_stream(http), **forwarded_request(http)
             )
@@ -260,72 +269,72 @@ class _RestHandlers:
                 _abort_connection(http, error)
         return response
 
-    async def _authenticate(self, http: web.Request, intent: Attributes, origin: RequestOrigin) -> Attributes:
+    async def _authenticate(self, http: web.Request, attributes: Attributes, origin: RequestOrigin) -> Attributes:
         """Returns the attributes of a request with its user.
 
         Raises StatusError Unauthorized; Forbidden if the caller may not impersonate another user.
         """
-        authenticator, credentials = self._parts.authenticator, _request_credentials(http)
+        authenticator, credentials = self._dependencies.authenticator, _request_credentials(http)
         try:
-            intent = replace(intent, user=await authenticator.authenticate(credentials))
-            return await authenticator.impersonate(intent, credentials)
+            attributes = replace(attributes, user=await authenticator.authenticate(credentials))
+            return await authenticator.impersonate(attributes, credentials)
         except StatusError as error:
-            self._parts.calls.audit_failed_authentication(intent, origin, http[_AUDIT_ID], error)
+            self._dependencies.calls.audit_failed_authentication(attributes, origin, http[_AUDIT_ID], error)
             raise
 
     async def _serve_resource(
-        self, http: web.Request, user: User, request: Request, exchange: RequestContext
+        self, http: web.Request, user: User, request: Request, context: RequestContext
     ) -> web.StreamResponse:
         handler = self._handler_for_user(user)
-        if self._parts.faults:  # Faults may be limited to a user agent.
+        if self._dependencies.faults:  # Faults may be limited to a user agent.
             request = replace(request, user_agent=http.headers.get("User-Agent", ""))
         if isinstance(handler, FaultInjectingHandler) and request.subresource in PASSED_ON:
             await handler.inject_request_faults(request)
         if request.subresource in LONG_SUBRESOURCES:
             await handler.authorize_and_resolve(request)  # Only some kinds have these subresources.
         if request.subresource == "log":
-            return await self._serve_pod_log(http, request, exchange)
+            return await self._serve_pod_log(http, request, context)
         if request.subresource == "proxy":
             result = await proxy_subresources.serve_proxy_request(
-                http, user, request, exchange, self._parts.api, self._parts.proxies
+                http, user, request, context, self._dependencies.api, self._dependencies.proxies
             )
             return result if isinstance(result, web.Response) else await self._relay_response(http, *result)
         if request.subresource in SUBRESOURCES:
-            return await self._parts.gateway.serve(http, user, request, exchange)
-        shape = self._negotiate_format(http, request)
+            return await self._dependencies.gateway.serve(http, user, request, context)
+        response_format = self._negotiate_format(http, request)
         if request.verb == "watch":
-            return await self._serve_watch(http, user, request, shape, exchange)
-        if request.verb in ("list", "deletecollection") and not shape.form:
+            return await self._serve_watch(http, user, request, response_format, context)
+        if request.verb in ("list", "deletecollection") and not response_format.form:
             request = replace(request, has_bare_items=True)
         if http.can_read_body or request.verb in ("create", "update", "patch"):
             content_type = http.headers.get("Content-Type") or ("" if request.verb == "patch" else JSON)
             body = await http.read()
             # For a resource that is not served, the answer is 404, so that clients try another version.
-            is_served = self._parts.api.served.find(request.group, request.version, request.resource) is not None
+            is_served = self._dependencies.api.served.find(request.group, request.version, request.resource) is not None
             if body and is_served and protobuf.is_protobuf(content_type) and request.verb != "patch":
                 body, content_type = protobuf.to_json(body), JSON
-            agent = http.headers.get("User-Agent", "")
-            request = replace(request, body=body, content_type=content_type, user_agent=agent)
-            exchange.record_request(request)
+            user_agent = http.headers.get("User-Agent", "")
+            request = replace(request, body=body, content_type=content_type, user_agent=user_agent)
+            context.record_request(request)
         response = await handler.call(request)
-        exchange.record_response(response.code, response.body)
-        resource = self._parts.api.find_resource(request.group, request.version, request.resource)
-        body = await long_lists.render(shape, resource, request, response.body, self._clock.now_s())
-        answer = await responses.document_response(http, body, response.code, shape)
+        context.record_response(response.code, response.body)
+        resource = self._dependencies.api.find_resource(request.group, request.version, request.resource)
+        body = await long_lists.render(response_format, resource, request, response.body, self._clock.now_s())
+        http_response = await responses.document_response(http, body, response.code, response_format)
         for warning in response.warnings:
-            responses.add_warning_header(answer, warning)
-        return answer
+            responses.add_warning_header(http_response, warning)
+        return http_response
 
     def _handler_for_user(self, user: User) -> UserRequestHandler | FaultInjectingHandler:
-        handler = self._parts.api.as_authorized_user(user)
-        return FaultInjectingHandler(handler, self._parts.faults, user) if self._parts.faults else handler
+        handler = self._dependencies.api.as_authorized_user(user)
+        return FaultInjectingHandler(handler, self._dependencies.faults, user) if self._dependencies.faults else handler
 
     def _negotiate_format(self, http: web.Request, request: Request) -> content_negotiation.ResponseFormat:
         """Returns the response format that the client wants. Raises StatusError NotAcceptable.
 
         Unknown resources are reported later, by `handler`.
         """
-        resource = self._parts.api.served.find(request.group, request.version, request.resource)
+        resource = self._dependencies.api.served.find(request.group, request.version, request.resource)
         accept = http.headers.get("Accept", "")
         if resource and not resource.custom:
             if http.method == "HEAD":
@@ -333,52 +342,57 @@ class _RestHandlers:
             content_negotiation.check_accept_header(accept)
         has_table = resource is None or resource.is_stored or "list" in resource.verbs
         has_protobuf = resource is None or not resource.custom
-        shape = content_negotiation.negotiate(
+        response_format = content_negotiation.negotiate(
             accept, is_watch=request.verb == "watch", has_table=has_table, has_protobuf=has_protobuf
         )
-        content_negotiation.check_include_object_parameter(shape, request)
-        return shape
+        content_negotiation.check_include_object_parameter(response_format, request)
+        return response_format
 
     async def _serve_watch(
         self,
         http: web.Request,
         user: User,
         request: Request,
-        shape: content_negotiation.ResponseFormat,
-        exchange: RequestContext,
+        response_format: content_negotiation.ResponseFormat,
+        context: RequestContext,
     ) -> web.StreamResponse:
         handler = self._handler_for_user(user)
         resource = await handler.authorize_and_resolve(request)
-        line = content_negotiation.event_renderer(shape, resource, request, self._clock.now_s, self._lines)
-        content_type = shape.watch_content_type
+        render_event = content_negotiation.event_renderer(
+            response_format, resource, request, self._clock.now_s, self._event_cache
+        )
+        content_type = response_format.watch_content_type
         try:
             watcher = await handler.watch(request)
         except StatusError as error:
             if error.reason != "Expired":
                 raise
             # As upstream: an expired revision is reported as an event of the watch.
-            return web.Response(body=line(responses.error_event(error)), headers={"Content-Type": content_type})
-        sent = self._parts.metrics.watch_events.labels(request.group, request.version, request.resource)
+            return web.Response(body=render_event(responses.error_event(error)), headers={"Content-Type": content_type})
+        event_counter = self._dependencies.metrics.watch_events.labels(request.group, request.version, request.resource)
         try:
-            chunks = _watch_event_chunks(watcher, line, sent.inc)
+            chunks = _watch_event_chunks(watcher, render_event, event_counter.inc)
             if upgrade_protocol(http.headers) == "websocket":
-                if shape.is_protobuf:
-                    messages, form = watch_over_websocket.split_frames(chunks), watch_over_websocket.PROTOBUF_EVENTS
+                if response_format.is_protobuf:
+                    messages, subprotocols = (
+                        watch_over_websocket.split_frames(chunks),
+                        watch_over_websocket.PROTOBUF_EVENTS,
+                    )
                 else:
-                    messages, form = watch_over_websocket.split_lines(chunks), watch_over_websocket.EVENTS
-                return await watch_over_websocket.stream_over_websocket(http, messages, form, exchange.ending)
+                    messages, subprotocols = watch_over_websocket.split_lines(chunks), watch_over_websocket.EVENTS
+                return await watch_over_websocket.stream_over_websocket(http, messages, subprotocols, context.ending)
             return await self._stream_chunks(http, content_type, chunks, warning=resource.deprecation_warning)
         finally:
             await watcher.close()
 
-    async def _serve_pod_log(self, http: web.Request, request: Request, exchange: RequestContext) -> web.StreamResponse:
+    async def _serve_pod_log(self, http: web.Request, request: Request, context: RequestContext) -> web.StreamResponse:
         check_log_options(request.name, request.query)
-        async with open_log(self._parts.kubelets, self._parts.api.as_user(SERVER), request) as chunks:
+        async with open_log(self._dependencies.kubelets, self._dependencies.api.as_user(SERVER), request) as chunks:
             if chunks is None:
                 return web.Response(status=204)
             if upgrade_protocol(http.headers) == "websocket":
                 return await watch_over_websocket.stream_over_websocket(
-                    http, chunks, watch_over_websocket.BYTES, exchange.ending
+                    http, chunks, watch_over_websocket.BYTES, context.ending
                 )
             return await self._stream_chunks(http, "text/plain", chunks)
 
@@ -400,32 +414,32 @@ class _RestHandlers:
             _abort_connection(http, error)
         return response
 
-    def _add_headers(self, http: web.Request, answer: web.StreamResponse) -> None:
-        answer.headers["Audit-Id"] = http[_AUDIT_ID]
-        answer.headers.setdefault("Cache-Control", "no-cache, private")
+    def _add_headers(self, http: web.Request, http_response: web.StreamResponse) -> None:
+        http_response.headers["Audit-Id"] = http[_AUDIT_ID]
+        http_response.headers.setdefault("Cache-Control", "no-cache, private")
         if flow := http.get(_FLOW):
-            answer.headers["X-Kubernetes-PF-FlowSchema-UID"] = flow.schema.uid
-            answer.headers["X-Kubernetes-PF-PriorityLevel-UID"] = flow.level.uid
-        if self._parts.calls.is_draining:
-            answer.force_close()  # The server stops: the client must connect to another one.
+            http_response.headers["X-Kubernetes-PF-FlowSchema-UID"] = flow.schema.uid
+            http_response.headers["X-Kubernetes-PF-PriorityLevel-UID"] = flow.level.uid
+        if self._dependencies.calls.is_draining:
+            http_response.force_close()  # The server stops: the client must connect to another one.
 
     def _adapt_not_found_error_to_path(self, error: StatusError, path: str) -> StatusError:
         """Returns the error for a path. As upstream, an unknown path outside the built-in groups is a plain 404."""
         if error.reason == "NotFound" and not error.name and (group_version := routes.group_version(path)):
             if not routes.is_builtin_group_path(path):
                 return StatusError("", "404 page not found", code=404)
-            if not self._parts.documents.serves_group_version(group_version):
+            if not self._dependencies.documents.serves_group_version(group_version):
                 return errors.unknown_path()
         return error
 
 
-async def _record_response_start(http: web.Request, answer: web.StreamResponse) -> None:
+async def _record_response_start(http: web.Request, http_response: web.StreamResponse) -> None:
     """Called by aiohttp before it sends the first byte of a response."""
     # As upstream, responses have no Server header, except for those of proxied backends.
-    if answer.headers.get("Server") == SERVER_SOFTWARE:
-        del answer.headers["Server"]
-    if exchange := http.get(_EXCHANGE):
-        exchange.record_response_start(answer.status)
+    if http_response.headers.get("Server") == SERVER_SOFTWARE:
+        del http_response.headers["Server"]
+    if context := http.get(_CONTEXT):
+        context.record_response_start(http_response.status)
 
 
 def _abort_connection(http: web.Request, error: Exception) -> None:
@@ -437,7 +451,7 @@ def _abort_connection(http: web.Request, error: Exception) -> None:
 
 def _request_origin(http: web.Request) -> RequestOrigin:
     """Returns the source IPs of a request. As upstream, those in X-Forwarded-For come first."""
-    forwarded = [each.strip() for each in http.headers.get("X-Forwarded-For", "").split(",") if each.strip()]
+    forwarded = [address.strip() for address in http.headers.get("X-Forwarded-For", "").split(",") if address.strip()]
     addresses = dict.fromkeys([*forwarded, http.remote or ""])
     return RequestOrigin(http.path_qs, tuple(filter(None, addresses)), http.headers.get("User-Agent", ""))
 
@@ -458,15 +472,15 @@ def _sanitize_header(value: str) -> str:
 
 async def _watch_event_chunks(
     watcher: Watcher | VersionConvertingWatcher | FaultInjectingWatcher,
-    line: Callable[[WatchEvent], bytes],
-    sent: Callable[[float], None],
+    render_event: Callable[[WatchEvent], bytes],
+    count_events: Callable[[float], None],
 ) -> AsyncIterator[bytes]:
     """Encodes watch events as lines. Available events are combined in one chunk. An error is sent as the last line."""
     try:
         async for events in watcher.batches():
-            sent(len(events))
-            yield b"".join(map(line, events))
+            count_events(len(events))
+            yield b"".join(map(render_event, events))
             if len(events) >= _LONG_BATCH_EVENTS:
                 await asyncio.sleep(0)  # Converting the initial events of a long list must not hold up other requests.
     except StatusError as error:
-        yield line(responses.error_event(error))
+        yield render_event(responses.error_event(error))

@@ -38,22 +38,22 @@ class RequestInfo(msgspec.Struct, frozen=True):
 
 def request_info(method: str, path: str, query: Mapping[str, str]) -> RequestInfo:
     """Returns what a request asks for."""
-    place = _split_api_path(path)
-    if place is None:
+    api_path = _split_api_path(path)
+    if api_path is None:
         return RequestInfo(Attributes(ANONYMOUS, method.lower(), path=path))
-    group, version, steps = place
-    path_verb = steps.pop(0) if steps[0] in _VERBS_IN_PATHS else ""
+    group, version, segments = api_path
+    path_verb = segments.pop(0) if segments[0] in _VERBS_IN_PATHS else ""
     namespace = ""
-    if len(steps) > 2 and steps[0] == "namespaces" and steps[2] not in _NAMESPACE_SUBRESOURCES:
-        namespace, steps = steps[1], steps[2:]
-    resource, name, subresource = (*steps, "", "", "")[:3]
+    if len(segments) > 2 and segments[0] == "namespaces" and segments[2] not in _NAMESPACE_SUBRESOURCES:
+        namespace, segments = segments[1], segments[2:]
+    resource, name, subresource = (*segments, "", "", "")[:3]
     if path_verb == "proxy":
         subresource = ""
     verb = path_verb or _request_verb(method, name, query)
     request = Request(verb, group, version, resource, namespace, name, subresource, query, b"", JSON)
     # As upstream, selectors do not count for authorization if the verb is in the path.
     attributes = attributes_from_request(ANONYMOUS, replace(request, query={}) if path_verb else request)
-    return RequestInfo(attributes, request, _unserved_error(method, path_verb, steps))
+    return RequestInfo(attributes, request, _unserved_error(method, path_verb, segments))
 
 
 def parse(method: str, path: str, query: Mapping[str, str]) -> Request | None:
@@ -63,16 +63,16 @@ def parse(method: str, path: str, query: Mapping[str, str]) -> Request | None:
 
 def group_version(path: str) -> str | None:
     """Returns the group and version of a path, as `v1` or `apps/v1`, or None."""
-    steps = path.strip("/").split("/")
-    if steps[0] == "api" and len(steps) > 1:
-        return steps[1]
-    return "/".join(steps[1:3]) if steps[0] == "apis" and len(steps) > 2 else None
+    segments = path.strip("/").split("/")
+    if segments[0] == "api" and len(segments) > 1:
+        return segments[1]
+    return "/".join(segments[1:3]) if segments[0] == "apis" and len(segments) > 2 else None
 
 
 def is_builtin_group_path(path: str) -> bool:
     """Whether a path is in a built-in API group, for which a 404 response is a Status document."""
-    steps = path.strip("/").split("/")
-    return len(steps) > 1 and (steps[0] == "api" or (steps[0] == "apis" and is_builtin_group(steps[1])))
+    segments = path.strip("/").split("/")
+    return len(segments) > 1 and (segments[0] == "api" or (segments[0] == "apis" and is_builtin_group(segments[1])))
 
 
 def _request_verb(method: str, name: str, query: Mapping[str, str]) -> str:
@@ -82,23 +82,23 @@ def _request_verb(method: str, name: str, query: Mapping[str, str]) -> str:
     return "deletecollection" if verb == "delete" and not name else verb
 
 
-def _unserved_error(method: str, path_verb: str, steps: list[str]) -> Callable[[], StatusError] | None:
+def _unserved_error(method: str, path_verb: str, segments: list[str]) -> Callable[[], StatusError] | None:
     """Returns what makes the error, if no built-in or custom resource has such a route. `steps` begin with its name."""
     if path_verb:
-        if path_verb == "proxy" or len(steps) > 2:
+        if path_verb == "proxy" or len(segments) > 2:
             return errors.unknown_path
         return None if _VERBS.get(method) == "get" else errors.method_not_allowed
-    is_proxy = len(steps) > 2 and steps[2] == "proxy"  # After `proxy` follows the path for the backend.
-    if len(steps) > 3 and not is_proxy:
+    is_proxy = len(segments) > 2 and segments[2] == "proxy"  # After `proxy` follows the path for the backend.
+    if len(segments) > 3 and not is_proxy:
         return errors.unknown_path
     return None if method in _VERBS or (is_proxy and method == "OPTIONS") else errors.method_not_allowed
 
 
 def _split_api_path(path: str) -> tuple[str, str, list[str]] | None:
     """Returns the group, the version and the remaining path segments (at least one), or None."""
-    steps = path.strip("/").split("/")
-    if len(steps) > 2 and steps[0] == "api":
-        return "", steps[1], steps[2:]
-    if len(steps) > 3 and steps[0] == "apis":
-        return steps[1], steps[2], steps[3:]
+    segments = path.strip("/").split("/")
+    if len(segments) > 2 and segments[0] == "api":
+        return "", segments[1], segments[2:]
+    if len(segments) > 3 and segments[0] == "apis":
+        return segments[1], segments[2], segments[3:]
     return None

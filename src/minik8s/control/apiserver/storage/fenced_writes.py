@@ -110,7 +110,7 @@ class ExactlyOnceWriter:
         key, expected, operation = txn.compare[0].key, txn.compare[0].mod_revision, txn.success[0]
         for first in range(max(since, 1), until, _READS_MAX - 1):
             revisions = range(first, min(first + _READS_MAX, until + 1))
-            reads = [{"request_range": {"key": key, "revision": each, "keys_only": True}} for each in revisions]
+            reads = [{"request_range": {"key": key, "revision": revision, "keys_only": True}} for revision in revisions]
             states = map(_key_revision, (await self._store.txn(rpc.TxnRequest(success=reads))).responses)
             for revision, (before, after) in zip(revisions[1:], pairwise(states), strict=True):
                 if before != expected or after == expected:

@@ -265,32 +265,34 @@ class Registry:
         """
         first, end = _unique_value_key(min(claims)), _unique_value_key(max(claims)) + b"\0"
         response = await self._read_range(rpc.RangeRequest(key=first, range_end=end, keys_only=True))
-        held = {kv.key for kv in response.kvs}
-        if taken := [claim for claim in claims if _unique_value_key(claim) in held]:
+        existing_keys = {kv.key for kv in response.kvs}
+        if taken := [claim for claim in claims if _unique_value_key(claim) in existing_keys]:
             raise UniqueValueTaken(taken)
-        later = response.header.revision + 1
+        next_revision = response.header.revision + 1
         return rpc.Compare(
-            key=first, range_end=end, target=rpc.Compare.MOD, result=rpc.Compare.LESS, mod_revision=later
+            key=first, range_end=end, target=rpc.Compare.MOD, result=rpc.Compare.LESS, mod_revision=next_revision
         )
 
     def _cache_related_writes(
         self, also_write: Sequence[RelatedObjectWrite], values: Sequence[bytes], revision: int
     ) -> None:
         """Records the other objects that a transaction replaced, so that the next write starts with their new state."""
-        for each, value in zip(also_write, values, strict=True):
-            before = self._recent.find(each.key)
-            if before and before.revision == each.revision:
-                self._recent.record_write(StoredObject(each.key, value, revision, before.created, before.version + 1))
+        for related_write, value in zip(also_write, values, strict=True):
+            previous = self._recent.find(related_write.key)
+            if previous and previous.revision == related_write.revision:
+                self._recent.record_write(
+                    StoredObject(related_write.key, value, revision, previous.created, previous.version + 1)
+                )
 
     def _cache_state_from_failed_txn(
         self, objects: Sequence[RevisionGuard | RelatedObjectWrite], response: rpc.TxnResponse
     ) -> None:
         """Records the state of other objects that a rejected transaction returned, so that a retry uses it."""
-        for each, answer in zip(reversed(objects), reversed(response.responses), strict=False):
-            if kvs := answer.response_range.kvs:
+        for related_write, read in zip(reversed(objects), reversed(response.responses), strict=False):
+            if kvs := read.response_range.kvs:
                 self._recent.record_write(stored_from_key_value(kvs[0]))
             else:
-                self._recent.record_deletion(each.key, response.header.revision)
+                self._recent.record_deletion(related_write.key, response.header.revision)
 
     def _encode(self, document: Document) -> bytes:
         return encode(document, f"{self._rng.getrandbits(4 * _WRITE_ID_HEX_DIGITS):0{_WRITE_ID_HEX_DIGITS}x}")
@@ -373,8 +375,8 @@ def _failed_txn_error(write: _Write, response: rpc.TxnResponse) -> Exception:
     is_expected = (current.revision if current else 0) == write.revision
     if is_expected or not write.revision:
         claims = [*(() if write.has_many_claims else write.acquire), *(related.claim for related in write.also_write)]
-        answers = zip(claims, response.responses[1:], strict=False)  # Further responses belong to the guards.
-        if taken := [claim for claim, answer in answers if claim and answer.response_range.kvs]:
+        reads = zip(claims, response.responses[1:], strict=False)  # Further responses belong to the guards.
+        if taken := [claim for claim, read in reads if claim and read.response_range.kvs]:
             return UniqueValueTaken(sorted(set(taken)))
     return RelatedObjectChanged() if is_expected else ObjectChangedSinceRead(current)
 

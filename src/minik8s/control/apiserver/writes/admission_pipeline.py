@@ -51,19 +51,19 @@ def _complete_after_admission(resource: Resource, document: Document) -> Sequenc
 
 
 def _undo_forbidden_mutations(
-    call: WriteCall, document: Document, before: Document, old: Document | None, view: SubresourceView
+    call: WriteCall, document: Document, unmutated: Document, old: Document | None, view: SubresourceView
 ) -> list[str]:
     """Holds the result of webhooks and policies to the rules for a client. `before` is the document that they got.
 
     As upstream's BeforeCreate and BeforeUpdate, which run after mutation. Returns warnings. Raises StatusError.
     """
     resource, request = call.resource, call.request
-    document.update(apiVersion=before["apiVersion"], kind=before["kind"])
+    document.update(apiVersion=unmutated["apiVersion"], kind=unmutated["kind"])
     name = request.name if old is None else ""
     metadata.check_name_and_namespace(resource, document, namespace=request.namespace, name=name)
     warning = metadata.drop_repeated_owners(document, when=" after mutating admission happens")
     if old is None:
-        metadata.copy_server_owned_metadata(document, before)
+        metadata.copy_server_owned_metadata(document, unmutated)
         return [warning] if warning else []
     metadata.check_name_is_unchanged(resource, document, old)
     if request.subresource:
@@ -78,11 +78,11 @@ def _undo_forbidden_mutations(
 
 def _keep_changes_of_subresource(document: Document, old: Document, view: SubresourceView) -> None:
     """Resets everything that a write of this subresource cannot change, except for the managedFields."""
-    owned = document["metadata"].get("managedFields")
+    entries = document["metadata"].get("managedFields")
     allowed = deep_copy(view.write(old, view.read(document)))
     allowed["metadata"].pop("managedFields", None)
-    if owned:
-        allowed["metadata"]["managedFields"] = owned
+    if entries:
+        allowed["metadata"]["managedFields"] = entries
     document.clear()
     document.update(allowed)
 
@@ -91,12 +91,14 @@ def _validate_document(call: WriteCall, document: Document, old: Document | None
     """Returns the errors in a document; for a custom object, only those in its metadata."""
     causes = validate_until_cause_limit(partial(metadata.metadata_errors, call.resource, document, old))
     if not call.resource.custom and (
-        problems := validate_until_cause_limit(partial(_builtin_kind_errors, call, document, old, view))
+        kind_causes := validate_until_cause_limit(partial(_builtin_kind_errors, call, document, old, view))
     ):
         if old:
-            respelled = _normalize_stored_object(old, call.resource)
-            problems = validate_until_cause_limit(partial(_builtin_kind_errors, call, document, respelled, view))
-        causes += problems
+            normalized_old = _normalize_stored_object(old, call.resource)
+            kind_causes = validate_until_cause_limit(
+                partial(_builtin_kind_errors, call, document, normalized_old, view)
+            )
+        causes += kind_causes
     return causes
 
 
@@ -228,14 +230,14 @@ class AdmissionPipeline:
             await self._chain.validate(document, attributes)
 
     async def _mutate(self, call: WriteCall, document: Document, attributes: AdmissionAttributes) -> None:
-        before = dict(document)
-        owned = document["metadata"].get("managedFields")
+        unmutated = dict(document)
+        entries = document["metadata"].get("managedFields")
         await self._chain.mutate(document, attributes)
-        if document["metadata"].get("managedFields") != owned:
-            self._restore_managed_fields(document, owned, attributes)
+        if document["metadata"].get("managedFields") != entries:
+            self._restore_managed_fields(document, entries, attributes)
         # Built-in plugins edit the document in place. Webhooks and policies replace its parts by copies.
-        if document["metadata"] is not before["metadata"]:
-            undo = partial(_undo_forbidden_mutations, call, document, before, attributes.old, attributes.view)
+        if document["metadata"] is not unmutated["metadata"]:
+            undo = partial(_undo_forbidden_mutations, call, document, unmutated, attributes.old, attributes.view)
             attributes.warnings.add(await run_in_thread_if_large(call.resource, attributes.size_bytes, undo))
         metadata.drop_empty_fields(document)
 
@@ -253,12 +255,12 @@ class AdmissionPipeline:
             if any(isinstance(plugin, NamespaceLifecycle) for plugin in self._chain.plugins):
                 await guard_by_namespace(admitted)
 
-    def _restore_managed_fields(self, document: Document, owned: Any, attributes: AdmissionAttributes) -> None:
+    def _restore_managed_fields(self, document: Document, entries: Any, attributes: AdmissionAttributes) -> None:
         """Restores managedFields that an admission plugin removed."""
         if not managed_fields.parse_entries(document["metadata"].get("managedFields")):
             document["metadata"].pop("managedFields", None)
-            if owned:
-                document["metadata"]["managedFields"] = owned
+            if entries:
+                document["metadata"]["managedFields"] = entries
             attributes.warn(_INVALID_MANAGED_FIELDS)
 
     def charge_quota(

@@ -54,7 +54,7 @@ class GuaranteedUpdate:
 
     def __init__(self, registry: Registry) -> None:
         self._registry = registry
-        self._turns = WriteQueues()
+        self._write_queues = WriteQueues()
 
     def registry_for_resource(self, resource: Resource) -> Registry | version_conversion.VersionConvertingRegistry:
         """Returns the registry for objects of a kind, which converts custom objects to the version of `resource`."""
@@ -69,7 +69,7 @@ class GuaranteedUpdate:
         """
         if call.is_dry_run:  # A dry run does not conflict with other writers.
             return await self._run_attempts(call, attempt, None)
-        async with self._turns.writer_for_key(_object_key(call)) as turn:
+        async with self._write_queues.writer_for_key(_object_key(call)) as turn:
             return await self._run_attempts(call, attempt, turn)
 
     async def _run_attempts(
@@ -117,10 +117,10 @@ class GuaranteedUpdate:
         custom = call.resource.custom
         if custom is None or not stored.is_current:
             return stored.is_current
-        raw = await self._registry.get(stored.key)
-        if raw is None or raw.revision != stored.revision:
+        unconverted = await self._registry.get(stored.key)
+        if unconverted is None or unconverted.revision != stored.revision:
             raise ObjectChangedSinceRead(await self.registry_for_resource(call.resource).get(stored.key))
-        return is_same_json(await custom.write(document), raw.document())
+        return is_same_json(await custom.write(document), unconverted.document())
 
     async def respond_to_no_op_write(self, call: WriteCall, stored: StoredObject) -> Response:
         """Returns the object for a write that changes nothing, after checking that it is the newest.

@@ -34,7 +34,7 @@ class ChangedObject(msgspec.Struct, frozen=True):
 
     document: Document
     warnings: list[str]
-    owned: Any = None  # the managedFields of the client's document, or of the apply
+    managed_fields: Any = None  # the managedFields of the client's document, or of the apply
     is_applied: bool = False
 
 
@@ -53,13 +53,13 @@ def object_to_create(call: WriteCall, view: SubresourceView, *, is_replacement: 
 
 def make_replace_change(call: WriteCall, view: SubresourceView) -> Change:
     """Returns the change for a PUT. Both raise StatusError BadRequest, Invalid, UnsupportedMediaType."""
-    shown = view.resource or call.resource
+    view_resource = view.resource or call.resource
     sent = DocumentCopyPerAttempt(partial(_decode_request_object, call, view))
 
     def change(old: Document, entries: list[Entry]) -> ChangedObject:
         changed = sent.take()
-        if shown.needs_revision and not changed.document["metadata"].get("resourceVersion"):
-            raise metadata.missing_resource_version_error(shown, call.request.name)
+        if view_resource.needs_revision and not changed.document["metadata"].get("resourceVersion"):
+            raise metadata.missing_resource_version_error(view_resource, call.request.name)
         return replace(changed, document=view.write(old, changed.document))
 
     return change
@@ -67,14 +67,14 @@ def make_replace_change(call: WriteCall, view: SubresourceView) -> Change:
 
 def _decode_request_object(call: WriteCall, view: SubresourceView) -> ChangedObject:
     """Returns the object in the request, with its managedFields separately."""
-    request, shown = call.request, view.resource or call.resource
-    document, warnings = decoding.decode_body(request.body, request.content_type, shown, call.field_validation)
+    request, view_resource = call.request, view.resource or call.resource
+    document, warnings = decoding.decode_body(request.body, request.content_type, view_resource, call.field_validation)
     metadata.check_name_and_namespace(call.resource, document, namespace=request.namespace, name=request.name)
     if warning := metadata.drop_repeated_owners(document):
         warnings = [*warnings, warning]
     sent_fields = document["metadata"].pop("managedFields", None)
     if sent_fields is None and b"managedFields" in request.body:
-        sent = decoding.parse_body_unchecked(request.body, request.content_type, shown.kind)
+        sent = decoding.parse_body_unchecked(request.body, request.content_type, view_resource.kind)
         sent_fields = [] if _clears_managed_fields(sent) else None
     return ChangedObject(document, warnings, sent_fields)
 
@@ -87,27 +87,32 @@ def _clears_managed_fields(sent: Document) -> bool:
 
 def make_patch_change(call: WriteCall, view: SubresourceView) -> Change:
     """Returns the change for a PATCH that is not an apply. Both raise StatusError BadRequest, UnsupportedMediaType."""
-    request, shown = call.request, view.resource or call.resource
+    request, view_resource = call.request, view.resource or call.resource
     parsed_patch = patch.parse(request, call.resource)
     refuse = patch.invalid_result_error_factory(parsed_patch)
     # Keys in JSON may contain escapes, so this check is conservative.
-    is_about_owners = b"managedFields" in request.body or b"\\u" in request.body
+    mentions_managed_fields = b"managedFields" in request.body or b"\\u" in request.body
     # A JSON patch can create nulls implicitly: an operation without a value, or a copy of a missing field.
     has_nulls = b"null" in request.body or parsed_patch.kind == JSON_PATCH
 
     def change(old: Document, entries: list[Entry]) -> ChangedObject:
-        seen = view.copy_patchable_fields(old, parsed_patch.tree)
-        if is_about_owners and entries and view.resource is not SCALES:
-            seen["metadata"]["managedFields"] = deep_copy(entries)
-        patched = patch.apply(seen, parsed_patch, shown.model)
-        clears_owners = is_about_owners and _clears_managed_fields(patched)
-        nulls = has_nulls or None in patched.values()  # Events have null times.
+        patchable = view.copy_patchable_fields(old, parsed_patch.tree)
+        if mentions_managed_fields and entries and view.resource is not SCALES:
+            patchable["metadata"]["managedFields"] = deep_copy(entries)
+        patched = patch.apply(patchable, parsed_patch, view_resource.model)
+        clears_managed_fields = mentions_managed_fields and _clears_managed_fields(patched)
+        may_have_nulls = has_nulls or None in patched.values()  # Events have null times.
         checked, warnings = decoding.check_document_in_place(
-            patched, shown, call.field_validation, has_nulls=nulls, faults=parsed_patch.errors, refuse=refuse
+            patched,
+            view_resource,
+            call.field_validation,
+            has_nulls=may_have_nulls,
+            faults=parsed_patch.errors,
+            refuse=refuse,
         )
         metadata.check_name_and_namespace(call.resource, checked, namespace=request.namespace, name=request.name)
-        owned = checked["metadata"].pop("managedFields", [] if clears_owners else None)
-        return ChangedObject(view.write(old, checked), warnings, owned)
+        managed_fields = checked["metadata"].pop("managedFields", [] if clears_managed_fields else None)
+        return ChangedObject(view.write(old, checked), warnings, managed_fields)
 
     return change
 
@@ -120,20 +125,20 @@ class ServerSideApplyChange:
         self._call = call
         self._view = view
         self._now = now
-        request, shown = call.request, view.resource or call.resource
-        self._config, self._warnings = patch.parse_apply_configuration(request, shown, call.field_validation)
+        request, view_resource = call.request, view.resource or call.resource
+        self._config, self._warnings = patch.parse_apply_configuration(request, view_resource, call.field_validation)
         if view.resource is SCALES:
             self._config = scale_to_apply_config(call.requested_resource, self._config, view.write)
 
     def __call__(self, old: Document | None, entries: list[Entry]) -> ChangedObject:
         """Returns the object after the apply. Raises StatusError BadRequest, Conflict."""
         call, view = self._call, self._view
-        request, shown = call.request, view.resource or call.resource
+        request, view_resource = call.request, view.resource or call.resource
         is_scale = view.resource is SCALES
         if old is None:
             self._reject_stale_uid()
         live = old if old is None or is_scale else view.read(old)
-        applied, owned = ownership.run_server_side_apply(
+        applied, managed_fields = ownership.run_server_side_apply(
             call.resource,
             call.requested_resource,
             request,
@@ -145,9 +150,11 @@ class ServerSideApplyChange:
         )
         if is_scale:
             applied = view.read(applied)
-        checked, warnings = decoding.check_document_in_place(deep_copy(applied), shown, call.field_validation)
+        checked, warnings = decoding.check_document_in_place(deep_copy(applied), view_resource, call.field_validation)
         metadata.check_name_and_namespace(call.resource, checked, namespace=request.namespace, name=request.name)
-        return ChangedObject(view.write(old or {}, checked), [*self._warnings, *warnings], owned, is_applied=True)
+        return ChangedObject(
+            view.write(old or {}, checked), [*self._warnings, *warnings], managed_fields, is_applied=True
+        )
 
     def _reject_stale_uid(self) -> None:
         """Raises StatusError Conflict if the configuration has the uid of an object that does not exist any more."""

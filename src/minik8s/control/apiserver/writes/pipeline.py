@@ -140,8 +140,8 @@ class WritePipeline:
             if call.is_dry_run:
                 if existing := await registry.get(key):
                     raise ObjectChangedSinceRead(existing)
-                foreseen = await version_conversion.round_trip_through_storage(resource, document)
-                return Response(_encode(view.read(foreseen)), code=201, warnings=warnings)
+                dry_run_result = await version_conversion.round_trip_through_storage(resource, document)
+                return Response(_encode(view.read(dry_run_result)), code=201, warnings=warnings)
             if is_post and new.has_revision:
                 raise metadata.resource_version_on_create_error()
             stored = await registry.create(
@@ -229,10 +229,10 @@ class WritePipeline:
 
     async def bind(self, call: WriteCall) -> Response:
         """Handles a POST to pods/binding. Raises StatusError Conflict if the pod is already bound."""
-        done = await self._update_with_retries(
+        response = await self._update_with_retries(
             call, OBJECT, object_updates.make_binding_change(call, timestamp(self._clock))
         )
-        return Response(_encode(success_status(code=201)), done.revision, 201)
+        return Response(_encode(success_status(code=201)), response.revision, 201)
 
     async def admit_connect(self, call: WriteCall, options: Document) -> list[str]:
         """Runs admission for a request that is proxied to a pod, Service or node.
@@ -254,9 +254,9 @@ class WritePipeline:
             old = stored.document()
             deletion.check_preconditions(call.resource, old, delete_request)
             warnings = [] if is_admitted else await self._admission.admit_without_validation(call, {}, old)
-            verdict = deletion.decide_deletion(call.resource, old, delete_request, self._clock.now_s())
-            response = await self._execute_deletion(call, stored, verdict)
-            code = 200 if verdict.is_gone or not deletion.should_respond_202_accepted(delete_request) else 202
+            decision = deletion.decide_deletion(call.resource, old, delete_request, self._clock.now_s())
+            response = await self._execute_deletion(call, stored, decision)
+            code = 200 if decision.is_gone or not deletion.should_respond_202_accepted(delete_request) else 202
             return replace(
                 response,
                 code=code,
@@ -266,22 +266,22 @@ class WritePipeline:
         return await self._updates.retry_on_conflict(call, attempt)
 
     async def _execute_deletion(
-        self, call: WriteCall, stored: StoredObject, verdict: deletion.DeletionDecision
+        self, call: WriteCall, stored: StoredObject, decision: deletion.DeletionDecision
     ) -> Response:
-        if verdict.is_gone:
+        if decision.is_gone:
             revision = stored.revision if call.is_dry_run else await self._updates.remove(call, stored)
             if call.resource.returns_deleted:
-                verdict.document["metadata"]["resourceVersion"] = str(revision)
-                return Response(_encode(verdict.document), revision)
+                decision.document["metadata"]["resourceVersion"] = str(revision)
+                return Response(_encode(decision.document), revision)
             return Response(_encode(success_status(call.resource, stored.document())), revision)
-        if not verdict.is_changed:
+        if not decision.is_changed:
             return await self._updates.respond_to_no_op_write(call, stored)
         if call.is_dry_run:
-            return Response(_encode(verdict.document), stored.revision)
+            return Response(_encode(decision.document), stored.revision)
         with sending_write():
-            marked = await self._updates.registry_for_resource(call.resource).update(stored, verdict.document)
-        add_revision_annotation(call.request.annotations, marked.revision)
-        return Response(marked.body, marked.revision)
+            terminating = await self._updates.registry_for_resource(call.resource).update(stored, decision.document)
+        add_revision_annotation(call.request.annotations, terminating.revision)
+        return Response(terminating.body, terminating.revision)
 
     async def _update_with_retries(self, call: WriteCall, view: SubresourceView, change: Change) -> Response:
         """Computes the new object from the stored one, and replaces it."""
@@ -356,15 +356,15 @@ class WritePipeline:
     ) -> Response:
         resource = call.resource
         if call.is_dry_run:
-            foreseen = await version_conversion.round_trip_through_storage(resource, new)
-            return Response(_encode(foreseen), stored.revision)
+            dry_run_result = await version_conversion.round_trip_through_storage(resource, new)
+            return Response(_encode(dry_run_result), stored.revision)
         if deletion.is_ready_for_removal(resource, new):
             revision = await self._updates.remove(call, stored)
             new["metadata"]["resourceVersion"] = str(revision)
             return Response(_encode(new), revision)
         before = {claim.name: claim for claim in resource.claims(old)}
         after = {claim.name: claim for claim in resource.claims(new)}
-        acquired, given_back = sorted(after.keys() - before.keys()), sorted(before.keys() - after.keys())
+        acquired, released = sorted(after.keys() - before.keys()), sorted(before.keys() - after.keys())
         lease = await self._leases.lease_for(resource)
         with sending_write():
             written = await self._updates.registry_for_resource(resource).update(
@@ -372,9 +372,9 @@ class WritePipeline:
                 new,
                 lease=lease,
                 acquire=acquired,
-                release=given_back,
+                release=released,
                 also_write=[*charges, *self._ip_address_records(after[name] for name in acquired)],
-                also_delete=ip_address_keys_to_delete(before[name] for name in given_back),
+                also_delete=ip_address_keys_to_delete(before[name] for name in released),
             )
         add_revision_annotation(call.request.annotations, written.revision)
         return Response(written.body, written.revision)
@@ -387,23 +387,23 @@ class WritePipeline:
     ) -> None:
         """Updates the managedFields for this write, and puts them back into the object."""
         if changed.is_applied:
-            owned = changed.owned
+            new_entries = changed.managed_fields
         elif call.request.subresource == "binding":  # as upstream
-            owned = entries
+            new_entries = entries
         else:
-            owned = ownership.entries_after_write(
+            new_entries = ownership.entries_after_write(
                 call.resource,
                 call.requested_resource,
                 call.request,
                 old,
                 entries,
                 new,
-                changed.owned,
+                changed.managed_fields,
                 timestamp(self._clock),
                 versions=call.versions,
             )
-        if owned:
-            new["metadata"]["managedFields"] = owned
+        if new_entries:
+            new["metadata"]["managedFields"] = new_entries
         if entries and old:
             old["metadata"]["managedFields"] = entries
 

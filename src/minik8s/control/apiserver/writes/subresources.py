@@ -110,11 +110,11 @@ def bind_pod_to_node(pod: Document, binding: PodBinding, now: str) -> Document:
     node = binding.target.name
     name = pod["metadata"]["name"]
     causes = validate_one_of("target.kind", binding.target.kind, ("Node", ""))
-    causes = [Cause(each.reason, each.message.replace('""', '"<empty>"'), each.field) for each in causes]
+    causes = [Cause(cause.reason, cause.message.replace('""', '"<empty>"'), cause.field) for cause in causes]
     if not node:
         causes.append(required("target.name"))
     if causes:
-        messages = [f"{each.field}: {each.message}" for each in causes]
+        messages = [f"{cause.field}: {cause.message}" for cause in causes]
         # As upstream: 500, without a reason.
         raise errors.StatusError("", messages[0] if len(messages) == 1 else f"[{', '.join(messages)}]", code=500)
     for title, expected, actual in (
@@ -132,12 +132,12 @@ def bind_pod_to_node(pod: Document, binding: PodBinding, now: str) -> Document:
         raise errors.conflict("pods/binding", "", name, f'pod {name} is already assigned to node "{bound}"')
     new = deep_copy(pod)
     new["spec"]["nodeName"] = node
-    for field, more in (("labels", binding.metadata.labels), ("annotations", binding.metadata.annotations)):
-        if more:
-            new["metadata"][field] = new["metadata"].get(field, {}) | more
+    for field, added in (("labels", binding.metadata.labels), ("annotations", binding.metadata.annotations)):
+        if added:
+            new["metadata"][field] = new["metadata"].get(field, {}) | added
     status = new.setdefault("status", {})
     status.pop("nominatedNodeName", None)  # as upstream since 1.35: it has a node now
-    other_conditions = [each for each in status.get("conditions", ()) if each["type"] != "PodScheduled"]
+    other_conditions = [condition for condition in status.get("conditions", ()) if condition["type"] != "PodScheduled"]
     scheduled = {"type": "PodScheduled", "status": "True", "lastTransitionTime": now}
     status["conditions"] = [*other_conditions, scheduled]
     return new
