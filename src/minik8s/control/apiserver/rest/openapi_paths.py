@@ -114,6 +114,6 @@ def _build_operation(resource: Resource, verb: str, reference: str) -> Document:
 
 
 def _group_version_word(resource: Resource) -> str:
-    """Returns the group and version as they stand in an operationId: `CoreV1`, `RbacAuthorizationV1`."""
+    """Returns the group and version as they stand in an operationId, such as "CoreV1"."""
     group = resource.group if resource.custom else resource.group.removesuffix(".k8s.io") or "core"
     return "".join(word.capitalize() for word in re.split(r"[.-]", f"{group}.{resource.version}"))
