@@ -472,6 +472,16 @@ def test_source_does_not_call_eval_exec_pickle_load_or_a_shell():
     assert violations == []
 
 
+def test_yaml_is_written_only_by_the_shared_writer():
+    writer = re.compile(r"\byaml\.((safe_)?dump|serialize|emit)|\b\w*Dumper\b|^from yaml\b", re.MULTILINE)
+    violations = [
+        f"{path.relative_to(ROOT)}: {found[0]}: Go may misread its text: use api.encoding.yaml_writer.dump_yaml"
+        for path in sorted(PACKAGE.rglob("*.py"))
+        if path != PACKAGE / "api/encoding/yaml_writer.py" and (found := writer.search(path.read_text()))
+    ]
+    assert violations == []
+
+
 def test_http_sessions_and_tls_contexts_are_created_only_by_the_shared_helpers():
     instead = {
         r"\bClientSession\(": "open it with kit.http_client.open_session",

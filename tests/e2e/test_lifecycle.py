@@ -19,6 +19,7 @@ from minik8s.cluster.directory.cluster import load_cluster
 from minik8s.cluster.status import collect_cluster_status
 from minik8s.cluster.teardown import stop_cluster
 from tests.e2e.harness import MINIK8S, ROOT, Cluster, interpreter_of_anyone, run, strays
+from tests.kubectl.awkward_kubeconfigs import entries_seen_by_kubectl, generate_kubeconfig
 from tests.ports import free_port
 from tests.waiting import wait_until
 
@@ -67,6 +68,15 @@ def is_healthy(cluster: Cluster) -> bool:
 def run_a_pod(cluster: Cluster) -> None:
     cluster.kubectl("apply", "-f", "-", stdin=POD)
     cluster.kubectl("wait", "pod/sleeper", "--for=condition=Ready", "--timeout=60s")
+
+
+def test_up_and_down_keep_the_other_entries_of_the_kubeconfig(small: Cluster) -> None:
+    small.kubeconfig.write_bytes(generate_kubeconfig(seed=0))
+    before = entries_seen_by_kubectl(small.kubeconfig)
+    small.up("--stores", "1", "--apiservers", "1", "--nodes", "0", "--engine", "fake")
+    assert entries_seen_by_kubectl(small.kubeconfig, without="minik8s-small") == before
+    small.down("--delete")
+    assert entries_seen_by_kubectl(small.kubeconfig) == before
 
 
 def test_objects_and_pods_survive_upgrade_restart_and_restore_from_backup(small: Cluster) -> None:

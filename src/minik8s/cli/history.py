@@ -9,6 +9,7 @@ from pathlib import Path
 import click
 import msgspec
 
+from minik8s.api.encoding.yaml_writer import dump_yaml
 from minik8s.api.redaction import Redactor
 from minik8s.api.syntax.duration import parse_duration_s
 from minik8s.cli.options.cluster_selection import cluster_flags, select_cluster_directory
@@ -26,7 +27,6 @@ from minik8s.kubectl.connection.command_line import parse
 from minik8s.kubectl.connection.discovery import DiscoveredResource
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import GLOBAL_FLAGS, CommandContext
-from minik8s.kubectl.connection.yaml_text import dump_yaml
 from minik8s.kubectl.output.tabwriter import align_columns
 from minik8s.timeline.build import TimelineSources
 from minik8s.timeline.collect import read_timeline_sources

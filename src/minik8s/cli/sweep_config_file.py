@@ -8,9 +8,11 @@ from pathlib import Path
 from typing import Any
 
 import click
+import msgspec
 import yaml
 from click.core import ParameterSource
 
+from minik8s.api.encoding.yaml_writer import dump_yaml
 from minik8s.kit.data.settings_yaml import parse_document
 from minik8s.kit.data.text_encoding import as_utf8
 from minik8s.kubectl.connection.yaml_text import load_yaml
@@ -55,7 +57,7 @@ class SweepConfigFile:
                 self.values[key] = to_command_line_value(context.params[name])
         accepted = [{"id": name, "reason": reason} for name, reason in self.accepted.items()]
         document = self.values | ({_ACCEPTED: accepted} if accepted else {})
-        text = yaml.safe_dump(document, sort_keys=False, allow_unicode=True, width=120)
+        text = dump_yaml(msgspec.to_builtins(document), sort_keys=False)
         self.path.write_text(self._header + text, encoding="utf-8")
 
     def _read_document(self) -> dict[str, Any]:

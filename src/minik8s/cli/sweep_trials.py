@@ -10,6 +10,7 @@ from pathlib import Path
 import click
 
 from minik8s.api.documents import Document
+from minik8s.api.encoding.yaml_writer import dump_yaml
 from minik8s.cli.sweep_programs import ProjectUnderTest, add_project_programs, with_programs
 from minik8s.cli.sweep_progress import print_once
 from minik8s.install import manifest_discovery
@@ -29,7 +30,6 @@ from minik8s.install.project import generated_manifests_directory
 from minik8s.install.sample_candidates import SampleCandidate
 from minik8s.install.stand_ins import definitions_without_webhooks, operator_deployment
 from minik8s.kit.crypto.tls import write_private_file
-from minik8s.kubectl.connection.yaml_text import dump_yaml
 from minik8s.sweep.setup.operator_trial import OperatorStartError, Reaction
 from minik8s.sweep.setup.sample_trial import ChosenSample, NoDefinitionError, choose_sample, definitions_for_manifest
 from minik8s.sweep.setup.scenario import Scenario, has_own_network

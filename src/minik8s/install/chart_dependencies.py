@@ -9,9 +9,10 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from minik8s.api.documents import Document
+from minik8s.api.encoding.yaml_writer import dump_yaml
 from minik8s.install.errors import InstallError
 from minik8s.install.helm_charts import copy_chart
-from minik8s.kubectl.connection.yaml_text import dump_yaml, load_yaml
+from minik8s.kubectl.connection.yaml_text import load_yaml
 
 _LOCAL = "file://"
 

@@ -36,11 +36,11 @@ def read_text(name: str) -> bytes:
     return next(_read_utf8_sources(name, recursive=False))[1]
 
 
-def parse(text: bytes, source: str) -> Iterator[Document]:
+def parse(text: bytes, source: str, *, own_keys_win: bool = False) -> Iterator[Document]:
     """Yields the non-empty documents of a text. Lists are split into their items. Raises CommandError."""
     for piece in _split_documents(text, source):
         try:
-            document = load_yaml(piece) if not isinstance(piece, dict) else piece
+            document = load_yaml(piece, own_keys_win=own_keys_win) if not isinstance(piece, dict) else piece
         except ValueError as error:
             raise CommandError(f"error parsing {source}: error converting YAML to JSON: {error}") from error
         if document is not None and document != {}:

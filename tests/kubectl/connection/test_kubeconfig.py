@@ -11,6 +11,8 @@ import yaml
 from minik8s.kit.crypto.tls import CertificateAuthority, reencode_key
 from minik8s.kubectl.connection import kubeconfig
 from minik8s.kubectl.connection.kubeconfig import KubeconfigError
+from tests.kubectl.awkward_kubeconfigs import entries_seen_by_kubectl, generate_kubeconfig
+from tests.thorough import seeds
 
 
 @pytest.fixture
@@ -73,7 +75,7 @@ def test_file_is_deleted_when_it_becomes_empty(tmp_path: Path, added: dict) -> N
     kubeconfig.remove_entries(path, "minik8s-a")
 
 
-@pytest.mark.parametrize("text", ["a: [", "- list\n", "just words"], ids=["broken", "list", "string"])
+@pytest.mark.parametrize("text", ["a: [", "- list\n", "just words", "users: {name: a}", "users: [a]"])
 def test_invalid_kubeconfig_is_rejected_and_not_changed(tmp_path: Path, added: dict, text: str) -> None:
     path = tmp_path / "config"
     path.write_text(text)
@@ -156,3 +158,26 @@ def test_read_only_file_is_not_replaced(tmp_path, monkeypatch):
     with pytest.raises(kubeconfig.KubeconfigError, match="read-only"):
         kubeconfig.edit_file(file, lambda _: {"current-context": "b"})
     assert file.read_text() == "current-context: a"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", seeds(3))
+def test_kubectl_sees_the_same_other_entries_after_adding_and_removing(tmp_path: Path, added: dict, seed: int) -> None:
+    path = tmp_path / "config"
+    path.write_bytes(generate_kubeconfig(seed))
+    before = entries_seen_by_kubectl(path)
+    kubeconfig.add_entries(path, added)
+    assert entries_seen_by_kubectl(path, without="minik8s-a") == before
+    kubeconfig.remove_entries(path, "minik8s-a")
+    assert entries_seen_by_kubectl(path) == before
+
+
+@pytest.mark.parametrize(
+    ("value", "message"), [(2**70 + 1, "would change a value in `extensions`"), ("\udc80", "is not valid YAML")]
+)
+def test_file_stays_if_its_new_text_does_not_read_back_the_same(tmp_path: Path, value: object, message: str) -> None:
+    path = tmp_path / "config"
+    path.write_text("current-context: a")
+    with pytest.raises(KubeconfigError, match=message):
+        kubeconfig.edit_file(path, lambda document: document | {"extensions": [value]})
+    assert path.read_text() == "current-context: a"

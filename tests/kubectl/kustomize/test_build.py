@@ -199,3 +199,9 @@ def test_common_labels_reach_templates_and_existing_selectors_and_cannot_be_chan
     build_overlay(tmp_path / "base", "commonLabels: {a: b}", job)
     with pytest.raises(CommandError, match="partial change of a"):
         build_overlay(tmp_path / "top", "bases: [../base]\nlabels: [pairs: {a: c}]")
+
+
+def test_merge_key_does_not_replace_the_keys_before_it(tmp_path: Path):
+    (tmp_path / "kustomization.yaml").write_text("resources: [r.yaml]")
+    (tmp_path / "r.yaml").write_text("apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a, <<: {name: b}}")
+    assert build(str(tmp_path))[0]["metadata"]["name"] == "a"

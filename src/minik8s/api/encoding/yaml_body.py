@@ -7,8 +7,11 @@ values than it has bytes, so that a few lines cannot fill the memory.
 """
 
 import base64
+import contextlib
+import math
 import re
-from collections.abc import Callable, Sequence
+import struct
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 import yaml
@@ -22,9 +25,18 @@ _BOOLEANS = {
     **dict.fromkeys(("n", "N", "no", "No", "NO", "false", "False", "FALSE", "off", "Off", "OFF"), False),
 }
 _NULLS = frozenset(("", "~", "null", "Null", "NULL"))
-_INTEGER = re.compile(r"[-+]?(0b[01_]+|0o?[0-7_]+|0x[0-9a-fA-F_]+|[0-9][0-9_]*)")
+_NUMBER_STARTS = frozenset("+-.0123456789")
+_INTEGERS_BY_BASE = {
+    10: re.compile(r"([-+]?)(0|[1-9][0-9]{0,19})"),
+    8: re.compile(r"([-+]?)0[oO]?([0-7]+)"),
+    16: re.compile(r"([-+]?)0[xX]([0-9a-fA-F]+)"),
+    2: re.compile(r"([-+]?)0[bB]([01]+)"),
+}
+_FRACTION = re.compile(r"\.[0-9](_?[0-9])*([eE][-+]?[0-9](_?[0-9])*)?")
 _FLOAT = re.compile(r"[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?")
+_FLOAT32_MAX = 3.4028235e38
 _BINARY_TAG = "tag:yaml.org,2002:binary"
+_MERGE_TAG = "tag:yaml.org,2002:merge"
 _TYPES_OF_TAGS: dict[str, tuple[type, ...]] = {
     "tag:yaml.org,2002:int": (int,),
     "tag:yaml.org,2002:float": (float, int),
@@ -33,14 +45,34 @@ _TYPES_OF_TAGS: dict[str, tuple[type, ...]] = {
 }
 
 
-def decode_yaml(body: bytes, *, is_first: bool = False) -> Any:
+def decode_yaml(body: bytes, *, is_first: bool = False, own_keys_win: bool = False) -> Any:
     """Decodes a body. Raises ValueError with a message for the user unless it is one valid document.
 
     `is_first`: read only the first document, and ignore further ones.
+    `own_keys_win`: the merge key `<<` does not replace the keys before it. It does in Kubernetes, but not in kustomize.
     """
+    with _open_builder(body, own_keys_win=own_keys_win) as builder:
+        tree = builder.build_document() if builder.begin_document() else None
+        if not is_first and builder.begin_document():
+            raise ValueError("yaml: expected a single document, but another one follows")
+        return tree
+
+
+def decode_documents(body: bytes) -> list[object]:
+    """Decodes all documents of a text. Raises ValueError with a message for the user."""
+    documents = []
+    with _open_builder(body, own_keys_win=False) as builder:
+        while builder.begin_document():
+            documents.append(builder.build_document())
+    return documents
+
+
+@contextlib.contextmanager
+def _open_builder(body: bytes, *, own_keys_win: bool) -> Iterator["_TreeBuilder"]:
     loader = yaml.CSafeLoader(body)
     try:
-        return _TreeBuilder(loader, values_max=len(body) + 1000).build_document(is_first=is_first)
+        loader.get_event()  # skip the start of the stream
+        yield _TreeBuilder(loader, values_max=len(body) + 1000, own_keys_win=own_keys_win)
     except yaml.YAMLError as error:
         raise ValueError(f"yaml: {_format_syntax_error(error)}") from None
     finally:
@@ -73,20 +105,20 @@ def _format_syntax_error(error: yaml.YAMLError) -> str:
 class _TreeBuilder:
     """Builds the tree from the events of the YAML parser, and limits the number of values."""
 
-    def __init__(self, loader: yaml.CSafeLoader, *, values_max: int) -> None:
+    def __init__(self, loader: yaml.CSafeLoader, *, values_max: int, own_keys_win: bool) -> None:
         self._next: Callable[[], Any] = loader.get_event
         self._left = values_max
+        self._own_keys_win = own_keys_win
         self._anchored: dict[str, Any] = {}
 
-    def build_document(self, *, is_first: bool) -> Any:
-        self._next()  # skip the start of the stream
-        if isinstance(self._next(), yaml.StreamEndEvent):
-            return None
+    def begin_document(self) -> bool:
+        """Returns whether there is another document."""
+        return isinstance(self._next(), yaml.DocumentStartEvent)
+
+    def build_document(self) -> Any:
         tree = self._build_value(self._next(), 0)
         self._next()  # skip the end of the document
-        if is_first or isinstance(self._next(), yaml.StreamEndEvent):
-            return tree
-        raise ValueError("yaml: expected a single document, but another one follows")
+        return tree
 
     def _build_value(self, event: Any, depth: int) -> Any:
         self._count_and_check_limits(depth)
@@ -107,24 +139,29 @@ class _TreeBuilder:
         return value
 
     def _build_mapping(self, depth: int) -> dict[str, Any]:
-        own: dict[str, Any] = {}
-        merged: dict[str, Any] = {}
+        entries: dict[str, Any] = {}
+        own_names: set[str] = set()
         repeated: list[tuple[str, int]] = []
         while not isinstance(event := self._next(), yaml.MappingEndEvent):
             key = self._build_value(event, depth + 1)
             value = self._build_value(self._next(), depth + 1)
-            if key == "<<" and isinstance(event, yaml.ScalarEvent) and event.implicit[0]:
-                merged = _merge_key_entries(value) | merged
+            if key == "<<" and isinstance(event, yaml.ScalarEvent) and (event.implicit[0] or event.tag == _MERGE_TAG):
+                for name, merged in _merge_key_entries(value).items():
+                    if not (self._own_keys_win and name in entries):
+                        entries[name] = merged
                 continue
             if isinstance(key, dict | list):
                 raise ValueError(f"yaml: line {event.start_mark.line + 1}: a key must be a scalar")
+            if type(key) is int and isinstance(event, yaml.ScalarEvent) and _parse_integer(event.value) is None:
+                key = float(key)  # Go reads `089` as a float, which shows only in a key.
             name = _key_to_string(key)
-            if name in own:
+            if name in own_names:
                 repeated.append((name, event.start_mark.line + 1))
-            own[name] = value
+            own_names.add(name)
+            entries[name] = value
         if not repeated:
-            return merged | own
-        tree = ObjectWithDuplicateKeys(merged | own)
+            return entries
+        tree = ObjectWithDuplicateKeys(entries)
         tree.names, tree.lines = zip(*repeated, strict=True)
         return tree
 
@@ -157,13 +194,13 @@ def _parse_scalar(event: yaml.ScalarEvent) -> Any:
     if event.tag == _BINARY_TAG:
         return _decode_binary(text)
     if event.tag in _TYPES_OF_TAGS:
-        value = _parse_plain_scalar(text)
+        value = parse_plain_scalar(text)
         if type(value) not in _TYPES_OF_TAGS[event.tag]:
             tag = event.tag.rpartition(":")[2]
             raise ValueError(f"yaml: cannot decode a value as a !!{tag}")
         return value
-    is_plain = event.implicit[0]
-    return _parse_plain_scalar(text) if is_plain else text
+    is_plain = event.implicit[0] and not event.tag
+    return parse_plain_scalar(text) if is_plain else text
 
 
 def _decode_binary(text: str) -> str:
@@ -175,28 +212,58 @@ def _decode_binary(text: str) -> str:
     return re.sub(r"[\udc80-\udcff]", "\ufffd", data.decode(errors="surrogateescape"))
 
 
-def _parse_plain_scalar(text: str) -> Any:
+def parse_plain_scalar(text: str) -> bool | int | float | str | None:
+    """Returns the value that Go gives to a scalar without quotes."""
     if text in _BOOLEANS:
         return _BOOLEANS[text]
     if text in _NULLS:
         return None
-    if _INTEGER.fullmatch(text):
-        return _parse_integer(text.replace("_", ""))
-    return float(text) if _FLOAT.fullmatch(text) else text
+    number = _parse_number(text) if text[0] in _NUMBER_STARTS else None
+    return text if number is None else number
 
 
-def _parse_integer(text: str) -> int | str:
-    sign = -1 if text.startswith("-") else 1
-    digits = text.lstrip("+-")
-    if len(digits) > 40:
-        return text
-    if re.fullmatch(r"0[0-7]+", digits):
-        return sign * int(digits, 8)
-    return sign * (int(digits, 0) if digits[1:2] in ("b", "o", "x") else int(digits))
+def _parse_number(text: str) -> int | float | None:
+    """As go-yaml's `resolve`: what is no integer of 64 bits may still be a float, as `089` is."""
+    if text.startswith(".") and not _FRACTION.fullmatch(text):
+        return None
+    if (integer := _parse_integer(text)) is not None:
+        return integer
+    digits = text.replace("_", "")
+    if not _FLOAT.fullmatch(digits) or math.isinf(number := float(digits)):
+        return None
+    is_whole = digits.lstrip("+-").isdecimal() and abs(number) < 2**53
+    return int(number) if is_whole else number
 
 
-def _key_to_string(key: Any) -> str:
+def _parse_integer(text: str) -> int | None:
+    text = text.replace("_", "")
+    if text.startswith(("0b-", "0b+")):  # go-yaml also takes a sign after this prefix.
+        text = f"{text[2]}0b{text[3:]}"
+    for base, pattern in _INTEGERS_BY_BASE.items():
+        if match := pattern.fullmatch(text):
+            sign, digits = match.groups()
+            integer = int(sign + digits, base)
+            limit = 2**63 if sign else 2**64
+            return integer if -limit <= integer < limit else None
+    return None
+
+
+def _key_to_string(key: object) -> str:
     """Converts a YAML key to a string, as JSON requires."""
     if isinstance(key, bool):
         return "true" if key else "false"
+    if isinstance(key, float):
+        return _format_float32(key)
     return "null" if key is None else str(key)
+
+
+def _format_float32(number: float) -> str:
+    """Returns the shortest text for the nearest float of 32 bits, as Go's `%g`."""
+    if abs(number) > _FLOAT32_MAX:
+        return ".inf" if number > 0 else "-.inf"
+    bits = struct.pack("f", number)
+    (nearest,) = struct.unpack("f", bits)
+    texts = (f"{nearest:.{decimals}e}" for decimals in range(9))
+    shortest = next(text for text in texts if struct.pack("f", float(text)) == bits)
+    exponent = int(shortest.partition("e")[2])
+    return f"{float(shortest):.9g}" if -4 <= exponent < 6 else shortest

@@ -8,7 +8,6 @@ from pathlib import Path
 from typing import Any
 
 import click
-import yaml
 
 from minik8s.cluster.directory.access_errors import unreadable_cluster_errors, why_unreadable
 from minik8s.cluster.directory.cluster import (
@@ -104,6 +103,6 @@ def current_context() -> str:
     """Returns the current context of the user's kubeconfig; "" if there is none or the file cannot be read."""
     try:
         document = kubeconfig.read_file(kubeconfig.user_kubeconfig_path())
-    except (OSError, kubeconfig.KubeconfigError, yaml.YAMLError):
+    except (OSError, kubeconfig.KubeconfigError):
         return ""
     return str(document.get("current-context") or "")

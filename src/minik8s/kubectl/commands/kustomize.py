@@ -1,9 +1,9 @@
 """`kubectl kustomize`: prints the objects that `kubectl apply -k` would apply."""
 
+from minik8s.api.encoding.yaml_writer import dump_yaml
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.connection.yaml_text import dump_yaml
 from minik8s.kubectl.kustomize.build import build
 
 

@@ -11,11 +11,11 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from time import sleep
 
-import yaml
-
 from minik8s.api.documents import Document
+from minik8s.api.encoding.yaml_body import decode_documents, decode_yaml
+from minik8s.api.encoding.yaml_writer import dump_yaml
 from minik8s.kit.crypto.tls import Identity, reencode_key, write_private_file
-from minik8s.kit.data.settings_yaml import parse_documents
+from minik8s.kit.data.text_encoding import as_utf8
 from minik8s.kit.time.clock import SystemClock
 
 _LOCK_WAIT_S = 5.0
@@ -136,7 +136,7 @@ def edit_file(path: Path, edited: Callable[[Document], Document]) -> None:
             has_content = any(value for key, value in document.items() if key not in ("apiVersion", "kind"))
             if has_content or path.is_symlink():
                 before = target.stat() if target.exists() else None
-                write_private_file(target, yaml.dump(document, Dumper=yaml.CSafeDumper, sort_keys=False).encode())
+                write_private_file(target, _encode_and_verify(document, path))
                 if before:
                     with contextlib.suppress(OSError):  # After sudo, the file must still be its user's.
                         os.chown(target, before.st_uid, before.st_gid, follow_symlinks=False)
@@ -146,23 +146,41 @@ def edit_file(path: Path, edited: Callable[[Document], Document]) -> None:
         raise KubeconfigError(f"cannot change {path}: {error.strerror}: mend it, or give --kubeconfig FILE") from error
 
 
+def _encode_and_verify(document: Document, path: Path) -> bytes:
+    """Returns the new text of a file, after it has been read back as kubectl reads it. Raises KubeconfigError."""
+    try:
+        text = dump_yaml(document, sort_keys=False).encode()
+        read_back = decode_yaml(text)
+    except ValueError as error:
+        raise KubeconfigError(f"{path} is left as it is, because its new content is not valid YAML: {error}") from error
+    if changed := [key for key in document | read_back if document.get(key) != read_back.get(key)]:
+        reason = f"writing it would change a value in `{changed[0]}`"
+        raise KubeconfigError(f"{path} is left as it is, because {reason}: give --kubeconfig FILE")
+    return text
+
+
 def read_file(path: Path, *, is_for_editing: bool = False) -> Document:
     """Returns the content of a file; an empty document if it does not exist. Raises KubeconfigError and OSError.
 
     As with kubectl, only the first YAML document counts. A file with content after it cannot be edited without a loss.
     """
     try:
-        documents = parse_documents(path.read_bytes())
-        document = next(documents, None) or {}
-        if is_for_editing and any(documents):
-            raise KubeconfigError(f"{path} has several YAML documents, and is left as it is: give --kubeconfig FILE")
+        text = as_utf8(path.read_bytes())
+        documents = decode_documents(text) if is_for_editing else [decode_yaml(text, is_first=True)]
     except FileNotFoundError:
         return {}
-    except yaml.YAMLError as error:
+    except ValueError as error:
         raise KubeconfigError(f"{path} is not YAML, and is left as it is: give --kubeconfig FILE ({error})") from error
-    if not isinstance(document, dict):
+    if any(documents[1:]):
+        raise KubeconfigError(f"{path} has several YAML documents, and is left as it is: give --kubeconfig FILE")
+    document = next(iter(documents), None) or {}
+    if not isinstance(document, dict) or not all(_is_list_of_entries(document.get(name) or []) for name in _SECTIONS):
         raise KubeconfigError(f"{path} is not a kubeconfig, and is left as it is: give --kubeconfig FILE")
     return document
+
+
+def _is_list_of_entries(section: object) -> bool:
+    return isinstance(section, list) and all(isinstance(entry, dict) for entry in section)
 
 
 @contextlib.contextmanager

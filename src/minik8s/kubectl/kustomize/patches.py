@@ -35,7 +35,7 @@ def apply(parts: list[KustomizedObject], patch: Document, directory: Path, *, ke
         else as_utf8(resolve_file_path(directory, source).read_bytes())
     )
     if patch.get("target") is None:
-        for change in parse(with_quoted_words(text, source), source):
+        for change in parse(with_quoted_words(text, source), source, own_keys_win=True):
             _apply_merge_patch(parts, _named_by_patch(parts, change), change)
         return
     chosen, content = [part for part in parts if _matches_target(part, patch["target"])], _parse_patch(text)
@@ -43,7 +43,7 @@ def apply(parts: list[KustomizedObject], patch: Document, directory: Path, *, ke
         for part in chosen:
             _apply_json_patch(part, content, keeps_old_names=keeps_old_names)
         return
-    change = load_yaml(with_quoted_words(text, source))
+    change = load_yaml(with_quoted_words(text, source), own_keys_win=True)
     if (
         not (keeps_old_names and change["kind"] and change["metadata"]["name"])
         or len(re.findall(rb"(?m)^kind:", text)) > 1

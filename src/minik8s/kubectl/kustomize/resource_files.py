@@ -21,7 +21,8 @@ _OWN_ANNOTATION = re.compile(
 def parse_resources(text: bytes, source: str) -> list[KustomizedObject]:
     """Returns the objects of a file. Raises CommandError, KeyError."""
     nulls = frozenset(key.decode() for key in _WRITTEN_NULL.findall(text))
-    documents = json.loads(json.dumps([*parse(with_quoted_words(text, source), source)]))  # Aliases become copies.
+    parsed = parse(with_quoted_words(text, source), source, own_keys_win=True)
+    documents = json.loads(json.dumps([*parsed]))  # Aliases become copies.
     parts = [KustomizedObject(each, written_nulls=nulls) for each in documents]
     for part in parts:
         if not part.document["metadata"]["name"]:

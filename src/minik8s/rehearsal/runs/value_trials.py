@@ -1,6 +1,5 @@
 """Renders a chart with other values, asks the API server about its objects, and checks that they fit each other."""
 
-import json
 import re
 import sys
 import tempfile
@@ -10,6 +9,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from minik8s.api.documents import Document
+from minik8s.api.encoding.yaml_writer import dump_yaml
 from minik8s.install.errors import InstallError
 from minik8s.install.helm_charts import HelmRelease, is_refusal_by_chart, render_templates
 from minik8s.install.manifest_lookup import CRD, api_group_of
@@ -128,7 +128,7 @@ class ValueTrials:
     def _render(self, release: HelmRelease, values: Values) -> list[tuple[str, Document]]:
         self._cluster.observer.raise_if_cancelled()
         with tempfile.NamedTemporaryFile("w", prefix="minik8s-", suffix=".yaml", encoding="utf-8") as file:
-            json.dump(nested(values), file, ensure_ascii=False)
+            file.write(dump_yaml(nested(values)))
             file.flush()
             return render_templates(self._chart.path, replace(release, values=[*release.values, Path(file.name)]))
 

@@ -137,9 +137,9 @@ def _parse_quality(text: str) -> float:
 
 def to_yaml(body: bytes) -> bytes:
     """Converts a JSON document to YAML, with sorted keys as Go writes it."""
-    import yaml  # Imported late, because it is rarely needed.
+    from minik8s.api.encoding.yaml_writer import dump_yaml  # Imported late, because it is rarely needed.
 
-    return yaml.dump(_decode(body), Dumper=yaml.CSafeDumper, default_flow_style=False, allow_unicode=True).encode()
+    return dump_yaml(_decode(body)).encode()
 
 
 def accept_header_has_parameters(accept: str, *parameters: str) -> bool:
