@@ -29,6 +29,7 @@ LONG = (
     "tests/sim/store/test_store_simulation.py",
     # Every command of kubectl and etcdctl, every kind of workload, and forks of clusters.
     "tests/conformance/kubectl/test_commands.py",
+    "tests/kubectl/test_unsupported_flags.py",
     "tests/conformance/etcd/test_etcdctl.py",
     "tests/conformance/schemas/",
     "tests/conformance/recorded/",

@@ -1,12 +1,13 @@
 """What is a manifest, and what is none."""
 
+import json
 import socket
 import threading
 from pathlib import Path
 
 import pytest
 
-from tests.kubectl.server import Server, names, run
+from tests.kubectl.server import Server, configmap, names, run
 
 
 @pytest.mark.parametrize(
@@ -24,6 +25,26 @@ def test_invalid_manifest_is_reported(server: Server, file: Path, capsys: pytest
     for command in ("apply", "delete"):
         assert run(server, command, "-f", str(file)) == 1
         assert capsys.readouterr().err.startswith("error: error ")
+    assert names(server) == ["a", "b"]
+
+
+@pytest.mark.parametrize("command", ["apply", "create"])
+def test_files_after_a_bad_one_are_read_and_all_errors_are_printed(
+    server: Server, tmp_path: Path, capsys: pytest.CaptureFixture[str], command: str
+):
+    (tmp_path / "1.yaml").write_text("{apiVersion: v1, kind: Absent, metadata: {name: c}}")
+    (tmp_path / "2.yaml").write_text("server: {port: 8080}")
+    (tmp_path / "3.yaml").write_text("a: [")
+    (tmp_path / "4.json").write_text(json.dumps(configmap(name="last")))
+    assert run(server, command, "-f", str(tmp_path)) == 1
+    errors = capsys.readouterr().err
+    assert [name for name in ("1.yaml", "2.yaml", "3.yaml") if name not in errors] == []
+    assert names(server) == ["a", "b", "last"]
+
+
+def test_nothing_is_changed_if_a_path_does_not_exist(server: Server, file: Path):
+    file.write_text(json.dumps(configmap(name="a")))
+    assert run(server, "delete", "-f", str(file), "-f", f"{file}.absent") == 1
     assert names(server) == ["a", "b"]
 
 

@@ -14,6 +14,7 @@ from minik8s.cluster import doctor
 from minik8s.cluster.processes.supervisor_pool import FIRST_IMPORTS
 from minik8s.cluster.processes.supervisor_state import spawn_supervisor
 from minik8s.kit.process.log import get_logger
+from minik8s.kubectl.connection.errors import ErrorCollector
 from minik8s.kubectl.resource_arguments import read_manifests
 from minik8s.node.routes.desired_routes import DesiredRoute, route_change_commands
 from minik8s.node.runtime.images import registry_hosts
@@ -41,7 +42,9 @@ def spawn(directory: Path, imports: Iterable[str] = FIRST_IMPORTS) -> "subproces
 def read_all(names: list[str], *, recursive: bool = False) -> Iterator[tuple[dict[str, Any], str]]:
     """Yields the objects in files and kustomizations, each with the name of its source. Raises CommandError."""
     flags: Any = SimpleNamespace(filename=names, recursive=recursive)
-    return read_manifests(flags)
+    errors = ErrorCollector()
+    yield from read_manifests(flags, errors)
+    errors.raise_collected()
 
 
 def duration(seconds: float) -> str:

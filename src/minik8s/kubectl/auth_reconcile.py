@@ -32,7 +32,7 @@ def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) 
     if dry_run_strategy(flags) == "server":
         raise CommandError("--dry-run=server for command reconcile is not supported yet")
     errors, report = ErrorCollector(), ObjectPrinter(flags)
-    for document, source in read_manifests(flags):
+    for document, source in read_manifests(flags, errors):
         with errors.collect_errors():
             if item := _rbac_resource_argument(kubectl, document, source):
                 _reconcile_object(kubectl, item, flags, report)

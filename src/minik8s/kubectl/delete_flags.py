@@ -1,4 +1,4 @@
-"""Flags for the deletion of objects, shared by `delete`, `replace` and `run`, and the DeleteOptions made from them."""
+"""Flags for the deletion of objects, shared by `delete`, `replace`, `apply` and `run`, and their DeleteOptions."""
 
 from minik8s.api.documents import Document
 from minik8s.kubectl.connection.command_line import FlagDefinition, FlagValues
@@ -7,23 +7,25 @@ from minik8s.kubectl.output.printers import dry_run_strategy
 
 _CASCADES = {"true": "Background", "background": "Background", "false": "Orphan", "orphan": "Orphan"}
 _CASCADES |= {"foreground": "Foreground"}
+CASCADE = FlagDefinition(
+    "cascade", default="background", bare="background", help='Must be "background", "orphan", or "foreground".'
+)
+GRACE_PERIOD = FlagDefinition(
+    "grace-period", kind="int", default=-1, help="Grace period in seconds. Negative: use the object's own."
+)
+TIMEOUT = FlagDefinition("timeout", kind="duration", help="How long to wait for the deletion; 0: no limit.")
+ALWAYS_WAIT = FlagDefinition("wait", kind="bool", help="No effect, as in kubectl: --force always waits.")
 DELETION = (
-    FlagDefinition(
-        "cascade", default="background", bare="background", help='Must be "background", "orphan", or "foreground".'
-    ),
+    CASCADE,
+    GRACE_PERIOD,
+    TIMEOUT,
     FlagDefinition("force", kind="bool", help="Delete immediately, without a grace period."),
-    FlagDefinition(
-        "grace-period", kind="int", default=-1, help="Grace period in seconds. Negative: use the object's own."
-    ),
     FlagDefinition("now", kind="bool", help="Same as --grace-period=1."),
-    FlagDefinition("timeout", kind="duration", help="How long to wait for the deletion; 0: no limit."),
 )
 
 
 def delete_options(flags: FlagValues) -> Document:
     """Returns the DeleteOptions of the request. Raises CommandError for flags that exclude each other."""
-    if flags.cascade not in _CASCADES:
-        raise CommandError(f'invalid cascade value ({flags.cascade}). Must be "background", "foreground", or "orphan"')
     grace_s = flags.grace_period
     if flags.now:
         if grace_s != -1:
@@ -33,7 +35,14 @@ def delete_options(flags: FlagValues) -> Document:
         grace_s = 0
     if grace_s == 0 and not flags.force:
         grace_s = 1  # As upstream: only --force deletes a pod without confirmation from its node.
+    return cascade_and_grace_options(flags.with_values(grace_period=grace_s))
+
+
+def cascade_and_grace_options(flags: FlagValues) -> Document:
+    """Returns the DeleteOptions of `apply`, whose --force does not shorten the grace period. Raises CommandError."""
+    if flags.cascade not in _CASCADES:
+        raise CommandError(f'invalid cascade value ({flags.cascade}). Must be "background", "foreground", or "orphan"')
     options: Document = {"propagationPolicy": _CASCADES[flags.cascade]}
-    if grace_s >= 0:
-        options["gracePeriodSeconds"] = grace_s
+    if flags.grace_period >= 0:
+        options["gracePeriodSeconds"] = flags.grace_period
     return options | ({"dryRun": ["All"]} if dry_run_strategy(flags) == "server" else {})

@@ -13,6 +13,7 @@ from minik8s.kit.data.text_encoding import as_utf8, first_non_utf8_line
 from minik8s.kubectl.connection.errors import CommandError, ServerUnreachable, go_quote
 from minik8s.kubectl.connection.yaml_text import load_yaml
 
+Source = Path | str  # a file, or a URL or "-" for standard input
 KUSTOMIZATION = "kustomization:"  # prefix of a directory that was given with -k; `resource_arguments` handles it
 _ENDINGS = (".json", ".yaml", ".yml")
 _SEPARATOR = re.compile(rb"(?m)^---(?=\s|$)[^\n]*\n?")  # separator of YAML documents
@@ -27,13 +28,31 @@ def read(name: str, *, recursive: bool = False) -> Iterator[tuple[Document, str]
 
     Lists are split into their items. Raises CommandError.
     """
-    for source, text in _read_utf8_sources(name, recursive):
-        yield from ((document, source) for document in parse(text, source))
+    for source in find_sources([name], recursive=recursive):
+        yield from read_source(source)
+
+
+def find_sources(names: list[str], *, recursive: bool) -> list[Source]:
+    """Replaces directories and patterns by their files. Raises CommandError if a path does not exist."""
+    sources: list[Source] = []
+    for name in names:
+        is_path = name != "-" and not name.startswith(("http://", "https://"))
+        sources += _find_files(name, recursive) if is_path else [name]
+    if names and not sources:
+        raise CommandError(f"error reading [{' '.join(names)}]: recognized file extensions are [{' '.join(_ENDINGS)}]")
+    return sources
+
+
+def read_source(source: Source) -> Iterator[tuple[Document, str]]:
+    """Yields the objects of one source, each with its name, up to the first invalid one. Raises CommandError."""
+    name = "STDIN" if source == "-" else str(source)
+    for document in parse(as_utf8(_read_bytes(source)), name):
+        yield document, name
 
 
 def read_text(name: str) -> bytes:
     """Returns the content of one file, URL or standard input. Raises CommandError."""
-    return next(_read_utf8_sources(name, recursive=False))[1]
+    return as_utf8(_read_bytes(find_sources([name], recursive=False)[0]))
 
 
 def parse(text: bytes, source: str, *, own_keys_win: bool = False) -> Iterator[Document]:
@@ -83,27 +102,22 @@ def _flatten_list(document: Any, source: str) -> Iterator[Document]:
     yield document
 
 
-def _read_utf8_sources(name: str, recursive: bool) -> Iterator[tuple[str, bytes]]:
-    yield from ((source, as_utf8(data)) for source, data in _read_sources(name, recursive))
+def _read_bytes(source: Source) -> bytes:
+    if isinstance(source, str):
+        return sys.stdin.buffer.read() if source == "-" else _fetch_url(source)
+    try:
+        return source.read_bytes()
+    except OSError as error:
+        raise CommandError(f"error reading {source}: {error.strerror}") from error
 
 
-def _read_sources(name: str, recursive: bool) -> Iterator[tuple[str, bytes]]:
-    if name == "-":
-        yield "STDIN", sys.stdin.buffer.read()
-        return
-    if name.startswith(("http://", "https://")):
-        yield name, _fetch_url(name)
-        return
+def _find_files(name: str, recursive: bool) -> list[Path]:
     path = Path(name)
     try:
         places = [path] if path.exists() else sorted(map(Path, glob(name)))  # noqa: PTH207 - it may be absolute
         if not places:
             raise CommandError(f"the path {go_quote(name)} does not exist")
-        files = [file for place in places for file in _manifest_files_in(place, recursive)]
-        if not files:
-            raise CommandError(f"error reading [{name}]: recognized file extensions are [{' '.join(_ENDINGS)}]")
-        for file in files:
-            yield str(file), file.read_bytes()
+        return [file for place in places for file in _manifest_files_in(place, recursive)]
     except OSError as error:
         raise CommandError(f"error reading {name}: {error.strerror}") from error
 

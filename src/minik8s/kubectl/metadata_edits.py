@@ -7,12 +7,14 @@ from minik8s.api.syntax.names import label_value_errors
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, go_quote
 from minik8s.kubectl.connection.session import CommandContext
+from minik8s.kubectl.local_patch import is_client_side
 from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter
 from minik8s.kubectl.resource_arguments import (
     ALL,
     ALL_NAMESPACES,
     FIELD_SELECTOR,
     FILENAME,
+    LOCAL,
     SELECTOR,
     fetch_live_objects,
 )
@@ -45,7 +47,7 @@ def build_metadata_edit_command(usage: str, field: str, outcome_of: DescribeOutc
                     clashes = [f"'{key}' already has a value ({before[key]})" for key in taken]
                     raise CommandError(f"{conflict}{clashes[0]}{', and --overwrite is false' if not conflict else ''}")
                 for key in unwanted:
-                    if key not in before:
+                    if key not in before and not is_client_side(flags):
                         print(f'{field.removesuffix("s")} "{key}" not found.')
                 after = {key: value for key, value in before.items() if key not in unwanted} | new_values
                 change: Document = {"metadata": {field: new_values | dict.fromkeys(unwanted)}}
@@ -53,12 +55,13 @@ def build_metadata_edit_command(usage: str, field: str, outcome_of: DescribeOutc
                     change["metadata"]["resourceVersion"] = flags.resource_version
                 if after != before:
                     item.document["metadata"][field] = after
-                    patch(kubectl, item, change, flags)
+                    if not flags.local:
+                        patch(kubectl, item, change, flags)
                 report.print_result(item, outcome_of(before, after, flags.overwrite))
         errors.raise_collected()
 
     flags = (
-        *FILENAME, SELECTOR, FIELD_SELECTOR, ALL, ALL_NAMESPACES, *OUTPUT, DRY_RUN,
+        *FILENAME, SELECTOR, FIELD_SELECTOR, ALL, ALL_NAMESPACES, *OUTPUT, DRY_RUN, LOCAL,
         field_manager_flag(f"kubectl-{name}"),
         FlagDefinition("list", kind="bool", help=f"Display the {field} of the objects."),
         FlagDefinition("overwrite", kind="bool", help=f"Allow {field} to be overwritten."),
@@ -87,7 +90,7 @@ def split_targets_and_edits(words: list[str], kind: str) -> tuple[list[str], dic
             if kind == "label" and (error := _label_value_error(word, value)):
                 raise CommandError(error)
             new_values[key] = value
-        elif word.endswith("-") and targets:
+        elif word.endswith("-") and word != "-":
             unwanted.append(word[:-1])
         elif new_values or unwanted:
             raise CommandError(f"all resources must be specified before {kind} changes: {word}")

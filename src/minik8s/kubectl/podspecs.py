@@ -12,7 +12,7 @@ def pod_spec_path(item: ResourceArgument) -> tuple[str, ...]:
     place = ("spec", "template", "spec")
     if item.resource.kind == "CronJob":
         return ("spec", "jobTemplate", *place)
-    if "template" not in item.document.get("spec", {}):
+    if "template" not in (item.document.get("spec") or {}):
         raise CommandError(
             f"the object is not a pod or does not have a pod template: {item.resource.full_name}/{item.name}"
         )
@@ -20,11 +20,21 @@ def pod_spec_path(item: ResourceArgument) -> tuple[str, ...]:
 
 
 def pod_spec_of(item: ResourceArgument) -> Document:
-    """Returns the pod spec of an object."""
+    """Returns the pod spec of an object. Raises CommandError, because no server has checked the objects of --local."""
     spec = item.document
     for key in pod_spec_path(item):
+        if not isinstance(spec.get(key), dict):
+            raise CommandError(f"{item.qualified_name} has no pod spec")
         spec = spec[key]
+    for field in ("initContainers", "containers"):
+        containers = spec.get(field) or []
+        if not _has_names(containers) or not all(_has_names(container.get("env") or []) for container in containers):
+            raise CommandError(f"{item.qualified_name}: each container and each of its variables must have a name")
     return spec
+
+
+def _has_names(entries: object) -> bool:
+    return isinstance(entries, list) and all(isinstance(entry, dict) and "name" in entry for entry in entries)
 
 
 def wrap_pod_spec_patch(item: ResourceArgument, change: Document) -> Document:

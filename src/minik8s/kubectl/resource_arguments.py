@@ -22,6 +22,7 @@ FILENAME = (
     FlagDefinition("kustomize", "k", help="Directory of a kustomization, in place of -f."),
     FlagDefinition("recursive", "R", kind="bool", help="Process the directory used in -f, --filename recursively."),
 )
+LOCAL = FlagDefinition("local", kind="bool", help="Print the changed objects of -f, without contacting the server.")
 SELECTOR = FlagDefinition("selector", "l", help="Selector (label query), supports '=', '==', '!=', 'in', 'notin'.")
 FIELD_SELECTOR = FlagDefinition("field-selector", help="Selector (field query), supports '=', '==', and '!='.")
 ALL = FlagDefinition("all", kind="bool", help="Select all resources, in the namespace of the specified resource types.")
@@ -100,15 +101,19 @@ def objects_from_files(
 ) -> Iterator[ResourceArgument]:
     """Yields the objects in the files of -f that match the flag -l, without reading them from the server."""
     selector = _parse_label_selector(vars(flags).get("selector") or "")
-    for document, source in read_manifests(flags):
+    for document, source in read_manifests(flags, faults):
         with faults.collect_errors():
             item = resource_argument_from_manifest(kubectl, document, source)
             if selector is None or selector.matches(item.document["metadata"].get("labels") or {}):
                 yield item
 
 
-def read_manifests(flags: FlagValues) -> Iterator[tuple[Document, str]]:
-    """Yields the objects in the files of -f, each with the name of its source. Raises CommandError."""
+def read_manifests(flags: FlagValues, faults: ErrorCollector) -> Iterator[tuple[Document, str]]:
+    """Yields the objects of -f or -k, each with the name of its source. After an error, the next file follows.
+
+    Raises CommandError before the first object if a path does not exist.
+    """
+    paths = []
     for name in flags.filename:
         if name.startswith(manifests.KUSTOMIZATION):
             from minik8s.kubectl.kustomize.build import build
@@ -116,7 +121,12 @@ def read_manifests(flags: FlagValues) -> Iterator[tuple[Document, str]]:
             directory = name.removeprefix(manifests.KUSTOMIZATION)
             yield from ((document, directory) for document in build(directory))
         else:
-            yield from manifests.read(name, recursive=flags.recursive)
+            paths.append(name)
+    for source in manifests.find_sources(paths, recursive=flags.recursive):
+        try:
+            yield from manifests.read_source(source)
+        except CommandError as failure:  # Also that of an unreachable URL, which `collect_errors` would raise.
+            faults.found.append(failure)
 
 
 def _parse_label_selector(text: str) -> Any:
@@ -168,9 +178,12 @@ def fetch_live_objects(
 ) -> Iterator[ResourceArgument]:
     """Yields the selected objects in their current state on the server.
 
-    Raises CommandError if the arguments select nothing.
+    With --local, it yields them as they are in the files. Raises CommandError if the arguments select nothing.
     """
     values = vars(flags)
+    if values.get("local"):
+        yield from _local_objects(words, flags, faults)
+        return
     if values.get("filename"):
         for item in objects_from_files(kubectl, flags, faults):
             with faults.collect_errors():
@@ -193,6 +206,20 @@ def fetch_live_objects(
                 yield item
             else:
                 yield from list_objects(kubectl, resource, namespace, flags)
+
+
+def _local_objects(words: list[str], flags: FlagValues, faults: ErrorCollector) -> Iterator[ResourceArgument]:
+    if words or not flags.filename:
+        raise CommandError("you must specify resources by --filename when --local is set")
+    if flags.dry_run == "server":
+        raise CommandError("cannot specify --local and --dry-run=server - did you mean --dry-run=client?")
+    for document, source in read_manifests(flags, faults):
+        metadata = document["metadata"] = document.get("metadata") or {}
+        namespace = metadata.get("namespace") or ""
+        group, _, version = document["apiVersion"].rpartition("/")
+        singular = document["kind"].lower()  # Only a server knows the plural, and only URLs need it.
+        resource = DiscoveredResource(group, version, document["kind"], singular, singular, bool(namespace))
+        yield ResourceArgument(resource, namespace, metadata.get("name") or "", document, source)
 
 
 def list_objects(

@@ -8,10 +8,19 @@ import os
 import sys
 from collections.abc import Iterable, Sequence
 
-from minik8s.kubectl.connection.command_line import FALSE, TRUE, CommandSpec, FlagDefinition, command_name_index, parse
+from minik8s.kubectl.connection.command_line import (
+    FALSE,
+    TRUE,
+    CommandSpec,
+    FlagDefinition,
+    UnknownFlag,
+    command_name_index,
+    parse,
+)
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import GLOBAL_FLAGS, CommandContext
 from minik8s.kubectl.manifests import KUSTOMIZATION
+from minik8s.kubectl.unsupported_flags import is_unsupported, unsupported_flags_of
 
 COMMANDS = (
     # Name of the command, which is COMMAND in minik8s.kubectl.commands.<name>, and its description in the help text.
@@ -91,6 +100,8 @@ def _run_command_line(arguments: list[str]) -> int:
         print("\n".join(completion_candidates(arguments[1:], (name for name, _ in COMMANDS), load_command)))
         return 0
     place = command_name_index(GLOBAL_FLAGS, arguments)
+    for argument in arguments[:place]:  # The value of such a flag would be taken for the name of the command.
+        _refuse_if_unsupported([], argument.partition("=")[0])
     if place is None:
         parse((*GLOBAL_FLAGS, _HELP), arguments)
         from minik8s.kubectl.output.usage import format_command_list
@@ -115,7 +126,8 @@ def _run_command_line(arguments: list[str]) -> int:
                 raise CommandError(f'unknown command "{rest[place]}"\n{help_line}')
             break
         chosen = below[rest[place]]
-        names.append(rest.pop(place))
+        names.append(chosen.name)
+        del rest[place]
     return _invoke_command(chosen, names, rest)
 
 
@@ -137,11 +149,13 @@ def _invoke_command(chosen: CommandSpec, names: list[str], arguments: list[str])
     try:
         words, values = parse(flags.values(), arguments)
     except CommandError as failure:
+        if isinstance(failure, UnknownFlag):
+            _refuse_if_unsupported(names, failure.flag)
         raise CommandError(f"{failure}\nSee 'kubectl {' '.join(names)} --help' for usage.") from failure
     if values.help or chosen.run is None:
         from minik8s.kubectl.output.usage import format_command_help
 
-        print(format_command_help(chosen, names, dict(COMMANDS)[names[0]]), end="")
+        print(format_command_help(chosen, names, dict(COMMANDS)[names[0]], unsupported_flags_of(names)), end="")
         return 0 if values.help else 1
     if instead := _OLD_DRY_RUNS.get(dry_run := vars(values).get("dry_run", "")):
         old_flag = "--dry-run" if dry_run == "unchanged" else f"--dry-run={dry_run}"
@@ -154,6 +168,11 @@ def _invoke_command(chosen: CommandSpec, names: list[str], arguments: list[str])
         flag.name.replace("-", "_"): flag.default_value() for flag in GLOBAL_FLAGS if flags[flag.name] is not flag
     }
     return chosen.run(CommandContext(values.with_values(**hidden)), words, values) or 0
+
+
+def _refuse_if_unsupported(names: list[str], flag: str) -> None:
+    if is_unsupported(names, flag):
+        raise CommandError(f"{flag} is not supported here: `minik8s kubectl` lacks it, so use the real kubectl")
 
 
 _EDITS_MAX = 2

@@ -122,6 +122,21 @@ CHAPTERS = {
         create -f BINDING
         get pod p -o jsonpath='{.spec.nodeName}'
     """,
+    "forcing, and changing files": """
+        apply -f FIRST
+        apply -f RESELECTED --force --wait --grace-period=0
+        get deployment web -o jsonpath='{.spec.selector}'
+        apply -f UNFIT --force
+        get deployment web -o jsonpath='{.spec.selector}'
+        apply -f FIRST --force --prune --all
+        label --local -f RESELECTED a=b app- absent- -o yaml
+        annotate --local -f FIRST a=b
+        set image --local -f RESELECTED d=y -o jsonpath='{..image}'
+        set serviceaccount --local -f RESELECTED a -o jsonpath='{..serviceAccountName}'
+        set env deployment/web A=b --dry-run=client -o jsonpath='{..env}'
+        patch --local -f RESELECTED -p '{"spec":{"template":{"spec":{"containers":[{"name":"d","tty":true}]}}}}' -o yaml
+        create secret docker-registry r --docker-username=a --docker-password=b --append-hash
+    """,
 }
 
 
@@ -135,7 +150,10 @@ def manifests(tmp_path: Path) -> dict[str, str]:
     two.write_text(f"{settings}\n---\n{changed}\n")
     binding = tmp_path / "binding.yaml"
     binding.write_text(json.dumps(BINDING))
-    return {"FIRST": str(one), "SECOND": str(two), "BINDING": str(binding)}
+    reselected, unfit = tmp_path / "reselected.yaml", tmp_path / "unfit.yaml"
+    reselected.write_text(json.dumps(WEB).replace('"app": "web"', '"app": "new"'))
+    unfit.write_text(json.dumps(WEB).replace('"nginx:1"', '""'))
+    return {file.stem.upper(): str(file) for file in (one, two, binding, reselected, unfit)}
 
 
 @pytest.mark.parametrize("chapter", CHAPTERS)
@@ -208,6 +226,22 @@ def test_built_in_kustomize_output_equals_that_of_real_kubectl(tmp_path: Path, l
     with contextlib.redirect_stdout(io.StringIO()) as output:
         assert main(line[1:]) == 0
     assert output.getvalue() == subprocess.run(line, capture_output=True, text=True, check=True).stdout
+
+
+def test_kustomize_writes_the_same_files_as_the_real_kubectl(tmp_path: Path):
+    kubectl = find_kubectl("1.33") or pytest.skip("needs kubectl 1.33")
+    namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "a"}}
+    objects = [namespace, WEB, SETTINGS | {"metadata": {"name": "b", "namespace": "a"}}]
+    (tmp_path / "all.yaml").write_text("\n---\n".join(map(json.dumps, objects)))
+    (tmp_path / "kustomization.yaml").write_text("resources: [all.yaml]")
+    written = []
+    for name, run in (("ours", main), ("real", lambda words: subprocess.call([kubectl, *words]))):
+        directory = tmp_path / name
+        directory.mkdir()
+        for output in (directory, directory / "whole.yaml"):
+            assert run(["kustomize", str(tmp_path), "-o", str(output)]) == 0
+        written.append({file.name: file.read_text() for file in directory.iterdir()})
+    assert written[0] == written[1]
 
 
 Run = Callable[[Cluster, str, list[str]], tuple[int, str, str]]

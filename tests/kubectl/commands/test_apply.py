@@ -3,6 +3,8 @@
 import json
 from pathlib import Path
 
+import pytest
+
 from tests.kubectl.server import PLACE, RBAC, Server, configmap, names, run
 
 
@@ -30,3 +32,20 @@ def test_apply_omits_null_fields_on_create_but_keeps_them_in_last_applied(server
     created = server.objects[f"{PLACE}/new"]
     assert created["data"] == {"a": ""}
     assert '"title":null' in "".join(created["metadata"]["annotations"].values())
+
+
+def test_nothing_is_pruned_after_a_bad_file(server: Server, file: Path):
+    file.write_text(json.dumps(configmap(name="old")))
+    assert run(server, "apply", "-f", str(file)) == 0
+    file.write_text("a: [")
+    file.with_name("new.json").write_text(json.dumps(configmap(name="new")))
+    assert run(server, "apply", "-f", str(file.parent), "--prune", "--all", "--prune-allowlist=core/v1/ConfigMap") == 1
+    assert names(server) == ["a", "b", "new", "old"]
+
+
+@pytest.mark.parametrize("line", ["apply --force --dry-run=server", "replace --force --dry-run=client"])
+def test_dry_run_with_force_deletes_nothing(server: Server, file: Path, line: str):
+    server.objects[f"{PLACE}/a"]["metadata"]["uid"] = "1"
+    file.write_text(json.dumps(configmap(name="a")))
+    assert run(server, *line.split(), "-f", str(file)) == 1
+    assert names(server) == ["a", "b"]

@@ -45,6 +45,15 @@ def test_rollout_history_shows_the_change_cause_of_each_revision(
     assert f"  Labels:\tapp=web\n\thash=h\n  Annotations:\t{CHANGE_CAUSE}: its own\n" in output
 
 
+def test_rollout_history_with_an_output_format_prints_the_replicasets(
+    deployment: Server, capsys: pytest.CaptureFixture[str]
+):
+    assert run(deployment, "rollout", "history", "deployment/web", "-o", "name") == 0
+    assert capsys.readouterr().out.split() == [f"replicaset.apps/web-{number}" for number in (1, 2, 3)]
+    assert run(deployment, "rollout", "history", "deployment/web", "--revision=2", "-o=jsonpath={.metadata.name}") == 0
+    assert capsys.readouterr().out == "web-2"
+
+
 def test_describe_deployment_lists_old_and_new_replicasets(deployment: Server, capsys: pytest.CaptureFixture[str]):
     run(deployment, "describe", "deployment", "web")
     old, new = (line for line in capsys.readouterr().out.splitlines() if "ReplicaSet" in line)

@@ -3,12 +3,15 @@
 import json
 import sys
 
+from minik8s.api.documents import Document
 from minik8s.kubectl import last_applied
 from minik8s.kubectl.apply_patch import without_nulls
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, ServerStatusError
 from minik8s.kubectl.connection.rest import APPLY_PATCH
 from minik8s.kubectl.connection.session import CommandContext
+from minik8s.kubectl.delete_flags import ALWAYS_WAIT, CASCADE, GRACE_PERIOD, TIMEOUT, cascade_and_grace_options
+from minik8s.kubectl.force_apply import delete_and_create
 from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter, dry_run_strategy
 from minik8s.kubectl.resource_arguments import (
     ALL,
@@ -32,6 +35,7 @@ from minik8s.kubectl.write_requests import (
 )
 
 _MANAGER = "kubectl-client-side-apply"
+_PATCH_RETRIES = 5
 _PRUNED = (
     "configmaps,endpoints,namespaces,persistentvolumeclaims,persistentvolumes,pods,replicationcontrollers,secrets,"
     "services,jobs.batch,cronjobs.batch,ingresses.networking.k8s.io,daemonsets.apps,deployments.apps,replicasets.apps,"
@@ -47,17 +51,7 @@ Please review the fields above--they currently have other managers. You can
 def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     if words:
         raise CommandError(f"Unexpected args: [{' '.join(words)}]\nSee 'kubectl apply -h' for help and examples")
-    if not flags.filename:
-        raise CommandError("must specify one of -f and -k")
-    if flags.server_side and dry_run_strategy(flags) == "client":
-        raise CommandError("--dry-run=client doesn't work with --server-side (did you mean --dry-run=server instead?)")
-    if flags.force_conflicts and not flags.server_side:
-        raise CommandError("--force-conflicts only works with --server-side")
-    if flags.prune and not (flags.all or flags.selector):
-        raise CommandError(
-            "all resources selected for prune without explicitly passing --all. To prune all resources, pass"
-            " the --all flag. If you did not mean to prune all resources, specify a label selector"
-        )
+    _check_flags(flags)
     errors, report, applied = ErrorCollector(), ObjectPrinter(flags), set()
     items = []
     for item in objects_from_files(kubectl, flags, errors):
@@ -78,6 +72,27 @@ def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) 
         _prune(kubectl, flags, report, applied)
 
 
+def _check_flags(flags: FlagValues) -> None:
+    if not flags.filename:
+        raise CommandError("must specify one of -f and -k")
+    if flags.server_side and dry_run_strategy(flags) == "client":
+        raise CommandError("--dry-run=client doesn't work with --server-side (did you mean --dry-run=server instead?)")
+    if flags.force_conflicts and not flags.server_side:
+        raise CommandError("--force-conflicts only works with --server-side")
+    if flags.force and flags.server_side:
+        raise CommandError("--force cannot be used with --server-side")
+    if flags.force and dry_run_strategy(flags) == "server":
+        raise CommandError("--dry-run=server cannot be used with --force")
+    if flags.prune and not (flags.all or flags.selector):
+        raise CommandError(
+            "all resources selected for prune without explicitly passing --all. To prune all resources, pass"
+            " the --all flag. If you did not mean to prune all resources, specify a label selector"
+        )
+    if flags.force and flags.prune:
+        raise CommandError("--force cannot be used with --prune")
+    cascade_and_grace_options(flags)  # An invalid value is refused before anything is applied.
+
+
 def _apply_object(kubectl: CommandContext, item: ResourceArgument, flags: FlagValues) -> str:
     if not item.name:
         raise CommandError(
@@ -94,22 +109,41 @@ def _apply_object(kubectl: CommandContext, item: ResourceArgument, flags: FlagVa
         item.document = without_nulls(desired)  # As kubectl: a later apply would delete these fields.
         create(kubectl, item, flags)
         return "created"
-    noted = (current["metadata"].get("annotations") or {}).get(LAST_APPLIED)
-    if noted is None:
+    if LAST_APPLIED not in (current["metadata"].get("annotations") or {}):
         print(
             f"Warning: resource {item.resource.plural}/{item.name} is missing the {LAST_APPLIED} annotation which is"
             " required by kubectl apply. kubectl apply should only be used on resources created declaratively by either"
             " kubectl create --save-config or kubectl apply. The missing annotation will be patched automatically.",
             file=sys.stderr,
         )
-    change, content_type = compute_patch(kubectl, item, json.loads(noted or "{}"), desired, current)
     item.document = current
+    try:
+        return _patch_with_retries(kubectl, item, desired, flags)
+    except ServerStatusError as failure:
+        if not flags.force or failure.reason not in ("Conflict", "Invalid"):
+            raise error_with_manifest_path(failure, "applying patch:\nto", item.source) from failure
+    delete_and_create(kubectl, item, without_nulls(desired), flags)
+    return "configured"
+
+
+def _patch_with_retries(kubectl: CommandContext, item: ResourceArgument, desired: Document, flags: FlagValues) -> str:
+    """A conflict with another writer passes, and must not make --force delete the object."""
+    for _ in range(_PATCH_RETRIES):
+        try:
+            return _patch_to_desired(kubectl, item, desired, flags)
+        except ServerStatusError as failure:
+            if failure.reason != "Conflict":
+                raise
+        item.document = kubectl.rest.get(item.url_path())
+    return _patch_to_desired(kubectl, item, desired, flags)
+
+
+def _patch_to_desired(kubectl: CommandContext, item: ResourceArgument, desired: Document, flags: FlagValues) -> str:
+    noted = (item.document["metadata"].get("annotations") or {}).get(LAST_APPLIED)
+    change, content_type = compute_patch(kubectl, item, json.loads(noted or "{}"), desired, item.document)
     if not change:
         return "unchanged"
-    try:
-        patch(kubectl, item, change, flags, content_type)
-    except ServerStatusError as failure:
-        raise error_with_manifest_path(failure, "applying patch:\nto", item.source) from failure
+    patch(kubectl, item, change, flags, content_type)
     return "configured"
 
 
@@ -143,11 +177,8 @@ def _prune(kubectl: CommandContext, flags: FlagValues, report: ObjectPrinter, ap
             for item in list(list_objects(kubectl, resource, namespace, flags)):
                 annotations = item.document["metadata"].get("annotations") or {}
                 if LAST_APPLIED in annotations and (item.qualified_name, item.namespace) not in applied:
-                    body = {"propagationPolicy": "Background"}
                     if dry_run_strategy(flags) != "client":
-                        kubectl.rest.request_document(
-                            "DELETE", item.url_path(), body, dryRun=write_query_parameters(flags).get("dryRun")
-                        )
+                        kubectl.rest.request_document("DELETE", item.url_path(), cascade_and_grace_options(flags))
                     report.print_result(item, "pruned")
 
 
@@ -166,6 +197,8 @@ COMMAND = CommandSpec(
     run,
     (
         *FILENAME, SELECTOR, ALL, *OUTPUT, DRY_RUN, VALIDATE, field_manager_flag(_MANAGER),
+        CASCADE, GRACE_PERIOD, TIMEOUT, ALWAYS_WAIT,
+        FlagDefinition("force", kind="bool", help="If the server refuses a change, delete and create the object."),
         FlagDefinition("force-conflicts", kind="bool",
                        help="With --server-side: take over fields that other managers own."),
         FlagDefinition("openapi-patch", kind="bool", default=True, help="Accepted for compatibility."),

@@ -109,7 +109,7 @@ def _set_context(kubectl: CommandContext, words: PositionalArguments, flags: Fla
 
 def _set_cluster(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     name = _single_argument(words)
-    fields: Document = {key: getattr(flags, key.replace("-", "_")) for key in ("server", "tls-server-name")}
+    fields: Document = {"server": flags.server, "tls-server-name": flags.tls_server_name, "proxy-url": flags.proxy_url}
     fields = {key: value for key, value in fields.items() if value}
     if "insecure-skip-tls-verify" in flags.given:
         fields["insecure-skip-tls-verify"] = flags.insecure_skip_tls_verify
@@ -209,6 +209,7 @@ def _single_argument(words: PositionalArguments) -> str:
     return words[0]
 
 
+_PROXY_URL = FlagDefinition("proxy-url", help="The proxy for all requests to this cluster.")
 _EMBED = FlagDefinition("embed-certs", kind="bool", help="Put the certificates into the kubeconfig.")
 
 COMMAND = CommandSpec(
@@ -242,7 +243,7 @@ COMMAND = CommandSpec(
         CommandSpec("get-users", "Display users defined in the kubeconfig", _make_list_names_command("users")),
         CommandSpec("rename-context OLD NEW", "Rename a context from the kubeconfig file", _rename_context),
         CommandSpec("set PROPERTY_NAME PROPERTY_VALUE", "Set an individual value in a kubeconfig file", _run_set),
-        CommandSpec("set-cluster NAME", "Set a cluster entry in kubeconfig", _set_cluster, (_EMBED,)),
+        CommandSpec("set-cluster NAME", "Set a cluster entry in kubeconfig", _set_cluster, (_EMBED, _PROXY_URL)),
         CommandSpec(
             "set-context [NAME | --current]",
             "Set a context entry in kubeconfig",

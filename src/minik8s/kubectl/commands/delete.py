@@ -29,6 +29,8 @@ _FORCED = (
 
 
 def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
+    if flags.raw and flags.interactive:
+        raise CommandError("--interactive can not be used with --raw")
     if flags.raw:
         print(kubectl.rest.request_bytes("DELETE", flags.raw).decode(errors="replace"), end="")
         return
@@ -42,6 +44,11 @@ def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) 
     items = _objects_to_delete(kubectl, words, flags, errors)
     if not items and not errors.found:
         print("No resources found")
+    elif flags.interactive:
+        errors.raise_collected()
+        if not _is_confirmed(items):
+            print("deletion is cancelled")
+            return
     for item in items:
         with errors.collect_errors():
             try:
@@ -92,6 +99,14 @@ def _objects_to_delete(
     return items
 
 
+def _is_confirmed(items: list[ResourceArgument]) -> bool:
+    print(f"You are about to delete the following {len(items)} resource(s):")
+    for item in items:
+        print(item.qualified_name)
+    print("Do you want to continue? (y/N): ", end="", flush=True)
+    return sys.stdin is not None and sys.stdin.readline().strip().lower() == "y"
+
+
 def _print_deleted(item: ResourceArgument, flags: FlagValues) -> None:
     if flags.output == "name":
         print(item.qualified_name)
@@ -114,6 +129,7 @@ COMMAND = CommandSpec(
         *DELETION,
         DRY_RUN,
         FlagDefinition("ignore-not-found", kind="bool", help="Do not fail if an object does not exist."),
+        FlagDefinition("interactive", "i", kind="bool", help="List the objects, and ask before deleting them."),
         FlagDefinition("output", "o", help='"name" prints only TYPE/NAME.'),
         FlagDefinition("raw", help="Send a DELETE request for this URL path to the server."),
         FlagDefinition(

@@ -7,9 +7,10 @@ from minik8s.kubectl.connection.errors import CommandError, ErrorCollector
 from minik8s.kubectl.connection.rest import JSON_PATCH, MERGE_PATCH, STRATEGIC_PATCH
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.connection.yaml_text import load_yaml
+from minik8s.kubectl.local_patch import is_client_side, patched_document
 from minik8s.kubectl.manifests import read_text
 from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter
-from minik8s.kubectl.resource_arguments import FILENAME, fetch_live_objects
+from minik8s.kubectl.resource_arguments import FILENAME, LOCAL, fetch_live_objects
 from minik8s.kubectl.write_requests import field_manager_flag, patch
 
 _TYPES = {"strategic": STRATEGIC_PATCH, "merge": MERGE_PATCH, "json": JSON_PATCH}
@@ -19,12 +20,18 @@ def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) 
     if flags.type.lower() not in _TYPES:
         raise CommandError(f"--type must be one of [json merge strategic], not {flags.type!r}".replace("'", '"'))
     change = _read_patch(flags)
+    content_type = _TYPES[flags.type.lower()]
     errors, report = ErrorCollector(), ObjectPrinter(flags)
     for item in fetch_live_objects(kubectl, words, flags, errors):
         with errors.collect_errors():
-            before = item.document["metadata"].get("resourceVersion")
-            patch(kubectl, item, change, flags, _TYPES[flags.type.lower()], flags.subresource)
-            is_same = item.document["metadata"].get("resourceVersion") == before and flags.dry_run == "none"
+            before = item.document
+            if is_client_side(flags):
+                item.document = patched_document(before, change, content_type)
+                is_same = item.document == before
+            else:
+                patch(kubectl, item, change, flags, content_type, flags.subresource)
+                revision = item.document["metadata"].get("resourceVersion")
+                is_same = revision == before["metadata"].get("resourceVersion") and flags.dry_run == "none"
             report.print_result(item, "patched (no change)" if is_same else "patched")
     errors.raise_collected()
 
@@ -51,6 +58,7 @@ COMMAND = CommandSpec(
         *FILENAME,
         *OUTPUT,
         DRY_RUN,
+        LOCAL,
         field_manager_flag("kubectl-patch"),
         FlagDefinition("patch", "p", help="The patch to be applied to the resource JSON file."),
         FlagDefinition("patch-file", help="A file containing a patch to be applied to the resource."),

@@ -3,7 +3,7 @@
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, ServerStatusError
 from minik8s.kubectl.connection.session import CommandContext
-from minik8s.kubectl.delete_flags import DELETION, delete_options
+from minik8s.kubectl.delete_flags import ALWAYS_WAIT, DELETION, delete_options
 from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter, dry_run_strategy
 from minik8s.kubectl.resource_arguments import FILENAME, ResourceArgument, objects_from_files
 from minik8s.kubectl.wait_for_object import Deadline, wait_until_deleted
@@ -21,6 +21,8 @@ from minik8s.kubectl.write_requests import (
 def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     if not flags.filename:
         raise CommandError("must specify one of -f and -k")
+    if flags.force and dry_run_strategy(flags) != "none":
+        raise CommandError("--dry-run can not be used when --force is set")
     errors, report = ErrorCollector(), ObjectPrinter(flags)
     for item in objects_from_files(kubectl, flags, errors):
         with errors.collect_errors():
@@ -73,6 +75,7 @@ COMMAND = CommandSpec(
         VALIDATE,
         SAVE_CONFIG,
         *DELETION,
+        ALWAYS_WAIT,
         field_manager_flag("kubectl-replace"),
         FlagDefinition("subresource", help="Replace this subresource: status, scale or resize."),
     ),

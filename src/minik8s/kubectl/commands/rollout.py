@@ -57,25 +57,33 @@ def _watch_rollout_status(
 
 
 def _run_history(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
-    errors = ErrorCollector()
+    errors, report = ErrorCollector(), ObjectPrinter(flags)
     for item in fetch_live_objects(kubectl, words, flags, errors):
         with errors.collect_errors():
             revisions = _revisions_by_number(kubectl, item)
-            if flags.revision:
-                if flags.revision not in revisions:
-                    raise CommandError(f"unable to find the specified revision {flags.revision}")
+            if flags.revision and flags.revision not in revisions:
+                raise CommandError(f"unable to find the specified revision {flags.revision}")
+            if flags.output:
+                kind = "ReplicaSet" if item.resource.kind == "Deployment" else "ControllerRevision"
+                for number in [flags.revision] if flags.revision else sorted(revisions):
+                    report.print_document({"apiVersion": "apps/v1", "kind": kind} | revisions[number])
+            elif flags.revision:
                 print(f"{item.qualified_name} with revision #{flags.revision}")
                 print(_describe_revision_template(revisions[flags.revision]))
-                continue
-            print(f"{item.qualified_name} ")
-            if not revisions:
-                print("No rollout history found.")
-                continue
-            lines = ["REVISION\tCHANGE-CAUSE"]
-            for number in sorted(revisions):
-                lines.append(f"{number}\t{_change_cause(revisions[number]) or '<none>'}")
-            print(align_columns("\n".join([*lines, ""]), width_min=0, padding=2))
+            else:
+                _print_change_causes(item, revisions)
     errors.raise_collected()
+
+
+def _print_change_causes(item: ResourceArgument, revisions: dict[int, Document]) -> None:
+    print(f"{item.qualified_name} ")
+    if not revisions:
+        print("No rollout history found.")
+        return
+    lines = ["REVISION\tCHANGE-CAUSE"]
+    for number in sorted(revisions):
+        lines.append(f"{number}\t{_change_cause(revisions[number]) or '<none>'}")
+    print(align_columns("\n".join([*lines, ""]), width_min=0, padding=2))
 
 
 def _describe_revision_template(revision: Document) -> str:
@@ -207,7 +215,7 @@ COMMAND = CommandSpec(
             "history (TYPE NAME | TYPE/NAME)",
             "View rollout history",
             _run_history,
-            (*_COMMON, FlagDefinition("revision", kind="int", help="Show the details of this revision.")),
+            (*_COMMON, *OUTPUT, FlagDefinition("revision", kind="int", help="Show the details of this revision.")),
         ),
         CommandSpec(
             "pause RESOURCE",

@@ -11,11 +11,13 @@ from minik8s.kubectl.connection.rest import MERGE_PATCH, STRATEGIC_PATCH
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.create.access_generators import subjects_from_flags
 from minik8s.kubectl.create.generator import parse_key_value_pairs
+from minik8s.kubectl.local_patch import is_client_side, patched_document
 from minik8s.kubectl.metadata_edits import split_targets_and_edits
 from minik8s.kubectl.output.printers import DRY_RUN, OUTPUT, ObjectPrinter
 from minik8s.kubectl.resource_arguments import (
     ALL,
     FILENAME,
+    LOCAL,
     SELECTOR,
     ResourceArgument,
     fetch_live_objects,
@@ -40,10 +42,12 @@ def _patch_each_object(
     errors, report = ErrorCollector(), ObjectPrinter(flags)
     for item in fetch_live_objects(kubectl, targets, flags, errors):
         with errors.collect_errors():
-            if difference := change(item):
+            difference = change(item)
+            if difference and is_client_side(flags):
+                item.document = patched_document(item.document, difference, content_type)
+            elif difference:
                 patch(kubectl, item, difference, flags, content_type)
-                report.print_result(item, outcome)
-            elif flags.output:
+            if difference or flags.output:
                 report.print_result(item, outcome)
     errors.raise_collected()
 
@@ -99,6 +103,8 @@ def _set_env(kubectl: CommandContext, words: PositionalArguments, flags: FlagVal
 
 def _env_from_object(kubectl: CommandContext, flags: FlagValues) -> list[Document]:
     """Returns an environment variable for each key of a ConfigMap or Secret."""
+    if flags.local:
+        raise CommandError("--from reads an object of the server, and cannot be used with --local")
     [(resource, name)] = parse_arguments(kubectl, [flags.from_])
     reference = {"ConfigMap": "configMapKeyRef", "Secret": "secretKeyRef"}.get(resource.kind)
     if reference is None:
@@ -153,7 +159,7 @@ def _set_resources(kubectl: CommandContext, words: PositionalArguments, flags: F
 
 
 def _set_service_account(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
-    if len(words) < 2:
+    if len(words) < (1 if flags.filename else 2):
         raise CommandError("serviceaccount is required")
     *targets, name = words
     _patch_each_object(
@@ -166,7 +172,7 @@ def _set_service_account(kubectl: CommandContext, words: PositionalArguments, fl
 
 
 def _set_selector(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
-    if len(words) < 2:
+    if len(words) < (1 if flags.filename else 2):
         raise CommandError("one selector is required")
     *targets, text = words
     selector = parse_key_value_pairs(text.split(","), "selector")
@@ -191,7 +197,7 @@ def _set_subject(kubectl: CommandContext, words: PositionalArguments, flags: Fla
     _patch_each_object(kubectl, list(words), flags, "subjects updated", change, MERGE_PATCH)
 
 
-_COMMON = (*FILENAME, SELECTOR, ALL, *OUTPUT, DRY_RUN, field_manager_flag("kubectl-set"))
+_COMMON = (*FILENAME, SELECTOR, ALL, *OUTPUT, DRY_RUN, LOCAL, field_manager_flag("kubectl-set"))
 
 COMMAND = CommandSpec(
     "set SUBCOMMAND",

@@ -9,7 +9,7 @@ from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition,
 from minik8s.kubectl.connection.errors import CommandError, ServerStatusError
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.output.tabwriter import align_columns
-from minik8s.kubectl.resource_arguments import ALL_NAMESPACES, SELECTOR
+from minik8s.kubectl.resource_arguments import ALL_NAMESPACES, FIELD_SELECTOR, SELECTOR
 
 _METRICS = "/apis/metrics.k8s.io/v1beta1"
 _MIB = 1 << 20
@@ -19,7 +19,8 @@ def _fetch_metrics(kubectl: CommandContext, path: str, words: PositionalArgument
     try:
         if words:
             return [kubectl.rest.get(f"{path}/{words[0]}")]
-        items: list[Document] = kubectl.rest.get(path, labelSelector=flags.selector)["items"]
+        fields = vars(flags).get("field_selector")
+        items: list[Document] = kubectl.rest.get(path, labelSelector=flags.selector, fieldSelector=fields)["items"]
         return items
     except ServerStatusError as failure:
         if failure.reason in ("NotFound", "ServiceUnavailable") and not words:
@@ -30,7 +31,8 @@ def _fetch_metrics(kubectl: CommandContext, path: str, words: PositionalArgument
 def _run_top_pods(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) -> None:
     place = "" if flags.all_namespaces else f"/namespaces/{kubectl.namespace}"
     lines = []
-    for pod in _sort_by_usage(_fetch_metrics(kubectl, f"{_METRICS}{place}/pods", words, flags), flags):
+    pods = _sort_by_usage(_fetch_metrics(kubectl, f"{_METRICS}{place}/pods", words, flags), flags)
+    for pod in pods:
         start = [pod["metadata"]["namespace"]] if flags.all_namespaces else []
         start.append(pod["metadata"]["name"])
         if flags.containers:
@@ -38,6 +40,11 @@ def _run_top_pods(kubectl: CommandContext, words: PositionalArguments, flags: Fl
         else:
             lines.append("\t".join([*start, *_format_usage(_total_usage(pod))]))
     titles = ["NAMESPACE"] * bool(flags.all_namespaces) + (["POD", "NAME"] if flags.containers else ["NAME"])
+    if flags.sum and pods:
+        containers = [container for pod in pods for container in pod["containers"]]
+        indent = "\t" * (1 if flags.no_headers else len(titles))  # As in kubectl.
+        lines.append(f"{indent}________\t________")
+        lines.append(indent + "\t".join(_format_usage(_total_usage({"containers": containers}))))
     _print_table([*titles, "CPU(cores)", "MEMORY(bytes)"], lines, flags)
 
 
@@ -116,6 +123,8 @@ COMMAND = CommandSpec(
             (
                 *_COMMON,
                 ALL_NAMESPACES,
+                FIELD_SELECTOR,
+                FlagDefinition("sum", kind="bool", help="Also print the sum of all pods."),
                 FlagDefinition("containers", kind="bool", help="Print the usage of each container."),
             ),
             aliases=("pods", "po"),

@@ -15,6 +15,14 @@ from minik8s.kubectl.connection.errors import CommandError
 TRUE, FALSE = {"1", "t", "T", "true", "TRUE", "True"}, {"0", "f", "F", "false", "FALSE", "False"}
 
 
+class UnknownFlag(CommandError):
+    """The command line has a flag that is not defined. `flag` includes its dashes."""
+
+    def __init__(self, message: str, flag: str) -> None:
+        super().__init__(message)
+        self.flag = flag
+
+
 @dataclass(frozen=True)
 class FlagDefinition:
     """The definition of a command line flag: its name, value type, default and help text.
@@ -132,7 +140,7 @@ def parse(flags: Iterable[FlagDefinition], arguments: Sequence[str]) -> tuple[Po
         if argument.startswith("--"):
             name, equals, text = argument[2:].partition("=")
             if name not in by_name:
-                raise CommandError(f"unknown flag: --{name}")
+                raise UnknownFlag(f"unknown flag: --{name}", f"--{name}")
             flag = by_name[name]
             if not equals:
                 bare = flag.implied_value()
@@ -154,7 +162,7 @@ def _parse_short_flags(
     while letters:
         letter, letters = letters[0], letters[1:]
         if letter not in by_short:
-            raise CommandError(f"unknown shorthand flag: '{letter}' in {argument}")
+            raise UnknownFlag(f"unknown shorthand flag: '{letter}' in {argument}", f"-{letter}")
         flag = by_short[letter]
         bare = flag.implied_value()
         if letters.startswith("="):

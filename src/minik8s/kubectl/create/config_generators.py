@@ -33,7 +33,7 @@ def _generate_registry_secret(kubectl: CommandContext, name: str, words: list[st
         entries = _entries_from_flags(flags)
         if list(entries) != [".dockerconfigjson"]:
             entries = {".dockerconfigjson": next(iter(entries.values()))}
-        return _secret_document(name, entries, "kubernetes.io/dockerconfigjson")
+        return _with_name_hash(_secret_document(name, entries, "kubernetes.io/dockerconfigjson"), flags)
     if not flags.docker_username or not flags.docker_password:
         raise CommandError(
             "either --from-file or the combination of --docker-username and --docker-password is required"
@@ -43,14 +43,15 @@ def _generate_registry_secret(kubectl: CommandContext, name: str, words: list[st
     entry |= {"email": flags.docker_email} if flags.docker_email else {}
     entry["auth"] = base64.b64encode(pair.encode()).decode()
     text = json.dumps({"auths": {flags.docker_server: entry}}, separators=(",", ":"))
-    return _secret_document(name, {".dockerconfigjson": text.encode()}, "kubernetes.io/dockerconfigjson")
+    document = _secret_document(name, {".dockerconfigjson": text.encode()}, "kubernetes.io/dockerconfigjson")
+    return _with_name_hash(document, flags)
 
 
 def _generate_tls_secret(kubectl: CommandContext, name: str, words: list[str], flags: FlagValues) -> Document:
     if not flags.cert or not flags.key:
         raise CommandError("key and cert must be specified")
     entries = {"tls.crt": _read_file(flags.cert), "tls.key": _read_file(flags.key)}
-    return _secret_document(name, entries, "kubernetes.io/tls")
+    return _with_name_hash(_secret_document(name, entries, "kubernetes.io/tls"), flags)
 
 
 def _entries_from_flags(flags: FlagValues) -> dict[str, bytes]:
@@ -139,9 +140,10 @@ def _generate_priority_class(kubectl: CommandContext, name: str, words: list[str
 
 
 _FROM_FILE = FlagDefinition("from-file", kind="array", help="File, KEY=FILE, or directory in which each file is a key.")
+_APPEND_HASH = FlagDefinition("append-hash", kind="bool", help="Append a hash of the content to the name.")
 _SOURCES = (
     _FROM_FILE,
-    FlagDefinition("append-hash", kind="bool", help="Append a hash of the content to the name."),
+    _APPEND_HASH,
     FlagDefinition("from-literal", kind="array", help="KEY=VALUE."),
     FlagDefinition("from-env-file", kind="array", help="File with lines of KEY=VALUE."),
 )
@@ -162,12 +164,13 @@ COMMANDS = (
                       FlagDefinition("type", help="The type of secret to create.")),
             make_create_subcommand("docker-registry NAME --docker-username=user --docker-password=password",
                       "Create a secret for use with a Docker registry", _generate_registry_secret, _FROM_FILE,
+                      _APPEND_HASH,
                       FlagDefinition("docker-server", default="https://index.docker.io/v1/", help="Server location."),
                       FlagDefinition("docker-username", help="Username."),
                       FlagDefinition("docker-password", help="Password."),
                       FlagDefinition("docker-email", help="Email.")),
             make_create_subcommand("tls NAME --cert=path/to/cert/file --key=path/to/key/file", "Create a TLS secret",
-                      _generate_tls_secret,
+                      _generate_tls_secret, _APPEND_HASH,
                       FlagDefinition("cert", help="Path to PEM encoded public key certificate."),
                       FlagDefinition("key", help="Path to private key associated with given certificate.")),
         ),

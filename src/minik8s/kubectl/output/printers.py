@@ -42,7 +42,7 @@ def format_as_kind_and_name(document: Document) -> str:
         return "".join(format_as_kind_and_name(item) for item in document["items"])
     group = document.get("apiVersion", "").rpartition("/")[0]
     kind = document["kind"].lower() + (f".{group}" if group else "")
-    return f"{kind}/{document['metadata']['name']}\n"
+    return f"{kind}/{document['metadata'].get('name') or '<unknown>'}\n"
 
 
 def printer_for_flags(flags: FlagValues) -> Printer | None:
@@ -122,13 +122,19 @@ class ObjectPrinter:
 
     def print_result(self, item: ResourceArgument, operation: str) -> None:
         """Prints `deployment.apps/web created`, or the complete object."""
-        self._count += 1
         if self._printer is None:
             print(f"{item.qualified_name} {operation}{self._suffix}")
-            return
+        else:
+            self.print_document(item.document)
+
+    def print_document(self, document: Document) -> None:
+        """Prints an object in the format of -o. Raises CommandError for `wide`, which only tables have."""
+        if self._printer is None:
+            raise CommandError('unable to match a printer suitable for the output format "wide"')
+        self._count += 1
         if self._is_yaml and self._count > 1:
             print("---")
-        print(self._printer(item.document), end="")
+        print(self._printer(document), end="")
 
 
 def _render_template(template: str, render: Callable[[], str]) -> str:

@@ -1,7 +1,7 @@
 """Help texts of `kubectl --help` and `kubectl COMMAND --help`."""
 
 import textwrap
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition
 
@@ -22,7 +22,7 @@ def format_command_list(commands: Iterable[tuple[str, str]]) -> str:
     return "\n".join([*lines, ""])
 
 
-def format_command_help(command: CommandSpec, names: list[str], short: str) -> str:
+def format_command_help(command: CommandSpec, names: list[str], short: str, unsupported: Sequence[str] = ()) -> str:
     """Returns the help text of one command."""
     lines = [f"{command.short or short}.", ""]
     if command.examples:
@@ -31,6 +31,8 @@ def format_command_help(command: CommandSpec, names: list[str], short: str) -> s
         lines += ["Available Commands:", *(f"  {each.name:15} {each.short}" for each in command.commands), ""]
     if command.flags:
         lines += ["Options:", *format_flags(command.flags), ""]
+    if unsupported:
+        lines += [*textwrap.wrap(f"Not supported here: {' '.join(unsupported)}", _WIDTH, break_on_hyphens=False), ""]
     parents = "".join(f" {name}" for name in names[:-1])
     lines += ["Usage:", f"  kubectl{parents} {command.usage} [options]", ""]
     return "\n".join([*lines, 'Use "kubectl options" for a list of global command-line options.', ""])

@@ -1,0 +1,39 @@
+"""`kubectl apply --force`: deletes an object that cannot be patched, and creates it again."""
+
+from minik8s.api.documents import Document
+from minik8s.kubectl.connection.command_line import FlagValues
+from minik8s.kubectl.connection.errors import CommandError, ServerStatusError
+from minik8s.kubectl.connection.session import CommandContext
+from minik8s.kubectl.delete_flags import cascade_and_grace_options
+from minik8s.kubectl.resource_arguments import ResourceArgument
+from minik8s.kubectl.wait_for_object import Deadline, wait_until_deleted
+from minik8s.kubectl.write_requests import create
+
+
+def delete_and_create(kubectl: CommandContext, item: ResourceArgument, desired: Document, flags: FlagValues) -> None:
+    """Replaces the live object in `item` by `desired`.
+
+    As kubectl, it creates the deleted object again if the server refuses the new one. Raises CommandError.
+    """
+    original = item.document
+    uid = original["metadata"]["uid"]
+    options = cascade_and_grace_options(flags) | {"preconditions": {"uid": uid}}
+    kubectl.rest.request_document("DELETE", item.url_path(), options)
+    wait_until_deleted(kubectl, item, uid, Deadline(flags.timeout))
+    try:
+        _create_from(kubectl, item, desired, flags)
+    except ServerStatusError as failure:
+        try:
+            _create_from(kubectl, item, original, flags)
+        except ServerStatusError as second:
+            raise CommandError(
+                f"{item.qualified_name} is deleted. The new object was refused: {failure}\n"
+                f"The original object could not be restored: {second}"
+            ) from second
+        raise
+
+
+def _create_from(kubectl: CommandContext, item: ResourceArgument, document: Document, flags: FlagValues) -> None:
+    metadata = {key: value for key, value in document["metadata"].items() if key != "resourceVersion"}
+    item.document = document | {"metadata": metadata}
+    create(kubectl, item, flags)

@@ -1,0 +1,39 @@
+"""Commands with --local need no server, and report bad files and patches."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from minik8s.kubectl.root import main
+
+POD = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}, "spec": {"containers": [{"name": "c"}]}}
+
+
+def run_locally(file: Path, document: dict, line: str) -> int:
+    file.write_text(json.dumps(document))
+    return main([*line.split(), "--kubeconfig=/absent", "--local", "-f", str(file), "-o", "json"])
+
+
+def test_local_change_is_printed_without_a_kubeconfig(file: Path, capsys: pytest.CaptureFixture[str]):
+    assert run_locally(file, POD, "set image c=a") == 0
+    assert json.loads(capsys.readouterr().out) == POD | {"spec": {"containers": [{"name": "c", "image": "a"}]}}
+
+
+@pytest.mark.parametrize(
+    ("fields", "line", "message"),
+    [
+        ({"spec": None}, "set image c=a", "has no pod spec"),
+        ({"spec": {"containers": [{}]}}, "set env a=b", "must have a name"),
+        ({}, "set env --from=secret/a", "cannot be used with --local"),
+        ({}, "label pod/p a=b", "by --filename"),
+        ({}, "label a=b --dry-run=server", "cannot specify --local and --dry-run=server"),
+        ({}, "patch -p []", "must be an object"),
+        ({}, "patch --type=json -p {}", "must be a list"),
+        ({}, 'patch --type=merge -p {"metadata":null}', "no metadata"),
+        ({"kind": "Own"}, "patch -p {}", "try --type merge"),
+    ],
+)
+def test_bad_input_is_reported(file: Path, capsys: pytest.CaptureFixture[str], fields: dict, line: str, message: str):
+    assert run_locally(file, POD | fields, line) == 1
+    assert message in capsys.readouterr().err
