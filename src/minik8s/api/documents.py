@@ -1,5 +1,113 @@
-"""Kubernetes objects as plain JSON documents."""
+"""Reads Kubernetes objects that are plain JSON documents. Pure.
 
+A field that is null counts as missing, as it does in Go, and a missing field gives an empty value. For models,
+`meta_v1`, `conditions` and `pod_phases` have readers of the same names.
+"""
+
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 Document = dict[str, Any]  # a JSON object: a whole Kubernetes object, or a part of one
+
+FINAL_PHASES = ("Succeeded", "Failed")
+WORKLOAD_KINDS = ("Deployment", "ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet", "Job")
+
+
+def metadata_of(document: Document) -> Document:
+    """Returns the metadata of an object or a template."""
+    return document.get("metadata") or {}
+
+
+def spec_of(document: Document) -> Document:
+    """Returns the spec of an object or a template."""
+    return document.get("spec") or {}
+
+
+def status_of(document: Document) -> Document:
+    """Returns the status of an object. A custom object's status that is no JSON object counts as missing."""
+    status = document.get("status")
+    return status if isinstance(status, dict) else {}
+
+
+def name_of(document: Document) -> str:
+    """Returns the name of an object."""
+    return metadata_of(document).get("name") or ""
+
+
+def namespace_of(document: Document) -> str:
+    """Returns the namespace of an object; "" if it is cluster-scoped."""
+    return metadata_of(document).get("namespace") or ""
+
+
+def labels_of(document: Document) -> Mapping[str, str]:
+    """Returns the labels of an object or a template."""
+    return metadata_of(document).get("labels") or {}
+
+
+def annotations_of(document: Document) -> Mapping[str, str]:
+    """Returns the annotations of an object or a template."""
+    return metadata_of(document).get("annotations") or {}
+
+
+def controller_of(document: Document) -> Document | None:
+    """Returns the owner reference with controller=true. An object has at most one."""
+    for owner in metadata_of(document).get("ownerReferences") or ():
+        if owner.get("controller"):
+            return owner
+    return None
+
+
+def is_terminating(document: Document) -> bool:
+    """Whether an object is being deleted."""
+    return bool(metadata_of(document).get("deletionTimestamp"))
+
+
+def conditions_of(document: Document) -> Sequence[Document]:
+    """Returns the conditions of an object. Custom objects may have other values there, which are left out."""
+    conditions = status_of(document).get("conditions")
+    if not isinstance(conditions, list):
+        return ()
+    return [condition for condition in conditions if isinstance(condition, dict)]
+
+
+def find_condition(document: Document, type_: str) -> Document | None:
+    """Returns the condition of a type; None if the object lacks it."""
+    for condition in conditions_of(document):
+        if condition.get("type") == type_:
+            return condition
+    return None
+
+
+def is_condition_true(document: Document, type_: str) -> bool:
+    """Whether the object has the condition with the status True."""
+    condition = find_condition(document, type_)
+    return condition is not None and condition.get("status") == "True"
+
+
+def is_ready(document: Document) -> bool:
+    """Whether the condition Ready is True."""
+    return is_condition_true(document, "Ready")
+
+
+def has_ended(pod: Document) -> bool:
+    """Whether a pod has succeeded or failed."""
+    return status_of(pod).get("phase") in FINAL_PHASES
+
+
+def node_of(pod: Document) -> str:
+    """Returns the name of a pod's node; "" if it is not scheduled."""
+    return spec_of(pod).get("nodeName") or ""
+
+
+def pod_template_of(workload: Document) -> Document:
+    """Returns the pod template of a workload or a CronJob."""
+    spec = spec_of(workload)
+    if job_template := spec.get("jobTemplate"):
+        spec = spec_of(job_template)
+    return spec.get("template") or {}
+
+
+def containers_of(pod: Document) -> Sequence[Document]:
+    """Returns the init containers and then the containers of a pod or a template, without ephemeral ones."""
+    spec = spec_of(pod)
+    return [*(spec.get("initContainers") or ()), *(spec.get("containers") or ())]

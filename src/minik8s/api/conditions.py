@@ -1,0 +1,73 @@
+"""Reads the conditions in the status of a model, and decides when a condition has changed. Pure.
+
+`documents` has the same readers for plain documents. Jobs and Deployments set their conditions by rules of their own.
+"""
+
+from collections.abc import Sequence
+from typing import Protocol, TypeVar
+
+from minik8s.api.documents import Document
+
+
+class _Condition(Protocol):
+    @property
+    def type(self) -> str: ...
+
+    @property
+    def status(self) -> str: ...
+
+
+C_co = TypeVar("C_co", bound=_Condition, covariant=True)
+
+
+class _Status(Protocol[C_co]):
+    @property
+    def conditions(self) -> Sequence[C_co] | None: ...
+
+
+class ObjectWithConditions(Protocol[C_co]):
+    """An object of any kind whose status has conditions."""
+
+    @property
+    def status(self) -> _Status[C_co] | None:
+        """The object's status, if it has one yet."""
+
+
+def conditions_of(obj: ObjectWithConditions[C_co]) -> Sequence[C_co]:
+    """Returns the conditions of an object; none if it has no status."""
+    status = obj.status
+    return () if status is None else status.conditions or ()
+
+
+def find_condition(obj: ObjectWithConditions[C_co], type_: str) -> C_co | None:
+    """Returns the condition of a type; None if the object lacks it."""
+    status = obj.status
+    if status is not None:  # without `conditions_of`, as controllers call this for each of thousands of pods
+        for condition in status.conditions or ():
+            if condition.type == type_:
+                return condition
+    return None
+
+
+def condition_status(obj: ObjectWithConditions[_Condition], type_: str) -> str | None:
+    """Returns "True", "False" or "Unknown"; None if the object lacks the condition."""
+    condition = find_condition(obj, type_)
+    return None if condition is None else condition.status
+
+
+def is_condition_true(obj: ObjectWithConditions[_Condition], type_: str) -> bool:
+    """Whether the object has the condition with the status True."""
+    return condition_status(obj, type_) == "True"
+
+
+def is_ready(obj: ObjectWithConditions[_Condition]) -> bool:
+    """Whether the condition Ready is True."""
+    ready = find_condition(obj, "Ready")
+    return ready is not None and ready.status == "True"
+
+
+def transition_time(previous: Document | None, status: str, now: str) -> str:
+    """Returns the lastTransitionTime for a condition that replaces `previous`. It changes only with the status."""
+    if previous and previous.get("status") == status:
+        return previous.get("lastTransitionTime") or now
+    return now
