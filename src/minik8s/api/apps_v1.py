@@ -8,7 +8,6 @@ from lightkube.models.apps_v1 import (
     ReplicaSet,
     StatefulSet,
 )
-from lightkube.models.apps_v1 import DeploymentStatus as DeploymentStatus
 
 from minik8s.api.kind import Kind
 

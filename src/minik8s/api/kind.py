@@ -6,18 +6,19 @@ from typing import Generic, TypeVar
 import msgspec
 
 T = TypeVar("T", bound=msgspec.Struct)
+Model_co = TypeVar("Model_co", bound=msgspec.Struct, covariant=True)
 Other = TypeVar("Other", bound=msgspec.Struct)
 
 
 @dataclass(frozen=True, slots=True)
-class Kind(Generic[T]):
+class Kind(Generic[Model_co]):
     """A resource of the Kubernetes API, and the typed model into which its objects are decoded.
 
     PODS = Kind(Pod, "", "v1", "pods")
     pod: Pod = await client.get(PODS, "web", namespace="default")
     """
 
-    model: type[T]
+    model: type[Model_co]
     group: str  # "" is the core group
     version: str
     plural: str

@@ -1,6 +1,6 @@
 """Object metadata (metav1), and helper functions for keys, owner references and conversion to documents."""
 
-from typing import Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 import msgspec
 from lightkube.models.meta_v1 import (
@@ -13,19 +13,46 @@ from lightkube.models.meta_v1 import (
     OwnerReference,
 )
 
+if TYPE_CHECKING:
+    from lightkube.models.meta_v1 import NamespacedMeta, StoredMeta
+else:
+    # Only the stubs (`scripts/gen-stubs`) distinguish the metadata of stored objects from that of templates.
+    NamespacedMeta = StoredMeta = ObjectMeta
+
 __all__ = [
     "Condition",
     "DeleteOptions",
     "LabelSelector",
     "LabelSelectorRequirement",
     "ListMeta",
+    "NamespacedMeta",
+    "NamespacedObject",
     "ObjectMeta",
+    "ObjectWithMetadata",
     "OwnerReference",
+    "StoredMeta",
     "controller_of",
     "document_of",
+    "is_terminating",
     "key_of",
     "split_key",
 ]
+
+
+class ObjectWithMetadata(Protocol):
+    """An object of any kind that was read from the API server."""
+
+    @property
+    def metadata(self) -> StoredMeta:
+        """The object's metadata, with its name, uid and resourceVersion."""
+
+
+class NamespacedObject(Protocol):
+    """An object of any namespaced kind that was read from the API server."""
+
+    @property
+    def metadata(self) -> NamespacedMeta:
+        """The object's metadata, with its namespace."""
 
 
 def key_of(obj: Any) -> str:
@@ -40,12 +67,17 @@ def split_key(key: str) -> tuple[str, str]:
     return namespace, name
 
 
-def controller_of(obj: Any) -> OwnerReference | None:
+def controller_of(obj: ObjectWithMetadata) -> OwnerReference | None:
     """Returns the owner reference with controller=true. An object has at most one."""
     for owner in obj.metadata.ownerReferences or ():
         if owner.controller:
             return owner
     return None
+
+
+def is_terminating(obj: ObjectWithMetadata) -> bool:
+    """Whether an object is being deleted."""
+    return obj.metadata.deletionTimestamp is not None
 
 
 def document_of(value: Any) -> Any:

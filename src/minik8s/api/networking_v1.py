@@ -1,13 +1,9 @@
 """The API group networking.k8s.io/v1 (Ingresses, NetworkPolicies, …): typed models, and the Kind of each resource."""
 
 from lightkube.models.networking_v1 import *  # noqa: F403
-from lightkube.models.networking_v1 import (  # noqa: F401  (type checkers do not see through the star)
-    HTTPIngressPath,
+from lightkube.models.networking_v1 import (
     Ingress,
-    IngressBackend,
     IngressClass,
-    IngressLoadBalancerIngress,
-    IngressPortStatus,
     IPAddress,
     NetworkPolicy,
     ServiceCIDR,

@@ -1,10 +1,9 @@
 """The API group rbac.authorization.k8s.io/v1 (roles and bindings): typed models, and the Kind of each resource."""
 
 from lightkube.models.rbac_v1 import *  # noqa: F403
-from lightkube.models.rbac_v1 import (  # noqa: F401  (type checkers do not see through the star)
+from lightkube.models.rbac_v1 import (
     ClusterRole,
     ClusterRoleBinding,
-    PolicyRule,
     Role,
     RoleBinding,
 )

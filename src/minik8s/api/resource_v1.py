@@ -1,15 +1,9 @@
 """The API group resource.k8s.io/v1 (dynamic resource allocation): typed models, and the Kind of each resource."""
 
 from lightkube.models.resource_v1 import *  # noqa: F403
-from lightkube.models.resource_v1 import (  # noqa: F401  (type checkers do not see through the star)
-    AllocatedDeviceStatus,
-    AllocationResult,
-    Device,
+from lightkube.models.resource_v1 import (
     DeviceClass,
-    DeviceRequestAllocationResult,
-    DeviceTaint,
     ResourceClaim,
-    ResourceClaimConsumerReference,
     ResourceClaimTemplate,
     ResourceSlice,
 )

@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from minik8s.api.certificates_v1 import CERTIFICATESIGNINGREQUESTS
+from minik8s.api.conditions import conditions_of
 from minik8s.client.client import Client
 from minik8s.kit.crypto import tls
 from minik8s.kit.process.log import get_logger
@@ -53,14 +54,13 @@ async def request_certificate(client: Client, wish: CertificateSpec) -> bytes:
         "usages": ["digital signature", wish.usage],
     }
     csr = await client.create(CERTIFICATESIGNINGREQUESTS, {"metadata": {"generateName": "csr-"}, "spec": spec})
-    assert csr.metadata and csr.metadata.name
     log.info("certificate requested; `kubectl certificate approve` approves it", request=csr.metadata.name)
     delay_s = _LOOK_S_MIN
     while True:
         current = await client.get(CERTIFICATESIGNINGREQUESTS, csr.metadata.name)
         if current.status and current.status.certificate:
             return base64.b64decode(current.status.certificate) + key
-        for condition in (current.status and current.status.conditions) or ():
+        for condition in conditions_of(current):
             if condition.type in ("Denied", "Failed"):
                 raise CertificateRefusedError(
                     f"{wish.signer}: {condition.type}: {condition.message or condition.reason}"

@@ -5,7 +5,7 @@ Nodes of one type of machine report nearly the same status. So parts with the sa
 
 from collections.abc import Callable
 from functools import cache, lru_cache
-from typing import Any, get_type_hints
+from typing import TYPE_CHECKING, Any, get_type_hints
 
 import msgspec
 from msgspec import Raw, field
@@ -13,11 +13,19 @@ from msgspec.structs import astuple, replace
 
 from minik8s.api.core_v1 import NODES, Node, NodeSpec, NodeStatus
 from minik8s.api.encoding.decoding import model_decoder
-from minik8s.api.meta_v1 import ObjectMeta
+from minik8s.api.meta_v1 import ObjectMeta, StoredMeta
 
 # How many different texts of each part are remembered. Beyond that, the least recently used one is no longer shared.
 _TEXTS_MAX = 64
 _NULL = Raw(b"null")
+
+if TYPE_CHECKING:  # The raw forms below inherit the fields of the models, but cannot stand in for them.
+    _MetadataFields = msgspec.Struct
+    _StatusFields = msgspec.Struct
+else:
+    _MetadataFields = ObjectMeta
+    _StatusFields = NodeStatus
+_metadata_from_fields: Callable[..., StoredMeta] = StoredMeta
 
 
 class CompactNode(Node):
@@ -30,9 +38,9 @@ class CompactNode(Node):
     def from_json(text: bytes | Raw) -> "CompactNode":
         """Decodes a Node, for `decoding.model_decoder`. Raises msgspec.ValidationError for values of a wrong type."""
         try:
-            parts = model_decoder(_RawNode)(text)
-            meta, spec = parts.metadata and ObjectMeta(*astuple(parts.metadata)), parts.spec
-            status = parts.status and _decode_status(parts.status)
+            parts = msgspec.json.decode(text, type=_RawNode)
+            meta, spec = _metadata_from_fields(*astuple(parts.metadata)), parts.spec
+            status = _decode_status(parts.status) if parts.status else None
         except msgspec.ValidationError:  # A required field is missing, which is rare.
             node = model_decoder(Node)(text)
             meta, spec, status = node.metadata and replace(node.metadata, managedFields=None), node.spec, node.status
@@ -42,13 +50,13 @@ class CompactNode(Node):
 COMPACT_NODES = NODES.read_as(CompactNode)
 
 
-class _RawNodeMetadata(ObjectMeta):
+class _RawNodeMetadata(_MetadataFields):
     """The metadata of a Node, without its managed fields."""
 
     managedFields: None = field(default=None, name="-managedFields")  # No key has this name, so the value is skipped.
 
 
-class _RawNodeStatus(NodeStatus):
+class _RawNodeStatus(_StatusFields):
     """The status of a Node, with shared parts as JSON."""
 
     allocatable: Raw = _NULL
@@ -65,8 +73,8 @@ class _RawNodeStatus(NodeStatus):
 class _RawNode(msgspec.Struct):
     """A Node whose shared parts are not decoded yet."""
 
-    metadata: _RawNodeMetadata | None = None
-    spec: NodeSpec | None = None
+    metadata: _RawNodeMetadata
+    spec: NodeSpec
     status: _RawNodeStatus | None = None
 
 

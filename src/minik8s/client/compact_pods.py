@@ -7,7 +7,7 @@ conditions, and the spec but for its node and the name of its token volume.
 import re
 from collections.abc import Callable
 from functools import lru_cache
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 from msgspec import Raw, field
@@ -15,12 +15,20 @@ from msgspec.structs import astuple, replace
 
 from minik8s.api.core_v1 import PODS, HostIP, Pod, PodCondition, PodSpec, PodStatus
 from minik8s.api.encoding.decoding import model_decoder
-from minik8s.api.meta_v1 import ObjectMeta, OwnerReference
+from minik8s.api.meta_v1 import NamespacedMeta, ObjectMeta, OwnerReference
 from minik8s.kit.data.string_interning import intern_string
 
 # How many different texts of each part are remembered. Beyond that, the least recently used one is no longer shared.
 _TEXTS_MAX = 1024
 _NULL = Raw(b"null")
+
+if TYPE_CHECKING:  # The raw forms below inherit the fields of the models, but cannot stand in for them.
+    _MetadataFields = msgspec.Struct
+    _StatusFields = msgspec.Struct
+else:
+    _MetadataFields = ObjectMeta
+    _StatusFields = PodStatus
+_metadata_from_fields: Callable[..., NamespacedMeta] = NamespacedMeta
 
 _TOKEN_VOLUME = re.compile(rb'"name":"(kube-api-access-[a-z0-9]{5})","projected":')
 _NODE_NAME = re.compile(rb'"nodeName":"([a-z0-9.-]+)"')
@@ -52,7 +60,7 @@ class CompactPod(Pod):
 COMPACT_PODS = PODS.read_as(CompactPod)
 
 
-class _RawPodMetadata(ObjectMeta):
+class _RawPodMetadata(_MetadataFields):
     """The metadata of a pod, with shared parts as JSON."""
 
     labels: Raw = _NULL
@@ -61,7 +69,7 @@ class _RawPodMetadata(ObjectMeta):
     managedFields: None = field(default=None, name="-managedFields")  # No key has this name, so the value is skipped.
 
 
-class _RawPodStatus(PodStatus):
+class _RawPodStatus(_StatusFields):
     """The status of a pod, with shared parts as JSON."""
 
     conditions: Raw = _NULL
@@ -90,8 +98,8 @@ _host_ips = _interning_decoder(list[HostIP] | None)
 _template = _interning_decoder(PodSpec)
 
 
-def _decode_metadata(raw: _RawPodMetadata) -> ObjectMeta:
-    meta = ObjectMeta(*astuple(raw))
+def _decode_metadata(raw: _RawPodMetadata) -> NamespacedMeta:
+    meta = _metadata_from_fields(*astuple(raw))
     meta.labels = _labels(bytes(raw.labels))
     meta.annotations = _annotations(bytes(raw.annotations))
     meta.ownerReferences = _owners(bytes(raw.ownerReferences))
@@ -137,8 +145,7 @@ def _fill_in_token_volume_name(spec: PodSpec, name: str) -> int:
         return items and [replace(item, name=name) if item.name == _PLACEHOLDER else item for item in items]
 
     spec.volumes = named(spec.volumes)
-    spec.containers, spec.initContainers = (
-        containers and [replace(each, volumeMounts=named(each.volumeMounts)) for each in containers]
-        for containers in (spec.containers, spec.initContainers)
-    )
+    spec.containers = [replace(container, volumeMounts=named(container.volumeMounts)) for container in spec.containers]
+    if spec.initContainers:
+        spec.initContainers = [replace(init, volumeMounts=named(init.volumeMounts)) for init in spec.initContainers]
     return count

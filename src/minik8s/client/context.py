@@ -8,7 +8,7 @@ controller.
 import random
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
-from typing import Any, Generic, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 
 from minik8s.api.kind import Kind, T
 from minik8s.client.client import Client
@@ -46,6 +46,15 @@ class Watch:
     keys: Callable[[Any], Iterable[str]]
     is_relevant: Callable[[str, Any, Any], bool] | None = None
     """Called with the type of the event and both states. If it returns False, the event is ignored."""
+
+    if TYPE_CHECKING:  # Watches of different kinds share lists, so only the constructor knows the model.
+
+        def __init__(
+            self,
+            kind: Kind[T],
+            keys: Callable[[T], Iterable[str]],
+            is_relevant: Callable[[str, T | None, T], bool] | None = None,
+        ) -> None: ...
 
 
 class Reconciler(Protocol):

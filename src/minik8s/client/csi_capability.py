@@ -45,7 +45,7 @@ def build_volume_capability(
 
 def persistent_volume_capability(volume: PersistentVolume, *, is_finer: bool) -> csi.VolumeCapability:
     """Return the capability for a PersistentVolume. As upstream, only the first access mode counts."""
-    assert volume.spec is not None and volume.spec.csi is not None
+    assert volume.spec.csi is not None
     return build_volume_capability(
         next(iter(volume.spec.accessModes or ("ReadWriteOnce",))),
         is_finer=is_finer,

@@ -232,7 +232,7 @@ class Informer(Generic[T]):
         """Return the object from the local copy, or None."""
         return self.store.items.get(key)
 
-    def add_handler(self, handler: Handler) -> None:
+    def add_handler(self, handler: Callable[[str, T | None, T], None]) -> None:
         """Call `handler` for every change. Add it before `run`, so that it misses none."""
         self._handlers.append(handler)
 

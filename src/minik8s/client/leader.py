@@ -240,7 +240,6 @@ class LeaderElection:
             log.info("lease not released", lease=self._name, error=str(error))
 
     async def _patch_lease(self, lease: Lease, spec: dict[str, Any]) -> Lease:
-        assert lease.metadata is not None
         patch = {"metadata": {"resourceVersion": lease.metadata.resourceVersion}, "spec": spec}
         return await self._client.patch(LEASES, self._name, patch, namespace=self._namespace)
 

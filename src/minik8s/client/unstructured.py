@@ -10,7 +10,7 @@ import msgspec
 
 from minik8s.api import errors
 from minik8s.api.kind import Kind
-from minik8s.api.meta_v1 import ObjectMeta
+from minik8s.api.meta_v1 import StoredMeta
 from minik8s.api.request import Request
 from minik8s.client.client import Client
 
@@ -18,7 +18,7 @@ from minik8s.client.client import Client
 class PartialObject(msgspec.Struct, omit_defaults=True):
     """An object with the fields that every kind has: apiVersion, kind and metadata."""
 
-    metadata: ObjectMeta
+    metadata: StoredMeta
     apiVersion: str = ""
     kind: str = ""
 

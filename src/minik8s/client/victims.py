@@ -16,24 +16,15 @@ Only the last form costs a request. Each use has a row in the table of the contr
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Any, Generic, TypeVar
 
 from minik8s.api.errors import StatusError
 from minik8s.api.kind import Kind, T
-from minik8s.api.meta_v1 import ObjectMeta
+from minik8s.api.meta_v1 import ObjectWithMetadata
 from minik8s.api.request import MERGE_PATCH, STRATEGIC_MERGE_PATCH
 from minik8s.client.client import Client
 from minik8s.client.controller import Writes
 from minik8s.client.informer import Informer, reach_all
-
-
-class ObjectWithMetadata(Protocol):
-    """An object of any kind that was read from the API server."""
-
-    @property
-    def metadata(self) -> ObjectMeta | None:
-        """The object's metadata, with its uid and resourceVersion."""
-
 
 Chosen = TypeVar("Chosen", bound=ObjectWithMetadata)
 
@@ -75,7 +66,7 @@ class Victim(Generic[Chosen]):
         self, writer: Writes | Client, *, grace_period_s: int | None = None, propagation: str = "Background"
     ) -> None:
         """Start the deletion of the victim."""
-        meta = _stored_metadata(self.obj)
+        meta = self.obj.metadata
         try:
             await writer.delete(
                 self.kind,
@@ -97,7 +88,7 @@ class Victim(Generic[Chosen]):
 
         Returns the victim as it is afterwards, in the model of its kind, for a further write; None if it is gone.
         """
-        meta = _stored_metadata(self.obj)
+        meta = self.obj.metadata
         precondition = {"uid": meta.uid} | ({} if self.may_change else {"resourceVersion": meta.resourceVersion})
         guarded = {**patch, "metadata": {**patch.get("metadata", {}), **precondition}}
         try:
@@ -120,7 +111,7 @@ class Victim(Generic[Chosen]):
 
         A victim that may change must be of a built-in kind: only a strategic merge patch removes one item of a list.
         """
-        finalizers = _stored_metadata(self.obj).finalizers or ()
+        finalizers = self.obj.metadata.finalizers or ()
         if finalizer not in finalizers:
             return self
         if self.may_change:
@@ -150,12 +141,6 @@ async def read_live(client: Client, kind: Kind[T], name: str, *, namespace: str 
 
 async def read_again(client: Client, kind: Kind[T], cached: ObjectWithMetadata) -> T | None:
     """Read a cached object from the server; None if it is gone, or if a successor has its name."""
-    meta = _stored_metadata(cached)
+    meta = cached.metadata
     live: Any = await read_live(client, kind, meta.name or "", namespace=meta.namespace or "")
-    return live if live is not None and _stored_metadata(live).uid == meta.uid else None
-
-
-def _stored_metadata(obj: ObjectWithMetadata) -> ObjectMeta:
-    meta = obj.metadata
-    assert meta is not None, "the object was not read from the API server"
-    return meta
+    return live if live is not None and live.metadata.uid == meta.uid else None

@@ -7,10 +7,10 @@ from typing import Any
 import msgspec
 import pytest
 
+from minik8s._released.policy_table import render
 from minik8s.api.core_v1 import Pod, PodIP
 from minik8s.api.networking_v1 import NetworkPolicy
 from minik8s.node.policy.allowed_traffic import AllowedTraffic, PolicyPeerResolver, subtract_networks
-from minik8s.node.policy.nft import render
 from minik8s.node.policy.nft_changes import IncrementalPolicyRenderer
 from tests.node.networks import FIRST, OUTSIDE, SECOND, Networks, needs_networks
 

@@ -9,7 +9,6 @@ from minik8s.node.proxy.traffic_policy import (
     LocalNodesAndZones,
     LoopbackNodes,
     ProxyNodeSets,
-    node_sets_for_loopback_nodes,
     node_sets_for_single_node,
     other_node_kubelets,
 )
@@ -19,6 +18,13 @@ def node(name: str, ip: str, zone: str = "") -> Node:
     labels = {"topology.kubernetes.io/zone": zone} if zone else {}
     addresses = [{"type": "Hostname", "address": name}, {"type": "InternalIP", "address": ip}]
     return msgspec.convert({"metadata": {"name": name, "labels": labels}, "status": {"addresses": addresses}}, Node)
+
+
+def loopback_node_sets(nodes, node_ports_ip=""):
+    loopback = LoopbackNodes()
+    for added in nodes:
+        loopback.add(added)
+    return loopback.node_sets(node_ports_ip)
 
 
 def place(nodes: str, zones: str = "") -> LocalNodesAndZones:
@@ -48,7 +54,7 @@ def place(nodes: str, zones: str = "") -> LocalNodesAndZones:
     ],
 )
 def test_node_port_addresses_are_mapped_to_their_nodes(nodes, ip, expected):
-    assert node_sets_for_loopback_nodes(nodes, node_ports_ip=ip) == expected
+    assert loopback_node_sets(nodes, node_ports_ip=ip) == expected
 
 
 def test_removed_node_leaves_no_address_or_zone_behind():
@@ -65,7 +71,7 @@ def test_removed_node_leaves_no_address_or_zone_behind():
 
 
 def test_node_without_a_status_is_not_a_local_node():
-    assert node_sets_for_loopback_nodes([msgspec.convert({"metadata": {"name": "a"}}, Node)]) == ProxyNodeSets()
+    assert loopback_node_sets([msgspec.convert({"metadata": {"name": "a"}}, Node)]) == ProxyNodeSets()
 
 
 def test_proxy_of_a_node_with_a_separate_network_serves_only_that_node():

@@ -23,7 +23,6 @@ def device_class_can_provide(resource: str) -> bool:
 
 def pod_requests_device_resource(pod: Pod) -> bool:
     """Whether a container of the pod requests a resource that a DeviceClass can provide."""
-    assert pod.spec is not None
     return any(
         device_class_can_provide(resource)
         for container in (*pod.spec.containers, *(pod.spec.initContainers or ()))
@@ -35,7 +34,6 @@ def classes_by_resource(classes: Iterable[DeviceClass]) -> dict[str, DeviceClass
     """Returns the class of each resource. Of several with one `extendedResourceName`, the newest provides it."""
     by_resource: dict[str, DeviceClass] = {}
     for device_class in sorted(classes, key=_device_class_sort_key):
-        assert device_class.metadata is not None
         by_resource[f"{IMPLICIT}{device_class.metadata.name}"] = device_class
         if device_class.spec.extendedResourceName:
             by_resource.setdefault(device_class.spec.extendedResourceName, device_class)
@@ -58,5 +56,4 @@ def container_claim_request_names(pod: Pod, container: str) -> list[str]:
 
 def _device_class_sort_key(device_class: DeviceClass) -> tuple[float, str]:
     meta = device_class.metadata
-    assert meta is not None
-    return -meta.creationTimestamp.timestamp() if meta.creationTimestamp else 0.0, meta.name or ""
+    return -meta.creationTimestamp.timestamp() if meta.creationTimestamp else 0.0, meta.name

@@ -4,9 +4,10 @@ The apiserver, which charges a write, and the controller that counts existing ob
 As k8s.io/kubernetes/pkg/quota/v1/evaluator/core; kinds that are not named here only use `count/PLURAL[.GROUP]`.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from datetime import datetime
 from math import ceil
+from typing import Any
 
 from minik8s.api.compute_resources import device_quota, resource_lists
 from minik8s.api.compute_resources.device_quota import ClaimUsageInputs
@@ -234,7 +235,7 @@ def _scope_requirements(quota: Document) -> list[Document]:
     return [*requirements, *((spec.get("scopeSelector") or {}).get("matchExpressions") or ())]
 
 
-def matches_scope(wanted: Document, plural: str, group: str, document: Document) -> bool:
+def matches_scope(wanted: Mapping[str, Any], plural: str, group: str, document: Document) -> bool:
     """Whether an object is in one scope."""
     scope = wanted["scopeName"]
     if (plural, group) == ("persistentvolumeclaims", "") and scope == "VolumeAttributesClass":
@@ -259,7 +260,7 @@ def matches_scope(wanted: Document, plural: str, group: str, document: Document)
     return False
 
 
-def _scope_selector_matches(selector: Document, names: Iterable[str]) -> bool:
+def _scope_selector_matches(selector: Mapping[str, Any], names: Iterable[str]) -> bool:
     operator = _OPERATORS.get(selector.get("operator", ""), "in")
     requirement = LabelRequirement(selector["scopeName"], operator, tuple(sorted(selector.get("values") or ())))
     return any(requirement.matches({selector["scopeName"]: name}) for name in names) or (

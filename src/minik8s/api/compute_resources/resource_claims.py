@@ -51,7 +51,6 @@ def pod_claim_keys(pod: Pod) -> list[str]:
     """Returns the keys of the ResourceClaims that exist for the pod."""
     if not (pod.spec and pod.spec.resourceClaims) and not (pod.status and pod.status.extendedResourceClaimStatus):
         return []
-    assert pod.metadata is not None
     return [f"{pod.metadata.namespace}/{reference.claim}" for reference in pod_claim_references(pod)]
 
 
@@ -70,7 +69,6 @@ def is_allocated(claim: ResourceClaim) -> bool:
 
 def is_reserved_for(pod: Pod, claim: ResourceClaim) -> bool:
     """Whether the pod may use the claim."""
-    assert pod.metadata is not None
     users = (claim.status and claim.status.reservedFor) or ()
     return any(user.uid == pod.metadata.uid for user in users)
 
@@ -82,5 +80,4 @@ def can_be_reserved(claim: ResourceClaim) -> bool:
 
 def reserved_for_entry(pod: Pod) -> dict[str, str]:
     """Returns the entry of `status.reservedFor` for a pod."""
-    assert pod.metadata is not None
-    return {"resource": "pods", "name": pod.metadata.name or "", "uid": pod.metadata.uid or ""}
+    return {"resource": "pods", "name": pod.metadata.name, "uid": pod.metadata.uid or ""}

@@ -1,9 +1,10 @@
 """Matches the tolerations of pods against the taints of nodes."""
 
 from minik8s.api.core_v1 import Taint, Toleration
+from minik8s.api.resource_v1 import DeviceTaint, DeviceToleration
 
 
-def tolerates(toleration: Toleration, taint: Taint) -> bool:
+def tolerates(toleration: Toleration | DeviceToleration, taint: Taint | DeviceTaint) -> bool:
     """Whether a toleration matches a taint. As upstream's ToleratesTaint: empty fields match any value."""
     if toleration.effect and toleration.effect != taint.effect:
         return False

@@ -14,7 +14,6 @@ from minik8s.api.volumes import volume_matching
 
 def should_provision(claim: PersistentVolumeClaim, storageclass: StorageClass | None, provisioner: str) -> bool:
     """Whether this provisioner must create a volume for the claim now."""
-    assert claim.spec is not None and claim.metadata is not None
     return (
         storageclass is not None
         and storageclass.provisioner
@@ -31,13 +30,11 @@ def should_provision(claim: PersistentVolumeClaim, storageclass: StorageClass | 
 
 def volume_name_for_claim(claim: PersistentVolumeClaim) -> str:
     """The name of a claim's volume. It depends on the claim alone, so that a retry creates no second volume."""
-    assert claim.metadata is not None
     return f"pvc-{claim.metadata.uid}"
 
 
 def claim_ref(claim: PersistentVolumeClaim) -> dict[str, Any]:
     """The claimRef of a volume that is created for a claim."""
-    assert claim.metadata is not None
     meta = claim.metadata
     held = {"kind": "PersistentVolumeClaim", "apiVersion": "v1", "namespace": meta.namespace, "name": meta.name}
     return held | {"uid": meta.uid, "resourceVersion": meta.resourceVersion}
@@ -45,7 +42,7 @@ def claim_ref(claim: PersistentVolumeClaim) -> dict[str, Any]:
 
 def requested_expansion_size(claim: PersistentVolumeClaim, volume: PersistentVolume) -> str:
     """The requested size, if the claim was changed to request more than its volume has; "" otherwise."""
-    assert claim.spec is not None and claim.spec.resources is not None
+    assert claim.spec.resources is not None
     requested = (claim.spec.resources.requests or {}).get("storage", "0")
     provisioned = ((claim.status.capacity if claim.status else None) or {}).get("storage", "0")
     is_its = volume_matching.is_reserved_for_claim(volume, claim) and volume_matching.is_bound(claim)
@@ -59,7 +56,6 @@ def should_be_deleted(volume: PersistentVolume, provisioner: str, finalizer: str
     had a claim stays until its administrator changes the policy. With other policies, it only removes its finalizer,
     when the PersistentVolume is being deleted and is not bound.
     """
-    assert volume.metadata is not None
     is_ours = volume_matching.get_annotation(volume, volume_matching.PROVISIONED_BY) == provisioner
     phase = volume.status.phase if volume.status else None
     is_terminating = volume.metadata.deletionTimestamp is not None
@@ -73,7 +69,6 @@ def missing_finalizer_patch(volume: PersistentVolume, provisioner: str, finalize
 
     None if it needs none. A volume lacks it if it was restored from a manifest, or made by an older provisioner.
     """
-    assert volume.metadata is not None
     finalizers = volume.metadata.finalizers or []
     is_ours = volume_matching.get_annotation(volume, volume_matching.PROVISIONED_BY) == provisioner
     is_bound = volume.status is not None and volume.status.phase == "Bound" and not volume.metadata.deletionTimestamp

@@ -45,7 +45,6 @@ def waits_for_consumer(storageclass: StorageClass | None) -> bool:
 
 def is_in_allowed_topologies(storageclass: StorageClass, node: Node) -> bool:
     """Whether the allowedTopologies of the StorageClass include the node."""
-    assert node.metadata is not None
     terms, labels = storageclass.allowedTopologies or (), node.metadata.labels or {}
     return not terms or any(
         all(labels.get(expression.key) in expression.values for expression in term.matchLabelExpressions or ())
@@ -63,7 +62,6 @@ class PodVolumeClaim(NamedTuple):
 
 def pod_volume_claims(pod: Pod) -> list[PodVolumeClaim]:
     """Returns the claims that a pod's volumes refer to."""
-    assert pod.spec is not None
     claims = []
     for volume in pod.spec.volumes or ():
         if volume.persistentVolumeClaim:
@@ -75,13 +73,11 @@ def pod_volume_claims(pod: Pod) -> list[PodVolumeClaim]:
 
 def ephemeral_claim_name(pod: Pod, volume: Volume) -> str:
     """The name of the claim for an ephemeral volume of a pod."""
-    assert pod.metadata is not None
     return f"{pod.metadata.name}-{volume.name}"
 
 
 def ephemeral_claim_owner_error(pod: Pod, claim: PersistentVolumeClaim) -> str:
     """Why a claim does not belong to the pod's ephemeral volume, with upstream's message; "" if it does."""
-    assert pod.metadata is not None
     owner = controller_of(claim)
     if owner is not None and owner.uid == pod.metadata.uid:
         return ""
@@ -90,7 +86,6 @@ def ephemeral_claim_owner_error(pod: Pod, claim: PersistentVolumeClaim) -> str:
 
 def is_reserved_for_claim(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
     """Whether a volume is reserved for this claim, by its uid, or by the user for a claim of this name."""
-    assert volume.spec is not None and claim.metadata is not None
     held, meta = volume.spec.claimRef, claim.metadata
     if held is None or (held.namespace, held.name) != (meta.namespace, meta.name):
         return False
@@ -104,7 +99,6 @@ def is_bound(claim: PersistentVolumeClaim) -> bool:
 
 def binding_mismatch_reason(claim: PersistentVolumeClaim, volume: PersistentVolume) -> str:
     """Why a claim cannot be bound to the volume that it names; "" if it can."""
-    assert volume.metadata is not None
     if volume.metadata.deletionTimestamp is not None:
         return f'the volume is marked for deletion "{volume.metadata.name}"'
     return _volume_mismatch_reason(claim, volume)
@@ -133,14 +127,12 @@ def find_best_volume(
 
 def is_accessible_from_node(volume: PersistentVolume, node: Node) -> bool:
     """Whether pods on a node can use a volume."""
-    assert volume.spec is not None
     required = volume.spec.nodeAffinity.required if volume.spec.nodeAffinity else None
     return required is None or any(term_matches(term, node) for term in required.nodeSelectorTerms)
 
 
 def claim_ref_patch(claim: PersistentVolumeClaim, volume: PersistentVolume) -> dict[str, Any]:
     """Returns the patch that reserves a volume for a claim."""
-    assert claim.metadata is not None and volume.spec is not None
     meta = claim.metadata
     held = {"kind": "PersistentVolumeClaim", "apiVersion": "v1", "namespace": meta.namespace, "name": meta.name}
     change: dict[str, Any] = {"spec": {"claimRef": held | {"uid": meta.uid, "resourceVersion": meta.resourceVersion}}}
@@ -156,14 +148,12 @@ def patch_with_precondition(obj: Any, change: dict[str, Any]) -> dict[str, Any]:
 
 
 def _volume_sort_key(claim: PersistentVolumeClaim, volume: PersistentVolume, node: Node | None) -> tuple[Any, ...]:
-    assert volume.metadata is not None and volume.spec is not None
     modes = 0 if node else len(set(volume.spec.accessModes or ()))
     return (modes, not is_reserved_for_claim(volume, claim), _volume_capacity(volume), volume.metadata.name)
 
 
 def _is_available_for_claim(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
     """Whether a volume is available for any claim of this kind."""
-    assert volume.spec is not None and volume.metadata is not None and claim.spec is not None
     is_free = volume.spec.claimRef is None and volume.status is not None and volume.status.phase == "Available"
     selector = claim.spec.selector
     is_meant = selector is None or label_selector_matches(selector, volume.metadata.labels)
@@ -177,7 +167,6 @@ def _volume_mismatch_reason(
 
     A reserved volume may have another class.
     """
-    assert claim.spec is not None and volume.spec is not None
     if _volume_capacity(volume) < requested_size(claim):
         return "requested PV is too small"
     if is_class_asked and storage_class_name(volume) != storage_class_name(claim):
@@ -192,12 +181,10 @@ def _volume_mismatch_reason(
 
 
 def _volume_capacity(volume: PersistentVolume) -> Any:
-    assert volume.spec is not None
     return parse((volume.spec.capacity or {}).get("storage", "0"))
 
 
 def requested_size(claim: PersistentVolumeClaim) -> Any:
     """The minimum size that a claim requests."""
-    assert claim.spec is not None
     requests = (claim.spec.resources.requests if claim.spec.resources else None) or {}
     return parse(requests.get("storage", "0"))

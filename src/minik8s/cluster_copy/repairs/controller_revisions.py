@@ -12,11 +12,13 @@ from minik8s.cluster_copy.documents import annotations_of, controller_reference,
 from minik8s.cluster_copy.draft import CopyDraft
 from minik8s.control.controllers.workloads.revision_history import HASH, template_restore_patch
 
+_MODELS: dict[str, type[DaemonSet | StatefulSet]] = {"DaemonSet": DaemonSet, "StatefulSet": StatefulSet}
+
 
 def match_revisions_to_pods(draft: CopyDraft) -> None:
     """Give the current revision of each workload its template. Invent the revision if it is missing."""
     pods, revisions = draft.by_controller("Pod"), draft.by_controller("ControllerRevision")
-    for kind, model in (("DaemonSet", DaemonSet), ("StatefulSet", StatefulSet)):
+    for kind, model in _MODELS.items():
         for workload in draft.of_kind(kind):
             uid, observed = workload["metadata"]["uid"], workload["status"].get("observedGeneration")
             if observed and observed != workload["metadata"]["generation"]:

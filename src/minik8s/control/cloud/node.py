@@ -33,7 +33,6 @@ _LABELS = {
 
 def initialization_patch(node: Node, metadata: InstanceMetadata) -> dict[str, Any]:
     """Returns the patch that initializes a Node and removes its taint `uninitialized`."""
-    assert node.metadata is not None and node.spec is not None
     labels = {label: value for fact, names in _LABELS.items() if (value := getattr(metadata, fact)) for label in names}
     taints = [document_of(taint) for taint in node.spec.taints or () if taint.key != UNINITIALIZED]
     return {

@@ -6,6 +6,7 @@ As upstream. It checks only nodes that are not ready, because a kubelet that rep
 from collections.abc import Iterable
 from typing import Any
 
+from minik8s.api.conditions import is_ready
 from minik8s.api.core_v1 import NODES, Node
 from minik8s.api.meta_v1 import document_of, key_of
 from minik8s.client.compact_nodes import COMPACT_NODES
@@ -54,7 +55,7 @@ class CloudNodeLifecycleController:
         node = self._nodes.get(key)
         if node is None or node.metadata is None or node.metadata.deletionTimestamp is not None:
             return None
-        if _is_node_ready(node):
+        if is_ready(node):
             await self._sync_shutdown_taint(node, writes, is_shut_down=False)
             return None
         if self._is_newly_registered(node):
@@ -83,13 +84,5 @@ class CloudNodeLifecycleController:
     async def _sync_shutdown_taint(self, node: Node, writes: Writes, *, is_shut_down: bool) -> None:
         taints = updated_shutdown_taints(node, is_shut_down=is_shut_down)
         if taints is not None:
-            assert node.metadata is not None and node.metadata.name is not None
             meta = {"resourceVersion": node.metadata.resourceVersion}
             await writes.patch(NODES, node.metadata.name, {"metadata": meta, "spec": {"taints": taints or None}})
-
-
-def _is_node_ready(node: Node) -> bool:
-    return any(
-        condition.type == "Ready" and condition.status == "True"
-        for condition in (node.status and node.status.conditions) or ()
-    )

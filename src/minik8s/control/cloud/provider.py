@@ -80,7 +80,6 @@ class Route(msgspec.Struct, frozen=True):
 
 def wanted_routes(node: Node) -> list[Route]:
     """Returns the routes that a node needs: one for each of its podCIDRs."""
-    assert node.metadata is not None and node.metadata.name is not None
     addresses = tuple(
         (address.type or "", address.address or "") for address in (node.status and node.status.addresses) or ()
     )

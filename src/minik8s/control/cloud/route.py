@@ -9,6 +9,7 @@ from collections.abc import Iterable, Sequence
 from ipaddress import ip_network
 from typing import Any
 
+from minik8s.api.conditions import conditions_of
 from minik8s.api.core_v1 import NODES, Node
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import key_of
@@ -52,7 +53,7 @@ def routes_to_delete(routes: Iterable[Route], desired: Iterable[Route], cluster_
 def network_condition(node: Node, *, has_routes: bool, now: str) -> dict[str, Any] | None:
     """Returns the condition `NetworkUnavailable` for the Node; None if it is already right."""
     status, reason = ("False", "RouteCreated") if has_routes else ("True", "NoRouteCreated")
-    conditions = (node.status and node.status.conditions) or ()
+    conditions = conditions_of(node)
     if any(
         (current.type, current.status, current.reason) == ("NetworkUnavailable", status, reason)
         for current in conditions

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from minik8s.api import errors
+from minik8s.api.conditions import is_ready
 from minik8s.api.core_v1 import SERVICES, Node, Service
 from minik8s.api.meta_v1 import key_of
 from minik8s.client.compact_nodes import COMPACT_NODES
@@ -41,9 +42,7 @@ def wants_balancer(service: Service) -> bool:
 
 def is_balancer_target(node: Node) -> bool:
     """Whether load balancers may send connections to the node."""
-    conditions = (node.status and node.status.conditions) or ()
-    is_ready = any(condition.type == "Ready" and condition.status == "True" for condition in conditions)
-    return is_ready and EXCLUDED not in (node.metadata.labels or {}) and node.metadata.deletionTimestamp is None
+    return is_ready(node) and EXCLUDED not in (node.metadata.labels or {}) and node.metadata.deletionTimestamp is None
 
 
 class ServiceController:
@@ -145,7 +144,6 @@ def _has_finalizer(service: Service) -> bool:
 
 def _balancer_settings(service: Service) -> bytes:
     """Returns all fields of a Service that a provider may use, for comparison."""
-    assert service.metadata is not None
     return msgspec.json.encode([service.metadata.uid, service.metadata.annotations, service.spec])
 
 
@@ -154,11 +152,10 @@ async def _patch_service_status(
 ) -> None:
     """Patches a Service through its status subresource, as upstream. The controller may not change specs."""
     meta = service.metadata
-    assert meta is not None and meta.name is not None
     patch: dict[str, Any] = {"metadata": {"uid": meta.uid}}
     if finalizers is not None:
         # The patch replaces the whole list, so it must fail if the Service has changed since it was read.
         patch["metadata"] |= {"resourceVersion": meta.resourceVersion, "finalizers": [*finalizers]}
     if ingress is not None:
         patch["status"] = {"loadBalancer": {"ingress": ingress or None}}
-    await writes.patch(SERVICES, meta.name, patch, namespace=meta.namespace or "", subresource="status")
+    await writes.patch(SERVICES, meta.name, patch, namespace=meta.namespace, subresource="status")

@@ -127,7 +127,7 @@ class Scraper:
         if is_growing and not self._has_readers():
             self._is_postponed = True
             return
-        self._usages.retain_nodes({node.metadata.name or "" for node in nodes if node.metadata})
+        self._usages.retain_nodes({node.metadata.name for node in nodes if node.metadata})
         scrapes = []
         async with asyncio.TaskGroup() as group:
             for node in nodes:

@@ -6,11 +6,11 @@ evaluated here, for all other uses.
 """
 
 from collections.abc import Iterable, Mapping
-from typing import Any
 
 import msgspec
 
-from minik8s.api.core_v1 import Pod
+from minik8s.api.core_v1 import Pod, PodAffinity, PodAffinityTerm, PodAntiAffinity, WeightedPodAffinityTerm
+from minik8s.api.meta_v1 import LabelSelector
 from minik8s.api.syntax.selectors import LabelRequirement, ParsedLabelSelector, from_label_selector
 
 Namespaces = Mapping[str, Mapping[str, str]]
@@ -60,7 +60,10 @@ def affinity_of(pod: Pod) -> Affinity:
 
 
 def merge_match_label_keys(
-    selector: Any, labels: Mapping[str, str], same: Iterable[str] | None, other: Iterable[str] | None = None
+    selector: LabelSelector | None,
+    labels: Mapping[str, str],
+    same: Iterable[str] | None,
+    other: Iterable[str] | None = None,
 ) -> ParsedLabelSelector | None:
     """Adds to a LabelSelector the pod's own values of matchLabelKeys (`same`) and mismatchLabelKeys (`other`).
 
@@ -74,8 +77,7 @@ def merge_match_label_keys(
     return ParsedLabelSelector((*parsed.requirements, *more)) if more else parsed
 
 
-def _parse_term(pod: Pod, term: Any) -> AffinityTerm:
-    assert pod.metadata is not None
+def _parse_term(pod: Pod, term: PodAffinityTerm) -> AffinityTerm:
     own = () if term.namespaces or term.namespaceSelector is not None else (pod.metadata.namespace or "",)
     labels = pod.metadata.labels or {}
     return AffinityTerm(
@@ -86,9 +88,9 @@ def _parse_term(pod: Pod, term: Any) -> AffinityTerm:
     )
 
 
-def _required_terms(affinity: Any) -> Iterable[Any]:
+def _required_terms(affinity: PodAffinity | PodAntiAffinity | None) -> Iterable[PodAffinityTerm]:
     return (affinity and affinity.requiredDuringSchedulingIgnoredDuringExecution) or ()
 
 
-def _preferred_terms(affinity: Any) -> Iterable[Any]:
+def _preferred_terms(affinity: PodAffinity | PodAntiAffinity | None) -> Iterable[WeightedPodAffinityTerm]:
     return (affinity and affinity.preferredDuringSchedulingIgnoredDuringExecution) or ()

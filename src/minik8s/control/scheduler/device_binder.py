@@ -131,7 +131,6 @@ class PodDeviceBinder:
 
     def prepare_cycle(self, pod: Pod, binding_timeout_s: float) -> str:
         """Prepares the cycle of a pod that may need devices. Returns why no node is suitable, or ""."""
-        assert pod.metadata is not None
         self._cycles.pop(pod.metadata.uid or "", None)
         if not self._is_synced():
             return "devices have not been listed yet"
@@ -191,7 +190,6 @@ class PodDeviceBinder:
             return
         cycle.extended = cycle.extended_resource_claim_for_node(node)
         for claim, selected in cycle.selected_devices(node):
-            assert claim.metadata is not None and claim.metadata.uid is not None
             document = allocation_document(claim, selected, node, lambda: ids.new_uuid(self._rng))
             cycle.unwritten[claim.metadata.uid] = document
             self._pending.add(claim.metadata.uid)
@@ -221,7 +219,7 @@ class PodDeviceBinder:
         if cycle and cycle.extended:
             extended = await self._create_extended_claim(cycle)
         for claim in cycle.claims if cycle else ():
-            assert cycle is not None and claim.metadata is not None and claim.metadata.uid is not None
+            assert cycle is not None
             if resource_claims.is_reserved_for(info.pod, claim):
                 written = claim
             else:
@@ -295,7 +293,7 @@ class PodDeviceBinder:
 
     async def _create_extended_claim(self, cycle: PodClaimCycleState) -> dict[str, Any]:
         """Creates the claim for extended resources, and returns the pod's status about it. Raises SchedulingError."""
-        assert cycle.extended is not None and cycle.extended.claim.metadata is not None
+        assert cycle.extended is not None
         # The name is chosen here, so that a repeated request cannot create a second claim.
         document = cycle.extended.to_document(ids.random_name_suffix(self._rng))
         meta = document["metadata"]
@@ -305,7 +303,6 @@ class PodDeviceBinder:
         except StatusError as error:
             name = f"{meta['namespace']}/{meta['name']}"
             raise SchedulingError(f"create claim for extended resources {name}: {error.message}") from error
-        assert claim.metadata is not None and claim.metadata.uid is not None
         cycle.claims, cycle.obsolete = [*cycle.claims, claim], [claim]
         # The selected devices now count under the claim's real UID.
         provisional = cycle.extended.claim.metadata.uid or ""
@@ -347,7 +344,6 @@ class PodDeviceBinder:
         """Writes the allocation and reservation of one claim. Raises SchedulingError if another client was faster."""
         while True:
             claim = await self._current_claim(wanted)
-            assert claim.metadata is not None
             if resource_claims.is_reserved_for(wanted.pod, claim):
                 return claim  # An earlier attempt, whose response was lost, has succeeded.
             if claim.metadata.deletionTimestamp is not None:
@@ -377,8 +373,7 @@ class PodDeviceBinder:
         if wanted.is_first:
             wanted.is_first = False
             return wanted.claim
-        assert wanted.claim.metadata is not None
-        name, namespace = wanted.claim.metadata.name or "", wanted.claim.metadata.namespace or ""
+        name, namespace = wanted.claim.metadata.name, wanted.claim.metadata.namespace or ""
         claim = await self._client.get(RESOURCECLAIMS, name, namespace=namespace)
         if claim.metadata is None or claim.metadata.uid != wanted.claim.metadata.uid:
             raise SchedulingError(f"claim {key_of(claim)} got deleted in the meantime")
@@ -387,12 +382,11 @@ class PodDeviceBinder:
     async def _patch_claim(
         self, claim: ResourceClaim, patch: Mapping[str, Any], subresource: str = ""
     ) -> ResourceClaim:
-        assert claim.metadata is not None and claim.metadata.name is not None
         return await self._client.patch(
             RESOURCECLAIMS,
             claim.metadata.name,
             patch,
-            namespace=claim.metadata.namespace or "",
+            namespace=claim.metadata.namespace,
             subresource=subresource,
         )
 
@@ -404,7 +398,6 @@ class PodDeviceBinder:
         self._allocated.set_claim(uid, (devices and devices.results) or ())
 
     def _on_claim_change(self, type_: str, old: ResourceClaim | None, new: ResourceClaim) -> None:
-        assert new.metadata is not None
         uid = new.metadata.uid or ""
         devices = new.status and new.status.allocation and new.status.allocation.devices
         if type_ != "DELETED" and resource_claims.is_allocated(new):
@@ -422,12 +415,11 @@ class PodDeviceBinder:
             for queue_key in self._waiting.pop(key_of(new), ()):
                 self._on_claim(queue_key)
 
-    def _on_slice_change(self, type_: str, old: Any, new: Any) -> None:
+    def _on_slice_change(self, type_: str, old: object, new: object) -> None:
         self._inventory = None
         self._on_change()
 
 
 def _precondition_metadata(claim: ResourceClaim) -> dict[str, Any]:
     """Returns the metadata with which a patch fails if the claim has changed."""
-    assert claim.metadata is not None
     return {"uid": claim.metadata.uid, "resourceVersion": claim.metadata.resourceVersion}

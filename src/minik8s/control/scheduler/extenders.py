@@ -53,7 +53,6 @@ class ExtenderClient:
         if not self._managed:
             return True
         spec = info.pod.spec
-        assert spec is not None
         lists = (
             container.resources for container in (*spec.containers, *(spec.initContainers or ())) if container.resources
         )
@@ -126,7 +125,6 @@ class ExtenderClient:
 
     async def bind(self, info: PodInfo, node: str) -> None:
         """Asks the extender to bind the pod. Raises SchedulingError."""
-        assert info.pod.metadata is not None
         body = {"PodName": info.pod.metadata.name, "PodNamespace": info.namespace, "PodUID": info.uid, "Node": node}
         if why := (await self._call(self.settings.bindVerb, body)).get("error"):
             raise SchedulingError(str(why))

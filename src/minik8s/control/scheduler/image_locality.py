@@ -27,7 +27,6 @@ class NodeImages:
 
     def set_node(self, node: Node) -> None:
         """Updates the images of a node that was added or changed."""
-        assert node.metadata is not None and node.metadata.name is not None
         place = node.metadata.name
         images = (node.status and node.status.images) or ()
         sizes = {name: image.sizeBytes or 0 for image in images for name in image.names or ()}

@@ -6,6 +6,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.compute_resources.resource_lists import is_pod_level_resource
+from minik8s.api.conditions import conditions_of
 from minik8s.api.core_v1 import Node, Pod
 from minik8s.api.meta_v1 import controller_of
 from minik8s.api.syntax import quantity
@@ -61,7 +62,6 @@ class PodInfo(msgspec.Struct, frozen=True):
     def shape(self) -> Hashable:
         """Returns a value that is equal for pods with the same results of `filter`, `score` and `normalized_score`."""
         spec = self.pod.spec
-        assert spec is not None
         constraints = (spec.nodeName, spec.nodeSelector, spec.affinity and spec.affinity.nodeAffinity, spec.tolerations)
         # Bytes keep their hash, and this value is looked up for each node.
         shape = _encode((spec.schedulerName, constraints, self.requests, self.compared, sorted(self.host_ports)))
@@ -71,7 +71,6 @@ class PodInfo(msgspec.Struct, frozen=True):
 def pod_info(pod: Pod) -> PodInfo:
     """Computes the PodInfo of a pod."""
     meta = pod.metadata
-    assert meta is not None
     requests = requests_of(pod)
     scored = _requests_for_scoring(pod, requests)
     return PodInfo(
@@ -105,7 +104,6 @@ def requests_of(pod: Pod, least: Amounts | None = None, *, of_containers: bool =
     During a resize, the larger of requested and allocated resources counts. `least` has assumed requests for containers
     without any. `of_containers`: ignore pod-level requests.
     """
-    assert pod.spec is not None
     statuses = _statuses_with_allocation(pod)
     total: Amounts = {}
     for container in pod.spec.containers:
@@ -145,7 +143,6 @@ def _spread_owner_uid(pod: Pod) -> str:
 
 def _requests_for_scoring(pod: Pod, requests: Amounts) -> Amounts:
     """Returns the pod's cpu and memory for the scoring of nodes."""
-    assert pod.spec is not None
     # No requests are assumed for resources with a pod-level request.
     least = (
         {name: amount for name, amount in _LEAST.items() if name not in requests}
@@ -208,7 +205,7 @@ def _container_requests(pod: Pod, container: Any, statuses: Mapping[str, Any], l
 
 def _effective_requests(pod: Pod, requests: Amounts, *has: Amounts) -> Amounts:
     """Returns the larger of the requested and the allocated resources. Infeasible resize requests do not count."""
-    conditions = (pod.status.conditions if pod.status else None) or ()
+    conditions = conditions_of(pod)
     is_in_vain = any(
         (condition.type, condition.reason) == ("PodResizePending", "Infeasible") for condition in conditions
     )
@@ -219,7 +216,6 @@ def _effective_requests(pod: Pod, requests: Amounts, *has: Amounts) -> Amounts:
 
 
 def _host_ports(pod: Pod) -> Iterable[tuple[str, str, int]]:
-    assert pod.spec is not None
     sidecars = (container for container in pod.spec.initContainers or () if container.restartPolicy == "Always")
     for container in (*pod.spec.containers, *sidecars):
         for port in container.ports or ():
@@ -228,7 +224,6 @@ def _host_ports(pod: Pod) -> Iterable[tuple[str, str, int]]:
 
 
 def _claim_keys(pod: Pod) -> Iterable[str]:
-    assert pod.spec is not None and pod.metadata is not None
     for volume in pod.spec.volumes or ():
         if volume.persistentVolumeClaim:
             yield f"{pod.metadata.namespace}/{volume.persistentVolumeClaim.claimName}"

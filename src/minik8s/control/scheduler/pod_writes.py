@@ -10,6 +10,7 @@ from asyncio import sleep
 from collections.abc import Awaitable, Callable
 from typing import Any, TypeVar
 
+from minik8s.api.conditions import conditions_of
 from minik8s.api.core_v1 import PODS, Pod, PodCondition
 from minik8s.api.errors import StatusError
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
@@ -49,7 +50,7 @@ class SchedulingDecisionWriter:
         """Sets the condition PodScheduled=False and the nominated node ("": none), if they have changed."""
         status: dict[str, Any] = {}
         condition = self._build_condition(pod, "PodScheduled", "False", reason, message)
-        if not any(_is_same_condition(current, condition) for current in (pod.status and pod.status.conditions) or ()):
+        if not any(_is_same_condition(current, condition) for current in conditions_of(pod)):
             status["conditions"] = [condition]
         if nominated != ((pod.status and pod.status.nominatedNodeName) or ""):
             status["nominatedNodeName"] = nominated or None
@@ -86,7 +87,6 @@ class SchedulingDecisionWriter:
         After a conflict, checks whether an earlier request has bound the pod to this node.
         """
         meta = info.pod.metadata
-        assert meta is not None and meta.name is not None
         binding = {
             "apiVersion": "v1",
             "kind": "Binding",
@@ -114,18 +114,16 @@ class SchedulingDecisionWriter:
 
     async def _patch_status(self, pod: Pod, status: dict[str, Any]) -> None:
         meta = pod.metadata
-        assert meta is not None and meta.name is not None
         await self._client.patch(
             PODS,
             meta.name,
             {"metadata": {"uid": meta.uid}, "status": status},
-            namespace=meta.namespace or "",
+            namespace=meta.namespace,
             patch_type=STRATEGIC_MERGE_PATCH,
             subresource="status",
         )
 
     def _build_condition(self, pod: Pod, type_: str, status: str, reason: str, message: str) -> dict[str, Any]:
-        assert pod.metadata is not None
         return {
             "type": type_,
             "status": status,

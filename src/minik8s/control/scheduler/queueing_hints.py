@@ -40,7 +40,6 @@ DEVICE_CLASSES = DEVICES | {noderesources.FIT}
 
 def plugins_affected_by_node_change(old: Node, new: Node) -> frozenset[str]:
     """Returns the plugins that a change of a node concerns; none for a heartbeat."""
-    assert old.spec is not None and new.spec is not None and old.metadata is not None and new.metadata is not None
     plugins: set[str] = set()
     if old.metadata.labels != new.metadata.labels:
         plugins |= {nodeaffinity.NAME, dynamicresources.NAME, volumebinding.NAME, volumezone.NAME, *NEIGHBOURS}

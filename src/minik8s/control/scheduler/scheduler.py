@@ -113,8 +113,8 @@ class Scheduler:
         self._waiting = WaitingPods()
         # Extenders and users' plugins receive pods and nodes, and may need all of their fields.
         has_user_code = bool(self._extenders) or any(profile.user_plugins for profile in self._profiles.values())
-        self._pods: Informer[Any] = Informer(client, PODS if has_user_code else COMPACT_PODS, clock=clock, rng=rng)
-        self._nodes: Informer[Any] = Informer(client, NODES if has_user_code else COMPACT_NODES, clock=clock, rng=rng)
+        self._pods: Informer[Pod] = Informer(client, PODS if has_user_code else COMPACT_PODS, clock=clock, rng=rng)
+        self._nodes: Informer[Node] = Informer(client, NODES if has_user_code else COMPACT_NODES, clock=clock, rng=rng)
         self._volumes = PodVolumeBinder(
             client, clock=clock, rng=rng, on_change=lambda: self._queue.on_cluster_change(queueing_hints.VOLUMES)
         )
@@ -182,9 +182,9 @@ class Scheduler:
         self._queue.clear()
         self._volumes.forget_choices()
         self._devices.forget_pending_allocations()
-        for pod in self._pods.items.values():
-            self._reserve_nominated_node(pod)
-            self._enqueue(pod)
+        for known_pod in self._pods.items.values():
+            self._reserve_nominated_node(known_pod)
+            self._enqueue(known_pod)
         attempts = SchedulingAttemptRunner(
             queue=self._queue,
             snapshot=self._snapshot,
@@ -216,7 +216,6 @@ class Scheduler:
 
     def _reserve_nominated_node(self, pod: Pod) -> None:
         """Reserves the node that a pod's status nominates."""
-        assert pod.metadata is not None
         uid, node = pod.metadata.uid or "", _nominated_node(pod) if self._needs_scheduling(pod) else ""
         if self._snapshot.is_assumed(uid) or node == self._nominations.node_of(uid):
             return
@@ -226,7 +225,7 @@ class Scheduler:
         if is_released:
             self._queue.on_cluster_change(queueing_hints.ROOM)
 
-    def _on_pod_change(self, type_: str, old: Any, new: Any) -> None:
+    def _on_pod_change(self, type_: str, old: Pod | None, new: Pod) -> None:
         key, uid = _queue_key(new), new.metadata.uid or ""
         if type_ == "DELETED":
             self._queue.delete(key)
@@ -263,7 +262,6 @@ class Scheduler:
                 self._enqueue(new)
 
     def _on_node_change(self, type_: str, old: Node | None, new: Node) -> None:
-        assert new.metadata is not None and new.metadata.name is not None
         if type_ == "DELETED":
             self._snapshot.delete_node(new.metadata.name)
             self._volumes.wake_waiting_pods()
@@ -276,7 +274,6 @@ class Scheduler:
             self._queue.on_cluster_change(concerned)
 
     def _on_namespace_change(self, type_: str, old: Namespace | None, new: Namespace) -> None:
-        assert new.metadata is not None and new.metadata.name is not None
         if type_ == "DELETED":
             self._snapshot.delete_namespace(new.metadata.name)
             return
@@ -311,7 +308,6 @@ class Scheduler:
     def _needs_scheduling(self, pod: Pod) -> bool:
         """Whether this scheduler has to schedule the pod now."""
         spec, meta = pod.spec, pod.metadata
-        assert spec is not None and meta is not None
         replaces = self._config.replaces_other_schedulers and not copied_state(pod)
         return (
             not spec.nodeName

@@ -99,9 +99,9 @@ class FeasibleNodes(msgspec.Struct, frozen=True):
         rows = zip(self.nodes, self.totals, self.measures, strict=True)
         left = [row for row in rows if row[0].name in names and row[0].node is not None]
         plugins = self.plugins if len(left) == len(self.nodes) else self.plugins | {plugin}
-        silent: dict[str, Sequence[str]] = {node.name: () for node in self.nodes if node.name not in names}
+        without_reason: dict[str, Sequence[str]] = {node.name: () for node in self.nodes if node.name not in names}
         nodes, totals, measures = (list(column) for column in zip(*left, strict=True)) if left else ([], [], [])
-        return FeasibleNodes(nodes, totals, measures, {**self.reasons, **silent, **reasons}, plugins)
+        return FeasibleNodes(nodes, totals, measures, {**self.reasons, **without_reason, **reasons}, plugins)
 
 
 def find_feasible_nodes(
@@ -144,11 +144,11 @@ def find_feasible_nodes(
         verdict = node.verdicts.get(shape)
         if verdict is None:
             verdict = node.keep(shape, _filter_and_score_node(info, node, filters, scores, tastes))
-        plugin, against, total, measured = verdict
-        if prepared and not against:
-            plugin, against = first_rejecting_plugin(info, node, prepared)
-        if against:
-            reasons[node.name] = against
+        plugin, rejections, total, measured = verdict
+        if prepared and not rejections:
+            plugin, rejections = first_rejecting_plugin(info, node, prepared)
+        if rejections:
+            reasons[node.name] = rejections
             plugins.add(plugin)
             continue
         feasible.append(node)
@@ -206,9 +206,9 @@ def _filter_and_score_node(
     scores: Mapping[str, tuple[Score, int]],
     normalized_scores: Mapping[str, NormalizedScore],
 ) -> Verdict:
-    plugin, against = first_rejecting_plugin(info, node, filters)
-    if against:
-        return plugin, against, 0, ()
+    plugin, rejections = first_rejecting_plugin(info, node, filters)
+    if rejections:
+        return plugin, rejections, 0, ()
     measured = [measure(info, node) for measure, _, _ in normalized_scores.values()]
     total = sum(score(info, node) * weight for score, weight in scores.values())
     return "", (), total, measured if any(measured) else ()
@@ -217,8 +217,8 @@ def _filter_and_score_node(
 def first_rejecting_plugin(info: PodInfo, node: NodeInfo, filters: Mapping[str, Filter]) -> tuple[str, Sequence[str]]:
     """Returns the first plugin that excludes a node, and its reasons; "" and () if none does."""
     for name, allows in filters.items():
-        if against := allows(info, node):
-            return name, against
+        if rejections := allows(info, node):
+            return name, rejections
     return "", ()
 
 

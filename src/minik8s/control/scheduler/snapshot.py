@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from minik8s.api.core_v1 import Namespace, Node, Pod, Service
+from minik8s.api.pod_phases import has_ended
 from minik8s.control.scheduler.image_locality import NodeImages
 from minik8s.control.scheduler.node_value_cache import NodesWithCachedValues
 from minik8s.control.scheduler.pod_counts import Hosts, PodCounts
@@ -97,7 +98,6 @@ class Snapshot:
 
     def set_node(self, node: Node) -> None:
         """Adds or updates a node."""
-        assert node.metadata is not None and node.metadata.name is not None
         info = self._get_or_create_node(node.metadata.name)
         if info.node is None:
             self._invalidate_node_list()
@@ -120,7 +120,6 @@ class Snapshot:
 
     def set_namespace(self, namespace: Namespace) -> None:
         """Adds or updates a namespace."""
-        assert namespace.metadata is not None and namespace.metadata.name is not None
         self.namespaces[namespace.metadata.name] = namespace.metadata.labels or {}
 
     def delete_namespace(self, name: str) -> None:
@@ -129,15 +128,13 @@ class Snapshot:
 
     def set_service(self, service: Service) -> None:
         """Adds or updates a Service."""
-        assert service.metadata is not None and service.metadata.name is not None
         self.delete_service(service)
         if selector := service.spec and service.spec.selector:
             self.services.setdefault(service.metadata.namespace or "", {})[service.metadata.name] = selector
 
     def delete_service(self, service: Service) -> None:
         """Removes a Service."""
-        assert service.metadata is not None
-        self.services.get(service.metadata.namespace or "", {}).pop(service.metadata.name or "", None)
+        self.services.get(service.metadata.namespace or "", {}).pop(service.metadata.name, None)
 
     def count_by_domain(self, topology_key: str, hosts: Hosts) -> dict[str, int]:
         """Returns the number of pods by the value of a node label. Nodes without the label do not count."""
@@ -149,7 +146,6 @@ class Snapshot:
 
     def set_pod(self, pod: Pod) -> None:
         """Adds or updates a bound pod. A finished pod uses no resources."""
-        assert pod.spec is not None and pod.metadata is not None
         uid = pod.metadata.uid or ""
         if is_finished(pod):
             self.delete_pod(uid)
@@ -229,7 +225,7 @@ class Snapshot:
 
 def is_finished(pod: Pod) -> bool:
     """Whether the pod has finished and uses no resources."""
-    return pod.status is not None and pod.status.phase in ("Succeeded", "Failed")
+    return has_ended(pod)
 
 
 def build_snapshot(

@@ -157,7 +157,6 @@ class PodVolumeBinder:
         claim = self._claims.items.get(key_of(chosen_claim))
         if node is None:
             raise _rejection("its node no longer exists")
-        assert chosen_claim.metadata is not None
         meta = claim.metadata if claim else None
         if claim is None or meta is None or meta.uid != chosen_claim.metadata.uid or meta.deletionTimestamp:
             raise _rejection(f'persistentvolumeclaim "{chosen_claim.metadata.name}" was deleted')
@@ -181,7 +180,7 @@ class PodVolumeBinder:
         name, namespace = obj.metadata.name, obj.metadata.namespace or ""
         await self._client.patch(kind, name, volume_matching.patch_with_precondition(obj, change), namespace=namespace)
 
-    def _on_storage_change(self, type_: str, old: Any, new: Any) -> None:
+    def _on_storage_change(self, type_: str, old: object, new: object) -> None:
         self.wake_waiting_pods()
         self._on_change()
 
@@ -216,13 +215,10 @@ def _selected_node(claim: PersistentVolumeClaim) -> str:
 
 
 def _with_selected_node(claim: PersistentVolumeClaim, node: str) -> PersistentVolumeClaim:
-    assert claim.metadata is not None
     annotations = {**(claim.metadata.annotations or {}), volume_matching.SELECTED_NODE: node}
     return replace(claim, metadata=replace(claim.metadata, annotations=annotations))
 
 
 def _reserved_for(volume: PersistentVolume, claim: PersistentVolumeClaim) -> PersistentVolume:
-    assert volume.spec is not None
     reserved = msgspec.convert(volume_matching.claim_ref_patch(claim, volume), PersistentVolume).spec
-    assert reserved is not None
     return replace(volume, spec=replace(volume.spec, claimRef=reserved.claimRef))

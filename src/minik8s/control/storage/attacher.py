@@ -102,7 +102,7 @@ class Attacher:
         """
         try:
             volume, node_id = self._persistent_volume_of(attachment), self._node_id(attachment)
-            assert volume.spec is not None and volume.spec.csi is not None
+            assert volume.spec.csi is not None
             if await self._add_finalizers(attachment, volume, node_id, writes):
                 return None
             source = volume.spec.csi
@@ -125,7 +125,6 @@ class Attacher:
         self, attachment: VolumeAttachment, volume: PersistentVolume, node_id: str, writes: Writes
     ) -> bool:
         """Adds the finalizers and the annotation that detaching needs. Returns whether the VolumeAttachment changed."""
-        assert attachment.metadata is not None and volume.metadata is not None
         finalizers = volume.metadata.finalizers or []
         if self._finalizer not in finalizers:
             change = volume_matching.patch_with_precondition(
@@ -144,7 +143,7 @@ class Attacher:
         """Has the driver detach a volume. Raises StatusError."""
         try:
             volume = self._persistent_volume_of(attachment)
-            assert volume.spec is not None and volume.spec.csi is not None
+            assert volume.spec.csi is not None
             request = csi.ControllerUnpublishVolumeRequest(
                 volume_id=volume.spec.csi.volumeHandle,
                 node_id=self._node_id(attachment),

@@ -40,7 +40,6 @@ class CloningProtectionController:
 
 def _awaited_source(claim: PersistentVolumeClaim) -> list[str]:
     """Returns the key of the claim that this one is to be a clone of, until it has its volume."""
-    assert claim.metadata is not None and claim.spec is not None
     source = claim.spec.dataSource or claim.spec.dataSourceRef
     is_waiting = not claim.spec.volumeName and claim.metadata.deletionTimestamp is None
     if source is None or source.kind != PERSISTENTVOLUMECLAIMS.name or not is_waiting:

@@ -50,11 +50,8 @@ Context = context.Context[Config]
 
 async def write_claim_status(claim: PersistentVolumeClaim, status: dict[str, Any], writes: Writes) -> None:
     """Patches the status of a claim. Raises StatusError Conflict if the claim has changed since it was read."""
-    assert claim.metadata is not None
     change, meta = volume_matching.patch_with_precondition(claim, {"status": status}), claim.metadata
-    await writes.patch(
-        PERSISTENTVOLUMECLAIMS, meta.name or "", change, namespace=meta.namespace or "", subresource="status"
-    )
+    await writes.patch(PERSISTENTVOLUMECLAIMS, meta.name, change, namespace=meta.namespace, subresource="status")
 
 
 async def read_driver_info(plugin: CsiConnection) -> CsiDriverInfo:

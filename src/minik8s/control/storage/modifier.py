@@ -74,7 +74,7 @@ class VolumeModifier:
         self, claim: PersistentVolumeClaim, volume: PersistentVolume, class_name: str, writes: Writes
     ) -> None:
         """Has the driver modify a volume, and records the new class in the PersistentVolume. Raises StatusError."""
-        assert volume.spec is not None and volume.spec.csi is not None
+        assert volume.spec.csi is not None
         attributes_class = self._classes.get(class_name)
         if attributes_class is None or attributes_class.driverName != self._driver.name:
             return  # The controller watches classes, and reconciles the claim when this one is created.

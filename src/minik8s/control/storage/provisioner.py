@@ -19,7 +19,7 @@ from minik8s.api.core_v1 import (
     PersistentVolumeClaim,
 )
 from minik8s.api.errors import StatusError, internal
-from minik8s.api.meta_v1 import key_of
+from minik8s.api.meta_v1 import ObjectWithMetadata, key_of
 from minik8s.api.storage_v1 import CSINODES, STORAGECLASSES, VOLUMEATTACHMENTS, VOLUMEATTRIBUTESCLASSES, StorageClass
 from minik8s.api.syntax import quantity
 from minik8s.api.volumes import provisioning, volume_matching
@@ -46,9 +46,9 @@ def volume_document(
     claim: PersistentVolumeClaim, storageclass: StorageClass, created: csi.Volume, driver: str
 ) -> dict[str, Any]:
     """Returns the PersistentVolume for a volume that the driver has created. Raises ParameterError."""
-    assert claim.spec is not None and claim.spec.resources is not None
+    assert claim.spec.resources is not None
     name, class_parameters = provisioning.volume_name_for_claim(claim), storageclass.parameters or {}
-    notes = {volume_matching.PROVISIONED_BY: driver}
+    notes: dict[str, str | None] = {volume_matching.PROVISIONED_BY: driver}
     if deleting := storage_class_parameters.operation_secret(class_parameters, "provisioner", name, claim):
         notes |= {f"{_DELETION_SECRET}name": deleting.name, f"{_DELETION_SECRET}namespace": deleting.namespace}
     source: dict[str, Any] = {"driver": driver, "volumeHandle": created.volume_id}
@@ -203,7 +203,6 @@ class Provisioner:
         self, claim: PersistentVolumeClaim, storageclass: StorageClass, writes: Writes
     ) -> csi.CreateVolumeRequest:
         """Builds the CreateVolumeRequest for a claim. Raises ParameterError and StatusError."""
-        assert claim.spec is not None and claim.metadata is not None
         class_parameters, name = storageclass.parameters or {}, provisioning.volume_name_for_claim(claim)
         # If the Secrets cannot be resolved, this fails before the volume is created.
         storage_class_parameters.volume_secret_references(class_parameters, name, claim)
@@ -258,7 +257,6 @@ class Provisioner:
 
     async def _content_source(self, claim: PersistentVolumeClaim, writes: Writes) -> csi.VolumeContentSource | None:
         """Returns the snapshot or volume from which the new volume is copied. Raises ParameterError and StatusError."""
-        assert claim.spec is not None and claim.metadata is not None
         source = claim.spec.dataSource or claim.spec.dataSourceRef
         if source is None:
             return None
@@ -284,8 +282,7 @@ class Provisioner:
 
     async def _snapshot_source(self, claim: PersistentVolumeClaim, name: str) -> csi.VolumeContentSource:
         """Returns a VolumeSnapshot as the source of a new volume. Raises ParameterError and StatusError."""
-        assert claim.metadata is not None
-        snapshot = await self._client.get(VOLUMESNAPSHOTS, name, namespace=claim.metadata.namespace or "")
+        snapshot = await self._client.get(VOLUMESNAPSHOTS, name, namespace=claim.metadata.namespace)
         if snapshot.status is None or not snapshot.status.readyToUse:
             raise ParameterError(f"snapshot {name} is not Ready")
         if volume_matching.requested_size(claim) < quantity.parse(snapshot.status.restoreSize):
@@ -309,13 +306,12 @@ class Provisioner:
 
         The driver has no capacity there.
         """
-        assert claim.metadata is not None
         if volume_matching.get_annotation(claim, volume_matching.SELECTED_NODE):
             change = volume_matching.patch_with_precondition(
                 claim, {"metadata": {"annotations": {volume_matching.SELECTED_NODE: None}}}
             )
             meta = claim.metadata
-            await writes.patch(PERSISTENTVOLUMECLAIMS, meta.name or "", change, namespace=meta.namespace or "")
+            await writes.patch(PERSISTENTVOLUMECLAIMS, meta.name, change, namespace=meta.namespace)
 
     async def _delete_volume(self, volume: PersistentVolume, writes: Writes) -> None:
         if has_attachment(key_of(volume), self._attachments.items.values()):
@@ -325,7 +321,6 @@ class Provisioner:
         live = await read_again(self._client, PERSISTENTVOLUMES, volume)
         if live is None or has_attachment(key_of(volume), self._attachments.items.values()):
             return
-        assert live.spec is not None
         csi_source = live.spec.csi
         is_ours = csi_source is not None and csi_source.driver == self._driver.name
         if csi_source is None or not is_ours or not provisioning.should_be_deleted(live, self._driver.name, FINALIZER):
@@ -351,7 +346,7 @@ class Provisioner:
         else:
             await victim.delete(writes)
 
-    def _emit_event(self, obj: Any, type_: str, reason: str, message: str) -> None:
+    def _emit_event(self, obj: ObjectWithMetadata, type_: str, reason: str, message: str) -> None:
         self._events.event(obj, type_, reason, message, component=self._driver.name)
 
 
@@ -364,6 +359,5 @@ def _extra_create_metadata(claim: PersistentVolumeClaim, volume: str) -> dict[st
 
     Most installations set this flag.
     """
-    assert claim.metadata is not None
-    facts = {"pvc/name": claim.metadata.name or "", "pvc/namespace": claim.metadata.namespace or "", "pv/name": volume}
+    facts = {"pvc/name": claim.metadata.name, "pvc/namespace": claim.metadata.namespace or "", "pv/name": volume}
     return {f"{storage_class_parameters.PREFIX}{key}": value for key, value in facts.items()}

@@ -13,6 +13,7 @@ a kubelet may still expand the volume to it.
 from collections.abc import Iterable
 from typing import Any
 
+from minik8s.api.conditions import conditions_of, find_condition
 from minik8s.api.core_v1 import PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PersistentVolume, PersistentVolumeClaim
 from minik8s.api.errors import internal
 from minik8s.api.meta_v1 import document_of, key_of
@@ -68,7 +69,7 @@ class VolumeResizer:
     async def _expand_volume(
         self, claim: PersistentVolumeClaim, volume: PersistentVolume, size: str, writes: Writes
     ) -> None:
-        assert volume.spec is not None and volume.spec.csi is not None
+        assert volume.spec.csi is not None
         name = key_of(volume)
         self._emit_event(claim, NORMAL, "Resizing", f"External resizer is resizing volume {name}")
         request = csi.ControllerExpandVolumeRequest(
@@ -165,11 +166,11 @@ def _resize_status(claim: PersistentVolumeClaim) -> str:
 
 
 def _has_condition(claim: PersistentVolumeClaim, type_: str) -> bool:
-    return any(condition.type == type_ for condition in (claim.status and claim.status.conditions) or ())
+    return find_condition(claim, type_) is not None
 
 
 def _condition_documents(claim: PersistentVolumeClaim) -> list[dict[str, Any]]:
-    return [document_of(condition) for condition in (claim.status and claim.status.conditions) or ()]
+    return [document_of(condition) for condition in conditions_of(claim)]
 
 
 def _non_resize_conditions(claim: PersistentVolumeClaim) -> list[dict[str, Any]]:

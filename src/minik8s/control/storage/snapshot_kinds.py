@@ -5,7 +5,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.kind import Kind
-from minik8s.api.meta_v1 import ObjectMeta
+from minik8s.api.meta_v1 import NamespacedMeta, StoredMeta
 
 GROUP = "snapshot.storage.k8s.io"
 
@@ -35,7 +35,7 @@ class SnapshotStatus(msgspec.Struct):
 class VolumeSnapshot(msgspec.Struct):
     """A user's request for a snapshot of a volume."""
 
-    metadata: ObjectMeta
+    metadata: NamespacedMeta
     spec: SnapshotSpec
     status: SnapshotStatus | None = None
     apiVersion: str = f"{GROUP}/v1"
@@ -80,7 +80,7 @@ class ContentStatus(msgspec.Struct):
 class VolumeSnapshotContent(msgspec.Struct):
     """A snapshot in the storage system, as a cluster-wide object."""
 
-    metadata: ObjectMeta
+    metadata: StoredMeta
     spec: ContentSpec
     status: ContentStatus | None = None
 
@@ -88,7 +88,7 @@ class VolumeSnapshotContent(msgspec.Struct):
 class VolumeSnapshotClass(msgspec.Struct):
     """The driver, deletion policy and parameters of new snapshots."""
 
-    metadata: ObjectMeta
+    metadata: StoredMeta
     driver: str
     deletionPolicy: str
     parameters: dict[str, str] = {}

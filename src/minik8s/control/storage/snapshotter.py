@@ -14,7 +14,7 @@ from minik8s.api.apiextensions_v1 import CUSTOMRESOURCEDEFINITIONS
 from minik8s.api.core_v1 import PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PersistentVolume, PersistentVolumeClaim
 from minik8s.api.errors import internal
 from minik8s.api.kind import Kind
-from minik8s.api.meta_v1 import key_of
+from minik8s.api.meta_v1 import ObjectWithMetadata, key_of
 from minik8s.api.syntax import quantity
 from minik8s.api.volumes import volume_matching
 from minik8s.client.controller import Writes
@@ -197,7 +197,7 @@ class Snapshotter:
             raise internal(f"snapshot {key_of(snapshot)} has no bound claim yet")
         if not self._belongs_to_driver(volume):
             return None
-        assert volume.spec is not None and volume.spec.csi is not None
+        assert volume.spec.csi is not None
         snapshot_class = self._snapshot_class(snapshot.spec.volumeSnapshotClassName)
         if snapshot_class is None:
             why = "Failed to set default snapshot class with error cannot find default snapshot class"
@@ -345,7 +345,6 @@ class Snapshotter:
 
 def _is_restoring_from(claim: PersistentVolumeClaim, snapshot: VolumeSnapshot) -> bool:
     """Whether a claim waits for a volume that is created from the snapshot."""
-    assert claim.metadata is not None and claim.spec is not None
     source = claim.spec.dataSource
     is_named = source is not None and (source.kind, source.name) == (snapshot.kind, snapshot.metadata.name)
     is_waiting = not claim.spec.volumeName and claim.metadata.deletionTimestamp is None
@@ -371,7 +370,7 @@ def _keys_of_content(content: VolumeSnapshotContent) -> list[str]:
     return [key_of(content), f"{held.namespace}/{held.name}"]
 
 
-async def _add_finalizer(kind: Kind[Any], obj: Any, finalizer: str, writes: Writes) -> bool:
+async def _add_finalizer(kind: Kind[Any], obj: ObjectWithMetadata, finalizer: str, writes: Writes) -> bool:
     """Adds a finalizer to an object. Returns False if it has the finalizer already."""
     finalizers = obj.metadata.finalizers or []
     if finalizer in finalizers:
@@ -380,7 +379,9 @@ async def _add_finalizer(kind: Kind[Any], obj: Any, finalizer: str, writes: Writ
     return True
 
 
-async def _patch_object(writes: Writes, kind: Any, obj: Any, change: dict[str, Any], *, subresource: str = "") -> None:
+async def _patch_object(
+    writes: Writes, kind: Any, obj: ObjectWithMetadata, change: dict[str, Any], *, subresource: str = ""
+) -> None:
     meta = obj.metadata
     await writes.patch(
         kind,

@@ -21,14 +21,13 @@ def is_protected(claim: PersistentVolumeClaim, finalizer: str) -> bool:
 async def protect_source(claim: PersistentVolumeClaim, finalizer: str, writes: Writes) -> None:
     """Gives a claim a finalizer, unless it has it. Raises StatusError, also if it is too late for that."""
     meta = claim.metadata
-    assert meta is not None and meta.name is not None
     if is_protected(claim, finalizer):
         return
     if meta.deletionTimestamp:
         raise internal(f"the source claim {key_of(claim)} is being deleted")
     change = {"metadata": {"finalizers": [*(meta.finalizers or ()), finalizer]}}
     patch = volume_matching.patch_with_precondition(claim, change)
-    await writes.patch(PERSISTENTVOLUMECLAIMS, meta.name, patch, namespace=meta.namespace or "")
+    await writes.patch(PERSISTENTVOLUMECLAIMS, meta.name, patch, namespace=meta.namespace)
 
 
 async def release_source(

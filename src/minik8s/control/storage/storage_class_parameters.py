@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from minik8s.api.core_v1 import PersistentVolumeClaim, SecretReference
+from minik8s.api.meta_v1 import ObjectWithMetadata
 from minik8s.api.volumes import volume_matching
 
 PREFIX = "csi.storage.k8s.io/"
@@ -35,10 +36,9 @@ def operation_secret(
 
     Names may contain variables for the claim and its volume. Raises ParameterError.
     """
-    assert claim.metadata is not None
     spaces = {"pv.name": volume, "pvc.namespace": claim.metadata.namespace or ""}
     notes = {f"pvc.annotations['{key}']": value for key, value in (claim.metadata.annotations or {}).items()}
-    chosen = {"pvc.name": claim.metadata.name or ""} | notes
+    chosen = {"pvc.name": claim.metadata.name} | notes
     own = secret_reference(parameters, f"{purpose}-secret", spaces, chosen)
     return own or secret_reference(parameters, "secret", spaces, chosen)  # the default for all operations
 
@@ -61,7 +61,7 @@ def secret_reference(
     )
 
 
-def secret_from_annotations(obj: Any, prefix: str) -> SecretReference | None:
+def secret_from_annotations(obj: ObjectWithMetadata, prefix: str) -> SecretReference | None:
     """Returns the Secret that an object's annotations name; None if they name none."""
     name, namespace = (volume_matching.get_annotation(obj, f"{prefix}{part}") for part in ("name", "namespace"))
     return SecretReference(name=name, namespace=namespace) if name and namespace else None

@@ -76,5 +76,5 @@ class DnsComponent:
             group.create_task(self._resolver.run())
             group.create_task(self._server.run())
 
-    def _on_object_changed(self, type_: str, old: Any, new: Any) -> None:
+    def _on_object_changed(self, type_: str, old: object, new: object) -> None:
         self._resolver.clear_cache()

@@ -84,7 +84,6 @@ class ClusterNameIndex(msgspec.Struct, frozen=True):
         return targets if query.namespace in owners else None
 
     def _service_targets(self, query: ParsedClusterName, service: Service) -> Iterator[DnsTarget]:
-        assert service.spec is not None
         spec = service.spec
         if spec.type == "ExternalName":
             name = (spec.externalName or "").rstrip(".").lower()
@@ -142,12 +141,11 @@ def _pod_addresses(pod: Pod) -> Iterable[str]:
 
 def _service_addresses(service: Service) -> Iterable[str]:
     spec = service.spec
-    addresses = (spec.clusterIPs or [spec.clusterIP]) if spec else []
+    addresses = (spec.clusterIPs or [spec.clusterIP or ""]) if spec else []
     return [canonical_address(address) for address in addresses if address and address != "None"]
 
 
 def _service_dns_name(service: Service) -> str:
-    assert service.metadata is not None
     return f"{service.metadata.name}.{service.metadata.namespace}.svc"
 
 

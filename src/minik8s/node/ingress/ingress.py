@@ -139,7 +139,7 @@ class IngressController:
                     await sleep(config.batch_s)
                     self._sync_routing_table()
 
-    def _on_object_changed(self, type_: str, old: Any, new: Any) -> None:
+    def _on_object_changed(self, type_: str, old: object, new: object) -> None:
         self._dirty.set()
 
     def _sync_routing_table(self) -> None:

@@ -22,12 +22,13 @@ from msgspec.structs import replace
 from prometheus_client import CollectorRegistry
 
 from minik8s.api.core_v1 import Node, Pod
-from minik8s.api.meta_v1 import ObjectMeta
+from minik8s.api.meta_v1 import StoredMeta
 from minik8s.client.client import Client
 from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.delegated_access import DelegatingAuthorizer
 from minik8s.client.events import WARNING
 from minik8s.client.informer import Informer, stale_watches_error
+from minik8s.client.unstructured import PartialObject
 from minik8s.kit.crypto.tls import lazy_server_context, server_context
 from minik8s.kit.process import subprocess_limits
 from minik8s.kit.process.health import Check
@@ -94,7 +95,7 @@ class Kubelet:
         self._cri = CriClient(config.runtime_endpoint, self._meters.record_runtime_call, connection)
         self._handlers = HandlerRunner(self._cri)
         self._announcer = CsiNodeWriter(client, name, rng)
-        self._about = Node(apiVersion="v1", kind="Node", metadata=ObjectMeta(name=name, uid=name))  # as in events
+        self._about = PartialObject(StoredMeta(name=name, uid=name, resourceVersion=""), "v1", "Node")  # as in events
         # Thousands of simulated nodes lose their watches at the same moment.
         own = functools.partial(Informer, client, clock=clock, rng=rng, relists=config.has_fake_runtime)
         self._node: Informer[Node] = own(COMPACT_NODES, field_selector=f"metadata.name={name}")
@@ -299,7 +300,6 @@ class Kubelet:
         return self._statics.get(key) or self._components.get(key) or self._pods.get(key)
 
     def _on_pod_changed(self, type_: str, old: Pod | None, new: Pod) -> None:
-        assert new.metadata is not None and new.metadata.uid is not None
         uid = new.metadata.uid
         if self._parts.take_copied_pod(type_, new):
             return
@@ -317,7 +317,6 @@ class Kubelet:
             self._mirrors.wake()  # Mirror pods belong to the Node, so they are created after it.
 
     def _on_static_pod_changed(self, pod: Pod) -> None:
-        assert pod.metadata is not None and pod.metadata.uid is not None
         self._ensure_worker(pod.metadata.uid).update(pod)
 
     def _on_runtime_event(self, uid: str, at_s: float = math.inf) -> None:
@@ -361,7 +360,6 @@ class Kubelet:
         self._group.create_task(self._run_worker(worker))
 
     def _make_status_reporter(self, pod: Pod) -> StatusReporter:
-        assert pod.metadata is not None
         if (uid := pod.metadata.uid or "") in self._statics.pods:
             return self._meters.instrument_reporter(pod, MirrorPodStatusReporter(self._mirrors, uid))
         return self._meters.instrument_reporter(pod, StatusManager(self._client, pod, rng=self._rng))

@@ -14,6 +14,7 @@ from minik8s.api.kind import Kind
 from minik8s.client.client import Client
 from minik8s.client.events import EventRecorder
 from minik8s.client.informer import Informer
+from minik8s.client.unstructured import PartialObject
 from minik8s.kit.time.clock import Clock
 from minik8s.node.kubelet.config import Config
 from minik8s.node.kubelet.node.node_object import StaticNodeInfo
@@ -32,7 +33,7 @@ class SubsystemContext(msgspec.Struct, frozen=True, kw_only=True):
 
     config: Config
     machine: StaticNodeInfo  # with its reserved resources
-    node: Node  # only its name, for events
+    node: PartialObject  # only its name, for events
     client: Client
     cri: CriClient
     own_node: Informer[Node]  # watches the Node

@@ -13,7 +13,8 @@ import msgspec
 
 from minik8s.api.core_v1 import Pod
 from minik8s.api.meta_v1 import LabelSelector
-from minik8s.api.networking_v1 import NetworkPolicy
+from minik8s.api.networking_v1 import NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort
+from minik8s.api.pod_phases import has_ended
 from minik8s.api.syntax.selectors import ParsedLabelSelector, from_label_selector
 
 Labels = Mapping[str, str]
@@ -51,15 +52,13 @@ class PolicyPeerResolver:
 
     def selected_pods(self, policy: NetworkPolicy) -> list[Pod]:
         """The pods to which a policy applies."""
-        assert policy.metadata and policy.spec
         return self._matching_pods(policy.spec.podSelector, [policy.metadata.namespace or ""])
 
     def allowed_traffic(self, policy: NetworkPolicy, direction: str) -> Iterator[AllowedTraffic]:
         """Yields the connections that a policy allows in a direction, Ingress or Egress."""
-        assert policy.metadata and policy.spec
         is_ingress = direction == "Ingress"
         for rule in (policy.spec.ingress if is_ingress else policy.spec.egress) or ():
-            peer_rules = rule.from_ if is_ingress else rule.to
+            peer_rules = rule.from_ if isinstance(rule, NetworkPolicyIngressRule) else rule.to
             pods, networks = self._resolve_peer_addresses(policy.metadata.namespace or "", peer_rules or ())
             peers = networks if peer_rules else None
             if not (is_ingress or peer_rules) and any(isinstance(port.port, str) for port in rule.ports or ()):
@@ -82,7 +81,9 @@ class PolicyPeerResolver:
         if not isinstance(place, str):
             self._namespace_selectors.add(place)
 
-    def _resolve_peer_addresses(self, own_namespace: str, peers: Sequence[Any]) -> tuple[list[Pod], tuple[str, ...]]:
+    def _resolve_peer_addresses(
+        self, own_namespace: str, peers: Sequence[NetworkPolicyPeer]
+    ) -> tuple[list[Pod], tuple[str, ...]]:
         """Returns the selected pods, and the networks with their addresses."""
         key = msgspec.json.encode((own_namespace, peers))
         if key not in self._networks:
@@ -91,7 +92,9 @@ class PolicyPeerResolver:
             self._networks[key] = pods, _collapse_networks(networks)
         return self._networks[key]
 
-    def _peer_pods_and_networks(self, own_namespace: str, peers: Sequence[Any]) -> tuple[list[Pod], list[Network]]:
+    def _peer_pods_and_networks(
+        self, own_namespace: str, peers: Sequence[NetworkPolicyPeer]
+    ) -> tuple[list[Pod], list[Network]]:
         """Returns the selected pods, without duplicates, and the networks."""
         blocks = [peer.ipBlock for peer in peers if peer.ipBlock]
         selectors = [peer for peer in peers if not peer.ipBlock]
@@ -100,7 +103,7 @@ class PolicyPeerResolver:
             network for block in blocks for network in subtract_networks(block.cidr, block.except_ or ())
         ]
 
-    def _pods_of_peer(self, peer: Any, own_namespace: str) -> list[Pod]:
+    def _pods_of_peer(self, peer: NetworkPolicyPeer, own_namespace: str) -> list[Pod]:
         """The pods that a peer of a rule selects."""
         namespaces, pods = from_label_selector(peer.namespaceSelector), from_label_selector(peer.podSelector)
         self._record_peer_selectors(own_namespace if namespaces is None else namespaces, pods or ParsedLabelSelector())
@@ -131,9 +134,9 @@ def pod_addresses(pod: Pod) -> tuple[str, ...]:
 
     Those are on their node's network, not started yet, or completed.
     """
-    if not pod.spec or pod.spec.hostNetwork or not pod.status or pod.status.phase in ("Succeeded", "Failed"):
+    if not pod.spec or pod.spec.hostNetwork or not pod.status or has_ended(pod):
         return ()
-    addresses = [address.ip for address in pod.status.podIPs or ()] or [pod.status.podIP]
+    addresses = [address.ip for address in pod.status.podIPs or ()] or [pod.status.podIP or ""]
     return tuple(address for address in addresses if address)
 
 
@@ -167,7 +170,7 @@ def _collapse_networks(networks: Sequence[Network]) -> tuple[str, ...]:
 
 
 def _allowed_traffic_by_port(
-    peers: tuple[str, ...] | None, ports: Sequence[Any], servers: Sequence[Pod]
+    peers: tuple[str, ...] | None, ports: Sequence[NetworkPolicyPort], servers: Sequence[Pod]
 ) -> Iterator[AllowedTraffic]:
     if not ports:
         yield AllowedTraffic(peers)
@@ -184,7 +187,6 @@ def _resolve_named_port(pods: Sequence[Pod], name: str, protocol: str) -> Mappin
     """Returns the port numbers with this name, each with the addresses of its pods."""
     addresses: dict[int, set[str]] = defaultdict(set)
     for pod in pods:
-        assert pod.spec
         for container in pod.spec.containers:
             for port in container.ports or ():
                 if port.name == name and (port.protocol or "TCP") == protocol:
@@ -193,5 +195,4 @@ def _resolve_named_port(pods: Sequence[Pod], name: str, protocol: str) -> Mappin
 
 
 def _pod_namespace(pod: Pod) -> str:
-    assert pod.metadata
     return pod.metadata.namespace or ""

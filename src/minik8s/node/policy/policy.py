@@ -11,8 +11,8 @@ from typing import Any
 import msgspec
 from prometheus_client import CollectorRegistry, Histogram
 
-from minik8s.api.core_v1 import NAMESPACES, Pod
-from minik8s.api.networking_v1 import NETWORKPOLICIES
+from minik8s.api.core_v1 import NAMESPACES, Namespace, Pod
+from minik8s.api.networking_v1 import NETWORKPOLICIES, NetworkPolicy
 from minik8s.client.client import Client
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.informer import Informer, stale_watches_error
@@ -86,17 +86,17 @@ class NetworkPolicyAgent:
                         await self._dirty.wait()
                 await sleep(self._config.batch_s)
 
-    def _on_policy_changed(self, type_: str, old: Any, new: Any) -> None:
+    def _on_policy_changed(self, type_: str, old: NetworkPolicy | None, new: NetworkPolicy) -> None:
         self._renderer.set_policy(new.metadata.namespace, new.metadata.name, None if type_ == "DELETED" else new)
         self._mark_dirty_if_changed()
 
-    def _on_namespace_changed(self, type_: str, old: Any, new: Any) -> None:
+    def _on_namespace_changed(self, type_: str, old: Namespace | None, new: Namespace) -> None:
         self._renderer.set_namespace(new.metadata.name, {} if type_ == "DELETED" else new.metadata.labels or {})
         self._mark_dirty_if_changed()
 
-    def _on_pod_changed(self, type_: str, old: Any, new: Any) -> None:
+    def _on_pod_changed(self, type_: str, old: Pod | None, new: Pod) -> None:
         """Ignores changes that rules do not depend on, such as most changes of a status."""
-        if type_ == "MODIFIED" and _rule_relevant_fields(old) == _rule_relevant_fields(new):
+        if old and type_ == "MODIFIED" and _rule_relevant_fields(old) == _rule_relevant_fields(new):
             return
         self._renderer.set_pod(new.metadata.namespace, new.metadata.name, None if type_ == "DELETED" else new)
         self._mark_dirty_if_changed()

@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from minik8s.api.networking_v1 import NetworkPolicy
+from minik8s.api.networking_v1 import NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer
 from minik8s.api.syntax.selectors import ParsedLabelSelector, from_label_selector
 from minik8s.node.policy.allowed_traffic import subtract_networks
 from minik8s.node.policy.pod_sets import PodSet, family_of
@@ -61,7 +61,9 @@ def accept_rules(policy: NetworkPolicy, direction: str, node: str) -> Iterator[A
     """Yields the rules of a policy in one direction, for the pods of a node."""
     namespace, is_ingress = policy.metadata.namespace or "", direction == "Ingress"
     for rule in (policy.spec.ingress if is_ingress else policy.spec.egress) or ():
-        for peers in _peer_groups(namespace, (rule.from_ if is_ingress else rule.to) or ()):
+        for peers in _peer_groups(
+            namespace, (rule.from_ if isinstance(rule, NetworkPolicyIngressRule) else rule.to) or ()
+        ):
             if not rule.ports:
                 yield AcceptRule(peers)
             for port in rule.ports or ():
@@ -77,7 +79,7 @@ def accept_rules(policy: NetworkPolicy, direction: str, node: str) -> Iterator[A
                     yield AcceptRule(None, protocol, servers)
 
 
-def _peer_groups(namespace: str, peers: Sequence[Any]) -> Iterator[PodSet | tuple[str, ...] | None]:
+def _peer_groups(namespace: str, peers: Sequence[NetworkPolicyPeer]) -> Iterator[PodSet | tuple[str, ...] | None]:
     """Yields a set for each selector, and the networks of all blocks together. Without peers it yields None."""
     if not peers:
         yield None

@@ -60,11 +60,6 @@ def rules_of_family(rules: Rules, version: int) -> Iterator[tuple[ServiceFronten
             yield frontend, replace(rule, endpoints=endpoints, for_pods=for_pods)
 
 
-def only_ipv4(endpoints: Sequence[ServiceEndpoint]) -> tuple[ServiceEndpoint, ...]:
-    """Returns the IPv4 endpoints."""
-    return _endpoints_of_ip_version(endpoints, 4)
-
-
 def is_ipv4(text: str) -> bool:
     """Returns whether the text is an IPv4 address."""
     return ip_version(text) == 4

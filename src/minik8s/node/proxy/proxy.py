@@ -19,6 +19,7 @@ from minik8s.client.client import Client
 from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.events import WARNING, EventRecorder
 from minik8s.client.informer import Informer, stale_watches_error
+from minik8s.client.unstructured import PartialObject
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.process.health import Check
 from minik8s.kit.process.log import get_logger
@@ -163,10 +164,10 @@ class ServiceProxy:
                 await self._dirty.wait()
                 await sleep(self._config.batch_s)
 
-    def _on_service_changed(self, type_: str, old: Any, new: Any) -> None:
+    def _on_service_changed(self, type_: str, old: Service | None, new: Service) -> None:
         self._mark_services_changed([key_of(new)])
 
-    def _on_slice_changed(self, type_: str, old: Any, new: Any) -> None:
+    def _on_slice_changed(self, type_: str, old: EndpointSlice | None, new: EndpointSlice) -> None:
         self._mark_services_changed([*_service_keys(new), *(_service_keys(old) if old else ())])
 
     def _mark_services_changed(self, services: Iterable[str]) -> None:
@@ -174,9 +175,9 @@ class ServiceProxy:
             self._changed_services |= dict.fromkeys(services)
         self._dirty.set()
 
-    def _on_node_changed(self, type_: str, old: Any, new: Any) -> None:
+    def _on_node_changed(self, type_: str, old: Node | None, new: Node) -> None:
         """Most changes of Nodes do not matter here, and they are frequent."""
-        if type_ != "MODIFIED" or _rule_relevant_fields(old) != _rule_relevant_fields(new):
+        if old is None or type_ != "MODIFIED" or _rule_relevant_fields(old) != _rule_relevant_fields(new):
             if old:
                 self._loopback_nodes.remove(old)
             if type_ != "DELETED":
@@ -250,7 +251,7 @@ class ServiceProxy:
     def _emit_failure_event(self, frontend: ServiceFrontend, rule: FrontendRule, why: str) -> None:
         """Emits an event for a Service that cannot be served."""
         if service := self._services.get(rule.service.partition(":")[0]):
-            about = Service(apiVersion="v1", kind="Service", metadata=service.metadata)
+            about = PartialObject(apiVersion="v1", kind="Service", metadata=service.metadata)
             self._events.event(about, WARNING, "FailedToServe", f"{frontend}: {why}")
 
 

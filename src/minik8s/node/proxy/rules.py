@@ -82,7 +82,7 @@ class _RenderedService(msgspec.Struct, frozen=True):
     """The rules of a Service."""
 
     position: int  # If Services have the same frontend, the rule of the last one applies.
-    made_of: tuple[object, ...]
+    inputs: tuple[object, ...]
     rules: Rules
 
 
@@ -103,14 +103,13 @@ class RuleRenderer:
         before, self._rendered, self._claims = self._rendered, {}, {}
         rules: Rules = {}
         for service in services:
-            assert service.metadata is not None
-            key = (service.metadata.namespace or "", service.metadata.name or "")
-            made_of, old = (service, host, *slices_of.get(key, ())), before.get(key)
-            if old and len(made_of) == len(old.made_of) and all(map(operator.is_, made_of, old.made_of)):
+            key = (service.metadata.namespace or "", service.metadata.name)
+            inputs, old = (service, host, *slices_of.get(key, ())), before.get(key)
+            if old and len(inputs) == len(old.inputs) and all(map(operator.is_, inputs, old.inputs)):
                 own = old.rules
             else:
                 own = dict(_service_rules(service, slices_of.get(key, ()), host))
-            self._add(key, _RenderedService(next(self._positions), made_of, own))
+            self._add(key, _RenderedService(next(self._positions), inputs, own))
             rules |= own
         return rules
 
@@ -163,12 +162,12 @@ def _service_rules(
         return
     name, affinity_s = f"{meta.namespace}/{meta.name}", _affinity_timeout_s(service)
     sources = tuple(ip_network(text.strip(), strict=False) for text in spec.loadBalancerSourceRanges or ())
-    everyone: list[SliceEndpoint] = []
+    all_candidates: list[SliceEndpoint] = []
     for port in spec.ports or ():
         protocol = port.protocol or "TCP"
         port_name = name + (f":{port.name}" if port.name else "")
         candidates = on_responsive_nodes(endpoints_of_port(slices, port.name or "", protocol), host)
-        everyone += candidates
+        all_candidates += candidates
         for ip in map(canonical_address, spec.clusterIPs or [spec.clusterIP]):
             endpoints = select_endpoints(
                 _endpoints_of_family(candidates, ip), host.all, policy=spec.internalTrafficPolicy
@@ -181,7 +180,9 @@ def _service_rules(
             if not rule.endpoints:
                 rule = replace(rule, endpoints=rule.for_pods, is_forwarded=True)
             yield ServiceFrontend(ip, port.port, protocol), replace(rule, sources=allowed)
-        for ip, place in host.node_ports.items() if port.nodePort else ():
+        if not port.nodePort:
+            continue
+        for ip, place in host.node_ports.items():
             own = _endpoints_of_family(candidates, ip)
             yield (
                 ServiceFrontend(ip, port.nodePort, protocol),
@@ -191,7 +192,7 @@ def _service_rules(
         served = {":" in ip for ip in spec.clusterIPs or [spec.clusterIP or ""]}
         for ip, place in host.node_ports.items():
             # A load balancer may check a node at an address of a family that the Service lacks.
-            own = _endpoints_of_family(everyone, ip) if (":" in ip) in served else everyone
+            own = _endpoints_of_family(all_candidates, ip) if (":" in ip) in served else all_candidates
             here = {endpoint.endpoint for endpoint in own if endpoint.is_ready and endpoint.node in place.nodes}
             yield ServiceFrontend(ip, spec.healthCheckNodePort, HEALTH), FrontendRule(name, tuple(sorted(here)))
 
@@ -204,15 +205,14 @@ def _endpoints_of_family(candidates: Sequence[SliceEndpoint], ip: str) -> Sequen
 def _external_rule(
     port_name: str, candidates: Sequence[SliceEndpoint], place: LocalNodesAndZones, policy: str | None, affinity_s: int
 ) -> FrontendRule:
-    everywhere = select_endpoints(candidates, place, policy="Cluster")
+    cluster_wide = select_endpoints(candidates, place, policy="Cluster")
     if policy != "Local":
-        return FrontendRule(port_name, everywhere, affinity_s, is_external=True)
+        return FrontendRule(port_name, cluster_wide, affinity_s, is_external=True)
     local = select_endpoints(candidates, place, policy="Local")
-    return FrontendRule(port_name, local, affinity_s, is_external=True, for_pods=everywhere)
+    return FrontendRule(port_name, local, affinity_s, is_external=True, for_pods=cluster_wide)
 
 
 def _affinity_timeout_s(service: Service) -> int:
-    assert service.spec is not None
     if service.spec.sessionAffinity != "ClientIP":
         return 0
     config = service.spec.sessionAffinityConfig and service.spec.sessionAffinityConfig.clientIP
@@ -221,7 +221,6 @@ def _affinity_timeout_s(service: Service) -> int:
 
 def _external_ips(service: Service, sources: tuple[Network, ...]) -> Iterator[tuple[str, tuple[Network, ...]]]:
     """Yields external addresses with the clients that may connect; `sources` applies to load balancers."""
-    assert service.spec is not None
     yield from ((canonical_address(ip), ()) for ip in service.spec.externalIPs or ())
     balancer = service.status and service.status.loadBalancer
     if service.spec.type == "LoadBalancer" and balancer:

@@ -72,14 +72,6 @@ class LoopbackNodes:
             self._places.pop(ip, None)
 
 
-def node_sets_for_loopback_nodes(nodes: Iterable[Node], *, node_ports_ip: str = "") -> ProxyNodeSets:
-    """Returns the host of all nodes that have a loopback address, as `LoopbackNodes.node_sets`."""
-    loopback = LoopbackNodes()
-    for node in nodes:
-        loopback.add(node)
-    return loopback.node_sets(node_ports_ip)
-
-
 def node_sets_with_all_nodes_local(nodes: Iterable[Node], *, node_ports_ip: str) -> ProxyNodeSets:
     """Returns the host for a machine whose cluster has a network of its own: all nodes are local."""
     everybody = _node_names_and_zones(nodes)
@@ -107,7 +99,7 @@ def other_node_kubelets(nodes: Iterable[Node], name: str) -> dict[str, KubeletEn
     for node in nodes:
         status = node.status
         kubelet = status and status.daemonEndpoints and status.daemonEndpoints.kubeletEndpoint
-        if node.metadata.name != name and kubelet and kubelet.Port:  # The port is 0 until the kubelet has reported it.
+        if node.metadata.name != name and status and kubelet and kubelet.Port:  # The port is 0 until it is reported.
             neighbour = KubeletEndpoint(node.metadata.name, kubelet.Port)
             by_address |= {
                 address.address: neighbour for address in status.addresses or () if address.type == "InternalIP"

@@ -49,6 +49,7 @@ def volume_document(claim: PersistentVolumeClaim, storageclass: StorageClass | N
     provisioner = volume_matching.get_annotation(claim, volume_matching.STORAGE_PROVISIONER) or DISKS
     # With the name of the provisioner, its CSIDriver decides whether the volume is attached.
     is_driver = len(provisioner) <= _DRIVER_LENGTH_MAX and not dns_subdomain_errors(provisioner)
+    assert claim.spec.resources is not None
     spec = {
         "capacity": {"storage": (claim.spec.resources.requests or {})["storage"]},
         "accessModes": claim.spec.accessModes,

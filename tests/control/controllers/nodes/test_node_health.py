@@ -81,9 +81,3 @@ def test_pods_are_evicted_when_their_toleration_expires(tolerations, taints, exp
     one = pod()
     one.spec.tolerations = [msgspec.convert(each, Toleration) for each in tolerations]
     assert node_health.seconds_until_eviction(one, taints, NOW_S) == expected
-
-
-def test_nothing_is_evicted_when_no_node_is_ready():
-    assert node_health.is_full_disruption([node("a", "Unknown"), node("b", "False")])
-    assert not node_health.is_full_disruption([node("a", "Unknown"), node("b", "True")])
-    assert not node_health.is_full_disruption([])

@@ -98,6 +98,11 @@ def test_preemption_selects_the_node_and_victims_as_upstream_does(asked, nodes, 
     assert (found.node, [one.uid for one in found.victims]) == expected
 
 
+def test_a_budget_whose_status_has_no_disruptions_allowed_allows_none():
+    found = outcome(high(), [node("a")], [low("x", labels=WEB), low("y", priority=5)], [budget(None)])
+    assert [victim.uid for victim in found.victims] == ["y"]
+
+
 @pytest.mark.parametrize(
     ("asked", "running", "message"),
     [

@@ -87,12 +87,6 @@ def test_volume_mode_must_match_the_mount_or_device(mode, use):
         claim_volumes.check_volume_mode(one, "v", volume(volumeMode=mode))
 
 
-@pytest.mark.parametrize("source", [{"csi": {"driver": "d", "volumeHandle": "h"}}, {"local": {"path": "/missing"}}])
-def test_simulated_pod_mounts_a_pv_without_its_driver_or_host_directory(source, tmp_path):
-    found = claim_volumes.simulated_volume(volume(hostPath=None, **source), tmp_path)
-    assert claim_volumes.volume_source_path(found, tmp_path).is_dir()
-
-
 @pytest.mark.parametrize("reference", [None, held("other"), held(uid="former"), held(uid="")])
 def test_volume_is_mounted_only_for_its_bound_claim(reference):
     claim_volumes.check_binding(claim(), volume(claimRef=held()))

@@ -91,7 +91,7 @@ _FREE_COMPONENTS: dict[str, Document] = {
     _RAW: {"description": "An object of any kind.", "type": "object"},
 }
 # The kinds of requests and responses that are no resources, with their groups. All have the version v1.
-_OF_SUBRESOURCES = {
+_OF_SUBRESOURCES: dict[str, tuple[str, type[msgspec.Struct]]] = {
     "eviction": ("policy", policy_v1.Eviction),
     "scale": ("autoscaling", autoscaling_v1.Scale),
     "token": ("authentication.k8s.io", authentication_v1.TokenRequest),
@@ -174,7 +174,9 @@ def render_group_version(members: Sequence[Resource], version: str = VERSION) ->
 def _add_non_resource_components(members: Sequence[Resource], components: dict[str, Document]) -> None:
     """Adds the components of the requests and responses of these resources that are no resources themselves."""
     subresources = {name for resource in members for name in resource.subresources}
-    kinds = [kind for name, kind in _OF_SUBRESOURCES.items() if name in subresources]
+    kinds: list[tuple[str, type[msgspec.Struct]]] = [
+        kind for name, kind in _OF_SUBRESOURCES.items() if name in subresources
+    ]
     kinds += [("", model) for model in _OF_ALL_GROUPS]
     if any(not resource.group for resource in members):
         kinds += [("", model) for model in _OF_DISCOVERY]

@@ -10,6 +10,7 @@ import re
 from collections.abc import Mapping, Sequence
 from ipaddress import ip_address
 
+from minik8s.api.conditions import condition_status
 from minik8s.api.core_v1 import SERVICES, Node, Service
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.nodes.simulation import is_simulated
@@ -50,10 +51,7 @@ class LocalInstances:
         The second condition covers a kubelet that is starting: it reports its status before it listens.
         """
         status = node.status
-        is_silent = any(
-            condition.type == "Ready" and condition.status == "Unknown"
-            for condition in (status and status.conditions) or ()
-        )
+        is_silent = condition_status(node, "Ready") == "Unknown"
         endpoint = status and status.daemonEndpoints and status.daemonEndpoints.kubeletEndpoint
         addresses = self._addresses.get(node.metadata.name)
         if not is_silent or not endpoint or not addresses or is_simulated(node):

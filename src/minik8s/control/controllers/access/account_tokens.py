@@ -52,7 +52,7 @@ class AccountTokensController:
         secret = self._secrets.get(key)
         if secret is None or secret.type != TYPE or secret.metadata.deletionTimestamp is not None or self._key is None:
             return None
-        namespace, name = secret.metadata.namespace or "", secret.metadata.name or ""
+        namespace, name = secret.metadata.namespace or "", secret.metadata.name
         annotations = secret.metadata.annotations or {}
         account = self._accounts.get(f"{namespace}/{annotations.get(_NAME)}")
         if account is not None and _UID not in annotations:
@@ -87,10 +87,9 @@ class AccountTokensController:
         name = (secret.metadata.annotations or {}).get(_NAME, "")
         if not name or path_segment_name_error(name):
             return None
-        return await read_live(self._client, SERVICEACCOUNTS, name, namespace=secret.metadata.namespace or "")
+        return await read_live(self._client, SERVICEACCOUNTS, name, namespace=secret.metadata.namespace)
 
     def _sign_token(self, key: "SigningKey", secret: Secret, account: ServiceAccount) -> str:
-        assert secret.metadata is not None and account.metadata is not None
         namespace, name = account.metadata.namespace, account.metadata.name
         return key.sign(
             {
@@ -117,7 +116,6 @@ def _token_secret_keys(secret: Secret) -> list[str]:
 
 
 def _account_keys_of_secret(secret: Secret) -> list[str]:
-    assert secret.metadata is not None
     name = (secret.metadata.annotations or {}).get(_NAME)
     return [f"{secret.metadata.namespace}/{name}"] if secret.type == TYPE and name else []
 

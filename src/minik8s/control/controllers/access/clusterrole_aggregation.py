@@ -50,7 +50,6 @@ class ClusterRoleAggregationController:
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         with defer_write_errors() as attempt:
             for role, rules in outdated_roles(list(self._roles.items.values())):
-                assert role.metadata is not None
                 # The patch must fail if the role has changed since its rules were computed.
                 patch = {
                     "metadata": {"resourceVersion": role.metadata.resourceVersion},
@@ -62,8 +61,7 @@ class ClusterRoleAggregationController:
 
 
 def _role_name(role: ClusterRole) -> str:
-    assert role.metadata is not None
-    return role.metadata.name or ""
+    return role.metadata.name
 
 
 def _rule_document(rule: PolicyRule) -> dict[str, list[str]]:

@@ -12,6 +12,7 @@ import msgspec
 from cryptography import x509
 
 from minik8s.api.certificates_v1 import CERTIFICATESIGNINGREQUESTS, CertificateSigningRequest
+from minik8s.api.conditions import conditions_of
 from minik8s.api.meta_v1 import document_of
 from minik8s.client.controller import Writes
 from minik8s.control.controllers.shared.context import Context, Watch
@@ -89,7 +90,7 @@ class CertificateSigner:
         except InvalidCsr as error:
             now = timestamp(self._clock)
             failed = {"type": "Failed", "status": "True", "reason": "SignerValidationFailure", "message": str(error)}
-            conditions = [document_of(each) for each in request.status.conditions]
+            conditions = [document_of(each) for each in conditions_of(request)]
             status = {"conditions": [*conditions, failed | {"lastUpdateTime": now, "lastTransitionTime": now}]}
         meta = request.metadata
         patch = {"metadata": {"uid": meta.uid, "resourceVersion": meta.resourceVersion}, "status": status}
@@ -110,7 +111,7 @@ class CertificateSigner:
 def _needs_signing(request: CertificateSigningRequest) -> bool:
     status = request.status
     types = {condition.type for condition in (status and status.conditions) or ()}
-    return "Approved" in types and not types & {"Denied", "Failed"} and not status.certificate
+    return "Approved" in types and not types & {"Denied", "Failed"} and not (status and status.certificate)
 
 
 def _signable_csr_keys(request: CertificateSigningRequest) -> list[str]:

@@ -46,10 +46,8 @@ class RootCaController:
 
 
 def _namespace_keys(namespace: Namespace) -> list[str]:
-    assert namespace.metadata is not None
-    return [namespace.metadata.name or ""]
+    return [namespace.metadata.name]
 
 
 def _namespace_if_root_ca_configmap(configmap: ConfigMap) -> list[str]:
-    assert configmap.metadata is not None
     return [configmap.metadata.namespace or ""] if configmap.metadata.name == NAME else []

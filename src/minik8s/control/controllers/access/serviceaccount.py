@@ -34,10 +34,8 @@ class ServiceAccountController:
 
 
 def _namespace_keys(namespace: Namespace) -> list[str]:
-    assert namespace.metadata is not None
-    return [namespace.metadata.name or ""]
+    return [namespace.metadata.name]
 
 
 def _namespace_if_default_account(account: ServiceAccount) -> list[str]:
-    assert account.metadata is not None
     return [account.metadata.namespace or ""] if account.metadata.name == DEFAULT else []

@@ -56,5 +56,4 @@ def expiration_s(secret: Secret) -> float | None:
 
 
 def _bootstrap_token_keys(secret: Secret) -> list[str]:
-    assert secret.metadata is not None
     return [key_of(secret)] if secret.type == BOOTSTRAP_TYPE and secret.metadata.namespace == _NAMESPACE else []

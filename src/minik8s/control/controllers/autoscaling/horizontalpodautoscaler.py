@@ -8,12 +8,17 @@ the subresource `scale`, built-in or custom. Conditions, reasons and events are 
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
-from typing import Any
 
 import msgspec
 from msgspec.structs import replace
 
-from minik8s.api.autoscaling_v2 import HORIZONTALPODAUTOSCALERS, HorizontalPodAutoscaler
+from minik8s.api.autoscaling_v2 import (
+    HORIZONTALPODAUTOSCALERS,
+    HorizontalPodAutoscaler,
+    HorizontalPodAutoscalerBehavior,
+    HorizontalPodAutoscalerCondition,
+)
+from minik8s.api.conditions import transition_time
 from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import key_of
@@ -127,8 +132,7 @@ class HorizontalPodAutoscalerController:
         self, autoscaler: HorizontalPodAutoscaler, state: _AutoscalerState, outcome: _EvaluationOutcome, writes: Writes
     ) -> None:
         """Evaluates the autoscaler and scales its target if needed. Raises EvaluationFailed."""
-        spec, meta = autoscaler.spec, autoscaler.metadata
-        assert spec is not None and meta is not None
+        spec = autoscaler.spec
         scale = await self._read_scale(autoscaler)
         outcome.findings.append(AutoscalerCondition("AbleToScale", True, "SucceededGetScale", _ABLE))
         current = outcome.current = outcome.desired = scale.get("spec", {}).get("replicas", 0)
@@ -197,7 +201,7 @@ class HorizontalPodAutoscalerController:
             # Do not scale down: a metric that failed may be the one that requires the present size.
             first = failures[0]
             message = f"the HPA was unable to compute the replica count: {first.why}"
-            count = f"invalid metrics ({len(failures)} invalid out of {len(spec.metrics)})"
+            count = f"invalid metrics ({len(failures)} invalid out of {len(outcome.metrics)})"
             finding = AutoscalerCondition("ScalingActive", False, first.reason, message)
             raise EvaluationFailed("FailedComputeMetricsReplicas", f"{count}, first error is: {first}", finding)
         assert best is not None, "the API gives every autoscaler a metric"
@@ -240,7 +244,7 @@ class HorizontalPodAutoscalerController:
         desired = scale.get("spec", {}).get("replicas", 0)
         return ScaledWorkload(namespace, text, pods, desired, status.get("replicas", 0))
 
-    def _calculator_settings(self, behavior: Any) -> ReplicaCalculatorSettings:
+    def _calculator_settings(self, behavior: HorizontalPodAutoscalerBehavior | None) -> ReplicaCalculatorSettings:
         """Returns the rules from the flags, with the tolerances from the autoscaler's own behavior."""
         rules = self._context.config.autoscaling.rules
         up, down = ((behavior and getattr(behavior, side).tolerance) for side in ("scaleUp", "scaleDown"))
@@ -292,7 +296,9 @@ class HorizontalPodAutoscalerController:
         await writes.patch(HORIZONTALPODAUTOSCALERS, meta.name, patch, namespace=meta.namespace, subresource="status")
 
 
-def _updated_conditions(old: Sequence[Any], findings: Iterable[AutoscalerCondition], now: str) -> list[Document]:
+def _updated_conditions(
+    old: Sequence[HorizontalPodAutoscalerCondition], findings: Iterable[AutoscalerCondition], now: str
+) -> list[Document]:
     """Returns the autoscaler's conditions with `findings` applied.
 
     Of two findings of the same type, the later applies.
@@ -300,12 +306,11 @@ def _updated_conditions(old: Sequence[Any], findings: Iterable[AutoscalerConditi
     conditions: dict[str, Document] = {each.type: msgspec.to_builtins(each) for each in old}
     for finding in findings:
         status = "True" if finding.status else "False"
-        before = conditions.get(finding.type, {})
         conditions[finding.type] = {
             "type": finding.type,
             "status": status,
             "reason": finding.reason,
             "message": finding.message,
-            "lastTransitionTime": before["lastTransitionTime"] if before.get("status") == status else now,
+            "lastTransitionTime": transition_time(conditions.get(finding.type), status, now),
         }
     return list(conditions.values())

@@ -9,6 +9,8 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api import autoscaling_v2
+from minik8s.api.autoscaling_v2 import MetricSpec
 from minik8s.api.core_v1 import Pod
 from minik8s.api.documents import Document
 from minik8s.api.syntax.quantity import format_quantity, milli_value
@@ -56,29 +58,36 @@ class MetricFailed(Exception):
 
 
 async def evaluate_metric(
-    spec: Any, target: ScaledWorkload, sources: MetricsClient, rules: ReplicaCalculatorSettings, now_s: float
+    spec: MetricSpec, target: ScaledWorkload, sources: MetricsClient, rules: ReplicaCalculatorSettings, now_s: float
 ) -> MetricReplicaProposal:
     """Evaluates the metric of a MetricSpec. Raises MetricFailed."""
     kind = spec.type
-    summaries = {
-        "Resource": lambda: f"failed to get {spec.resource.name} resource metric value",
-        "ContainerResource": lambda: f"failed to get {spec.containerResource.container} container metric value",
-        "Pods": lambda: "failed to get pods metric value",
-        "Object": lambda: "failed to get object metric value",
-        "External": lambda: f"failed to get {spec.external.metric.name} external metric value",
-    }
     judges = {"Pods": _evaluate_pods_metric, "Object": _evaluate_object_metric, "External": _evaluate_external_metric}
     try:
         return await judges.get(kind, _evaluate_resource_metric)(spec, target, sources, rules, now_s)
     except MetricUnavailable as error:
-        raise MetricFailed(f"FailedGet{kind}Metric", str(error), f"{summaries[kind]()}: {error}") from error
+        raise MetricFailed(
+            f"FailedGet{kind}Metric", str(error), f"failed to get {_describe_metric(spec)} metric value: {error}"
+        ) from error
+
+
+def _describe_metric(spec: MetricSpec) -> str:
+    if spec.resource:
+        return f"{spec.resource.name} resource"
+    if spec.containerResource:
+        return f"{spec.containerResource.container} container"
+    if spec.external:
+        return f"{spec.external.metric.name} external"
+    return spec.type.lower()
 
 
 async def _evaluate_resource_metric(
-    spec: Any, target: ScaledWorkload, sources: MetricsClient, rules: ReplicaCalculatorSettings, now_s: float
+    spec: MetricSpec, target: ScaledWorkload, sources: MetricsClient, rules: ReplicaCalculatorSettings, now_s: float
 ) -> MetricReplicaProposal:
     source = spec.containerResource or spec.resource
-    name, container = source.name, source.container if spec.containerResource else ""
+    assert source is not None
+    name = source.name
+    container = spec.containerResource.container if spec.containerResource else ""
     form = "binary" if name == "memory" else "decimal"
     target_value = source.target
     what = "utilization" if target_value.averageValue is None else "usage"
@@ -91,6 +100,7 @@ async def _evaluate_resource_metric(
             )
             shown = f"{name} resource"
         else:
+            assert target_value.averageUtilization is not None
             proposal = replicas_for_utilization(
                 target.pods,
                 metrics,
@@ -113,8 +123,9 @@ async def _evaluate_resource_metric(
 
 
 async def _evaluate_pods_metric(
-    spec: Any, target: ScaledWorkload, sources: MetricsClient, rules: ReplicaCalculatorSettings, now_s: float
+    spec: MetricSpec, target: ScaledWorkload, sources: MetricsClient, rules: ReplicaCalculatorSettings, now_s: float
 ) -> MetricReplicaProposal:
+    assert spec.pods is not None and spec.pods.target.averageValue is not None
     metric, average = spec.pods.metric, milli_value(spec.pods.target.averageValue)
     metrics = await sources.read_pods_metric(metric, target.namespace, target.selector)
     proposal = replicas_for_average(
@@ -125,9 +136,10 @@ async def _evaluate_pods_metric(
 
 
 async def _evaluate_object_metric(
-    spec: Any, target: ScaledWorkload, sources: MetricsClient, rules: ReplicaCalculatorSettings, now_s: float
+    spec: MetricSpec, target: ScaledWorkload, sources: MetricsClient, rules: ReplicaCalculatorSettings, now_s: float
 ) -> MetricReplicaProposal:
     source = spec.object
+    assert source is not None
     described, metric = source.describedObject, source.metric
     try:
         usage = await sources.read_object_metric(metric, target.namespace, target.resource, described.name)
@@ -142,8 +154,9 @@ async def _evaluate_object_metric(
 
 
 async def _evaluate_external_metric(
-    spec: Any, target: ScaledWorkload, sources: MetricsClient, rules: ReplicaCalculatorSettings, now_s: float
+    spec: MetricSpec, target: ScaledWorkload, sources: MetricsClient, rules: ReplicaCalculatorSettings, now_s: float
 ) -> MetricReplicaProposal:
+    assert spec.external is not None
     metric = spec.external.metric
     usage = await sources.read_external_metric(metric, target.namespace)
     proposal, current = _evaluate_total_value(spec.external.target, usage, target, rules)
@@ -154,7 +167,7 @@ async def _evaluate_external_metric(
 
 
 def _evaluate_total_value(
-    target_value: Any, usage: int, target: ScaledWorkload, rules: ReplicaCalculatorSettings
+    target_value: autoscaling_v2.MetricTarget, usage: int, target: ScaledWorkload, rules: ReplicaCalculatorSettings
 ) -> tuple[ReplicaProposal, Document]:
     """Evaluates a metric that has one value for all pods together. Raises MetricUnavailable."""
     if target_value.averageValue is not None:

@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.autoscaling_v2 import MetricIdentifier
 from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
@@ -55,7 +56,7 @@ class MetricsClient:
                 )
         return measured
 
-    async def read_pods_metric(self, metric: Any, namespace: str, selector: str) -> dict[str, PodMetric]:
+    async def read_pods_metric(self, metric: MetricIdentifier, namespace: str, selector: str) -> dict[str, PodMetric]:
         """Returns the value of a custom metric by pod. Raises MetricUnavailable."""
         items = await self._read_custom_metrics(metric, namespace, "pods", "*", {"labelSelector": selector})
         return {
@@ -65,7 +66,7 @@ class MetricsClient:
             for item in items
         }
 
-    async def read_object_metric(self, metric: Any, namespace: str, resource: str, name: str) -> int:
+    async def read_object_metric(self, metric: MetricIdentifier, namespace: str, resource: str, name: str) -> int:
         """Returns a custom metric of one object; `resource` has the form `ingresses.networking.k8s.io`.
 
         Raises MetricUnavailable.
@@ -73,7 +74,7 @@ class MetricsClient:
         items = await self._read_custom_metrics(metric, namespace, resource, name, {})
         return milli_value(items[0]["value"])
 
-    async def read_external_metric(self, metric: Any, namespace: str) -> int:
+    async def read_external_metric(self, metric: MetricIdentifier, namespace: str) -> int:
         """Returns the sum of all values of an external metric. Raises MetricUnavailable."""
         selector = str(from_label_selector(metric.selector) or "")
         query = {"labelSelector": selector} if selector else {}
@@ -91,7 +92,7 @@ class MetricsClient:
         return sum(milli_value(item["value"]) for item in response["items"])
 
     async def _read_custom_metrics(
-        self, metric: Any, namespace: str, resource: str, name: str, query: Mapping[str, str]
+        self, metric: MetricIdentifier, namespace: str, resource: str, name: str, query: Mapping[str, str]
     ) -> list[Document]:
         parameters = dict(query)
         if selector := str(from_label_selector(metric.selector) or ""):

@@ -7,7 +7,6 @@ without a usable value make the change smaller: they count as idle when scaling 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from math import ceil
-from typing import Any
 
 import msgspec
 
@@ -130,14 +129,13 @@ def replicas_for_value_per_pod(
 
 def pod_resource_request(pod: Pod, resource: str, container: str = "") -> int:
     """Returns the resource request of a pod, or of one of its containers. Raises MetricUnavailable if it has none."""
-    assert pod.spec is not None
     name, own = _pod_name(pod), pod.spec.resources
     if own and own.requests and not container:
         if resource not in own.requests:
             raise MetricUnavailable(f"missing pod-level request for {resource} in Pod {name}")
         return milli_value(own.requests[resource])
     lasting = [each for each in pod.spec.initContainers or () if each.restartPolicy == "Always"]
-    members: list[Any] = [each for each in (*pod.spec.containers, *lasting) if container in ("", each.name)]
+    members = [each for each in (*pod.spec.containers, *lasting) if container in ("", each.name)]
     if not members:
         raise MetricUnavailable(f"container {container} not found in Pod {name}")
     total = 0

@@ -1,13 +1,13 @@
 """Reads and writes the subresource `scale` of any object that has one, of built-in and custom kinds."""
 
-from typing import Any
-
 import msgspec
 
 from minik8s.api.apps_v1 import DEPLOYMENTS, REPLICASETS
+from minik8s.api.autoscaling_v2 import CrossVersionObjectReference
 from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError, unknown_path
 from minik8s.api.kind import Kind
+from minik8s.api.meta_v1 import OwnerReference
 from minik8s.api.request import Request
 from minik8s.client.controller import Writes
 from minik8s.client.unstructured import PartialObject, metadata_kind
@@ -32,7 +32,7 @@ class ScaleClient:
         self._client = context.client
         self._definitions = context.informer(DEFINITIONS)
 
-    async def read_scale(self, reference: Any, namespace: str) -> Document:
+    async def read_scale(self, reference: CrossVersionObjectReference | OwnerReference, namespace: str) -> Document:
         """Returns the Scale of the object that a CrossVersionObjectReference names. Raises StatusError."""
         kind = self._kind_of(reference)
         place = (kind.group, kind.version, kind.plural, namespace, reference.name, "scale")
@@ -45,7 +45,9 @@ class ScaleClient:
         scale: Document = msgspec.json.decode(response.body)
         return scale
 
-    async def write_replicas(self, reference: Any, scale: Document, replicas: int, writes: Writes) -> None:
+    async def write_replicas(
+        self, reference: CrossVersionObjectReference | OwnerReference, scale: Document, replicas: int, writes: Writes
+    ) -> None:
         """Writes a new number of replicas.
 
         Raises StatusError, also if the object has changed since `scale` was read.
@@ -55,11 +57,11 @@ class ScaleClient:
         kind, namespace = self._kind_of(reference), meta.get("namespace", "")
         await writes.patch(kind, meta["name"], patch, namespace=namespace, subresource="scale")
 
-    def is_known_kind(self, reference: Any) -> bool:
+    def is_known_kind(self, reference: CrossVersionObjectReference | OwnerReference) -> bool:
         """Whether the kind of a reference exists, with or without the subresource."""
         return self._find_kind(reference) is not None
 
-    def has_scale(self, reference: Any) -> bool:
+    def has_scale(self, reference: CrossVersionObjectReference | OwnerReference) -> bool:
         """Whether the kind of a reference has the subresource `scale`."""
         group = _api_group(reference)
         if (group, reference.kind) in _BUILT_IN:
@@ -68,19 +70,19 @@ class ScaleClient:
         versions = [version for spec in definitions if spec.names.kind == reference.kind for version in spec.versions]
         return any(version.served and version.subresources and version.subresources.scale for version in versions)
 
-    def resource_of(self, reference: Any) -> str:
+    def resource_of(self, reference: CrossVersionObjectReference | OwnerReference) -> str:
         """Returns the resource of a reference in the form of the custom metrics API: `ingresses.networking.k8s.io`."""
         group, kind = _api_group(reference), self._find_kind(reference)
         plural = kind.plural if kind else f"{reference.kind.lower()}s"
         return f"{plural}.{group}" if group else plural
 
-    def _kind_of(self, reference: Any) -> Kind[PartialObject]:
+    def _kind_of(self, reference: CrossVersionObjectReference | OwnerReference) -> Kind[PartialObject]:
         kind = self._find_kind(reference) or _REMOVED.get((_api_group(reference), reference.kind))
         if kind is None:
             raise _no_match_error(reference)
         return kind
 
-    def _find_kind(self, reference: Any) -> Kind[PartialObject] | None:
+    def _find_kind(self, reference: CrossVersionObjectReference | OwnerReference) -> Kind[PartialObject] | None:
         """Returns the kind of a reference, ignoring the version as upstream does."""
         group_kind = _api_group(reference), reference.kind
         definitions = [each for each in self._definitions.items.values() if each.spec.group == group_kind[0]]
@@ -89,9 +91,9 @@ class ScaleClient:
         return metadata_kind(match) if match else None
 
 
-def _no_match_error(reference: Any) -> StatusError:
+def _no_match_error(reference: CrossVersionObjectReference | OwnerReference) -> StatusError:
     return StatusError("NotFound", f'no matches for kind "{reference.kind}" in group "{_api_group(reference)}"')
 
 
-def _api_group(reference: Any) -> str:
+def _api_group(reference: CrossVersionObjectReference | OwnerReference) -> str:
     return (reference.apiVersion or "").rpartition("/")[0]

@@ -9,9 +9,10 @@ the present size.
 
 from dataclasses import dataclass, field
 from math import ceil
-from typing import Any
 
 import msgspec
+
+from minik8s.api.autoscaling_v2 import HorizontalPodAutoscalerBehavior, HPAScalingRules
 
 Entry = tuple[float, int]
 """A time (in seconds of a monotonic clock) and a number of replicas."""
@@ -52,7 +53,7 @@ class ScalingBounds(msgspec.Struct, frozen=True):
 
     least: int
     most: int
-    behavior: Any = None
+    behavior: HorizontalPodAutoscalerBehavior | None = None
     down_window_s: float = 300.0  # the scale-down window if `behavior` has none
 
 
@@ -78,6 +79,7 @@ def limit_replicas(
     if bounds.behavior is None:
         lowest, highest = bounds.least, max(2 * current, 4)
     else:
+        assert bounds.behavior.scaleDown and bounds.behavior.scaleUp, "the API server sets both"
         lowest = max(bounds.least, min(current, _scale_down_limit(current, bounds.behavior.scaleDown, history, now_s)))
         highest = max(current, _scale_up_limit(current, bounds.behavior.scaleUp, history, now_s))
     if steady > min(highest, bounds.most):
@@ -94,12 +96,11 @@ def _stabilize_recommendation(
 ) -> tuple[int, AutoscalerCondition]:
     """Applies the stabilization windows: the lowest recent recommendation to scale up, the highest to scale down."""
     rules = bounds.behavior
-    own_s = rules.scaleDown.stabilizationWindowSeconds if rules else None
+    own_s = rules.scaleDown.stabilizationWindowSeconds if rules and rules.scaleDown else None
     steady = max([proposed, *history.recommendations_since(now_s - (bounds.down_window_s if own_s is None else own_s))])
     if rules is not None:
-        lowest = min(
-            [proposed, *history.recommendations_since(now_s - (rules.scaleUp.stabilizationWindowSeconds or 0))]
-        )
+        up_window_s = (rules.scaleUp and rules.scaleUp.stabilizationWindowSeconds) or 0
+        lowest = min([proposed, *history.recommendations_since(now_s - up_window_s)])
         steady = min(max(current, lowest), steady)
     if steady == proposed:
         return steady, AutoscalerCondition(
@@ -112,7 +113,7 @@ def _stabilize_recommendation(
     return steady, AutoscalerCondition("AbleToScale", True, reason, message)
 
 
-def _scale_up_limit(current: int, rules: Any, history: ScalingHistory, now_s: float) -> int:
+def _scale_up_limit(current: int, rules: HPAScalingRules, history: ScalingHistory, now_s: float) -> int:
     """Returns the largest size that the scale-up policies allow.
 
     Percentages are rounded up; otherwise a single replica could never become two.
@@ -120,18 +121,18 @@ def _scale_up_limit(current: int, rules: Any, history: ScalingHistory, now_s: fl
     if rules.selectPolicy == "Disabled":
         return current
     allowed = []
-    for policy in rules.policies:
+    for policy in rules.policies or ():
         start = history.replicas_at(now_s - policy.periodSeconds, current)
         allowed.append(ceil(start * (100 + policy.value) / 100) if policy.type == "Percent" else start + policy.value)
     return min(allowed) if rules.selectPolicy == "Min" else max(allowed)
 
 
-def _scale_down_limit(current: int, rules: Any, history: ScalingHistory, now_s: float) -> int:
+def _scale_down_limit(current: int, rules: HPAScalingRules, history: ScalingHistory, now_s: float) -> int:
     """Returns the smallest size that the scale-down policies allow."""
     if rules.selectPolicy == "Disabled":
         return current
     allowed = []
-    for policy in rules.policies:
+    for policy in rules.policies or ():
         start = history.replicas_at(now_s - policy.periodSeconds, current)
         allowed.append(int(start * (100 - policy.value) / 100) if policy.type == "Percent" else start - policy.value)
     return max(allowed) if rules.selectPolicy == "Min" else min(allowed)

@@ -12,6 +12,7 @@ from typing import Any
 from minik8s.api.compute_resources import resource_claims
 from minik8s.api.core_v1 import PODS, Pod
 from minik8s.api.meta_v1 import controller_of, document_of, key_of
+from minik8s.api.pod_phases import has_ended
 from minik8s.api.resource_v1 import RESOURCECLAIMS, ResourceClaim, ResourceClaimConsumerReference
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
@@ -21,8 +22,7 @@ from minik8s.control.controllers.shared.context import Context, Watch
 
 def is_pod_done(pod: Pod) -> bool:
     """Whether the pod will not use its claims any more."""
-    assert pod.metadata is not None
-    if (pod.status and pod.status.phase) in ("Succeeded", "Failed"):
+    if has_ended(pod):
         return True
     return pod.metadata.deletionTimestamp is not None and not (pod.spec and pod.spec.nodeName)
 
@@ -51,7 +51,6 @@ class ClaimReleaseController:
         claim = self._claims.get(key)
         if claim is None:
             return None
-        assert claim.metadata is not None
         meta, users = claim.metadata, (claim.status and claim.status.reservedFor) or []
         # That the pod with some uid is gone or done can never cease. The rest of each reason is in the claim.
         victim: Victim[ResourceClaim] | None = Victim.unchanged(RESOURCECLAIMS, claim)
@@ -79,7 +78,6 @@ class ClaimReleaseController:
     async def _is_owner_pod_done_or_replaced(self, claim: ResourceClaim) -> bool:
         """Whether the claim was created for a pod that will not use it. If that is gone, the garbage collector acts."""
         owner = controller_of(claim)
-        assert claim.metadata is not None
         if owner is None or owner.kind != PODS.name or claim.metadata.deletionTimestamp is not None:
             return False
         has_pod = self._pods.get(f"{claim.metadata.namespace}/{owner.name}") is not None

@@ -12,6 +12,7 @@ from minik8s.api.compute_resources import resource_claims
 from minik8s.api.core_v1 import PODS, Pod, PodResourceClaim
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import controller_of, document_of, key_of
+from minik8s.api.pod_phases import has_ended
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.api.resource_v1 import RESOURCECLAIMS, RESOURCECLAIMTEMPLATES, ResourceClaim, ResourceClaimTemplate
 from minik8s.client.compact_pods import COMPACT_PODS
@@ -36,14 +37,13 @@ def claim_name_prefix(pod_name: str, claim_name: str) -> str:
 
 def claim_from_template(pod: Pod, pod_claim: PodResourceClaim, template: ResourceClaimTemplate) -> dict[str, Any]:
     """Returns the ResourceClaim to create for one of a pod's claims."""
-    assert pod.metadata is not None
     meta = template.spec.metadata
     annotations = {**((meta and meta.annotations) or {}), resource_claims.POD_CLAIM_NAME: pod_claim.name}
     reference = owner_reference(pod, PODS)
     del reference["blockOwnerDeletion"]
     return {
         "metadata": {
-            "generateName": claim_name_prefix(pod.metadata.name or "", pod_claim.name),
+            "generateName": claim_name_prefix(pod.metadata.name, pod_claim.name),
             "namespace": pod.metadata.namespace,
             "annotations": annotations,
             "labels": (meta and meta.labels) or {},
@@ -77,9 +77,8 @@ class PodResourceClaimController:
         pod = self._pods.get(key)
         if pod is None or pod.metadata is None or pod.metadata.deletionTimestamp is not None:
             return None
-        if (pod.status and pod.status.phase) in ("Succeeded", "Failed"):
+        if has_ended(pod):
             return None
-        assert pod.spec is not None
         names = {}
         for pod_claim in pod.spec.resourceClaims or ():
             if pod_claim.resourceClaimTemplateName is None or self._has_claim(pod, pod_claim):
@@ -92,7 +91,7 @@ class PodResourceClaimController:
             namespace = pod.metadata.namespace or ""
             await writes.patch(
                 PODS,
-                pod.metadata.name or "",
+                pod.metadata.name,
                 patch,
                 namespace=namespace,
                 patch_type=STRATEGIC_MERGE_PATCH,
@@ -107,18 +106,15 @@ class PodResourceClaimController:
         reference = resource_claims.resolve_pod_claim(pod, pod_claim)
         if reference is None:
             return False
-        assert pod.metadata is not None
         claim = self._claims.get(f"{pod.metadata.namespace}/{reference.claim}")
         return not reference.claim or (claim is not None and not resource_claims.ownership_error(pod, claim))
 
     async def _ensure_claim(self, pod: Pod, pod_claim: PodResourceClaim, writes: Writes) -> str:
         """Returns the name of a claim for the pod, and creates it if necessary; "" if that is impossible now."""
-        assert pod.metadata is not None
         for claim in self._claims.by_index(_BY_OWNER, pod.metadata.uid or ""):
             # It exists already if the pod's status could not be written after its creation.
-            assert claim.metadata is not None
             if (claim.metadata.annotations or {}).get(resource_claims.POD_CLAIM_NAME) == pod_claim.name:
-                return claim.metadata.name or ""
+                return claim.metadata.name
         template = self._templates.get(f"{pod.metadata.namespace}/{pod_claim.resourceClaimTemplateName}")
         if template is None:
             name = pod_claim.resourceClaimTemplateName
@@ -130,8 +126,7 @@ class PodResourceClaimController:
         except StatusError as error:
             self._report_creation_failure(pod, pod_claim, f"create ResourceClaim : {error.message}")
             raise
-        assert created.metadata is not None
-        return created.metadata.name or ""
+        return created.metadata.name
 
     async def _reserve_claims(self, pod: Pod, writes: Writes) -> None:
         """Reserves allocated claims for a pod that got its node without the scheduler."""
@@ -140,14 +135,14 @@ class PodResourceClaimController:
             if claim is None or not resource_claims.is_allocated(claim) or resource_claims.is_reserved_for(pod, claim):
                 continue
             if resource_claims.can_be_reserved(claim):
-                assert claim.metadata is not None and claim.status is not None
+                assert claim.status is not None
                 users = [*document_of(claim.status.reservedFor or []), resource_claims.reserved_for_entry(pod)]
                 meta = {"uid": claim.metadata.uid, "resourceVersion": claim.metadata.resourceVersion}
                 await writes.patch(
                     RESOURCECLAIMS,
-                    claim.metadata.name or "",
+                    claim.metadata.name,
                     {"metadata": meta, "status": {"reservedFor": users}},
-                    namespace=claim.metadata.namespace or "",
+                    namespace=claim.metadata.namespace,
                     subresource="status",
                 )
 
@@ -161,7 +156,6 @@ class PodResourceClaimController:
         return [owner, *users] if owner and owner not in users else users
 
     def _pods_of_template(self, template: ResourceClaimTemplate) -> list[str]:
-        assert template.metadata is not None
         return [
             key_of(pod)
             for pod in self._pods.items.values()

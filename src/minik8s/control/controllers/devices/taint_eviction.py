@@ -5,7 +5,6 @@ taint, for ever or for some seconds.
 """
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any
 
 from minik8s.api.compute_resources import resource_claims
 from minik8s.api.core_v1 import PODS, Pod
@@ -17,6 +16,7 @@ from minik8s.api.resource_v1 import (
     RESOURCECLAIMS,
     RESOURCESLICES,
     DeviceRequestAllocationResult,
+    DeviceTaint,
     ResourceClaim,
     ResourceSlice,
 )
@@ -37,7 +37,7 @@ _DISRUPTED = {
     "message": "Device Taint manager: deleting due to NoExecute taint",
 }
 
-Taints = Callable[[DeviceRequestAllocationResult], Sequence[tuple[Any, float]]]
+Taints = Callable[[DeviceRequestAllocationResult], Sequence[tuple[DeviceTaint, float]]]
 """Returns the taints with the effect NoExecute of an allocated device, with the time at which each was added."""
 
 
@@ -113,7 +113,6 @@ class DeviceTaintEviction:
 
     async def _evict_pod(self, victim: Victim[Pod], writes: Writes) -> None:
         pod = victim.obj
-        assert pod.metadata is not None
         self._events.event(pod, NORMAL, "DeviceTaintManagerEviction", "Marking for deletion", component=_COMPONENT)
         since = {"observedGeneration": pod.metadata.generation or 0, "lastTransitionTime": timestamp(self._clock)}
         patch = {"status": {"conditions": [_DISRUPTED | since]}}
@@ -124,7 +123,7 @@ class DeviceTaintEviction:
             if error.reason != "Conflict":  # The pod was replaced.
                 raise
 
-    def _device_taints(self, result: DeviceRequestAllocationResult) -> list[tuple[Any, float]]:
+    def _device_taints(self, result: DeviceRequestAllocationResult) -> list[tuple[DeviceTaint, float]]:
         slices = self._slices.by_index(_BY_POOL, f"{result.driver}/{result.pool}")
         newest = max((slice_.spec.pool.generation for slice_ in slices), default=0)
         return [
@@ -137,7 +136,7 @@ class DeviceTaintEviction:
             if taint.effect == "NoExecute"
         ]
 
-    def _taint_added_s(self, result: DeviceRequestAllocationResult, taint: Any) -> float:
+    def _taint_added_s(self, result: DeviceRequestAllocationResult, taint: DeviceTaint) -> float:
         if taint.timeAdded is not None:
             return float(taint.timeAdded.timestamp())
         return self._seen_s.setdefault((result.driver, result.pool, result.device, taint.key), self._clock.now_s())

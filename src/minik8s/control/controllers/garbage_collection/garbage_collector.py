@@ -18,7 +18,7 @@ The objects of aggregated API servers have no caches and no keys. One further ke
 `dependent_action` and `is_deletion_blocked` are pure.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -28,7 +28,7 @@ from minik8s.api.apiregistration_v1 import APISERVICES
 from minik8s.api.core_v1 import EVENTS, NAMESPACES
 from minik8s.api.errors import StatusError
 from minik8s.api.kind import Kind
-from minik8s.api.meta_v1 import OwnerReference, key_of
+from minik8s.api.meta_v1 import ObjectWithMetadata, OwnerReference, key_of
 from minik8s.client.controller import Writes
 from minik8s.client.events import WARNING
 from minik8s.client.informer import Informer
@@ -57,7 +57,7 @@ _LOOK_AGAIN_S = 2.0  # for blocking dependents whose end has no event
 _ORPHAN_PATIENCE_S = 10.0  # A dependent that is not orphaned is deleted later, so a short failure must not hide it.
 _COMPONENT = "garbage-collector-controller"
 
-Dependents = list[tuple[Kind[Any], Any]]
+Dependents = list[tuple[Kind[Any], ObjectWithMetadata]]
 """Objects, each with its kind."""
 
 SOLID, WAITING, ABSENT = "solid", "waiting", "absent"
@@ -90,7 +90,7 @@ def dependent_action(finalizers: Sequence[str], owners: dict[str, str], *, has_d
     return DependentAction(delete="Foreground" if FOREGROUND in finalizers else "Background")
 
 
-def is_deletion_blocked(owner_uid: str, dependents: Iterable[Any]) -> bool:
+def is_deletion_blocked(owner_uid: str, dependents: Iterable[ObjectWithMetadata]) -> bool:
     """Whether a dependent blocks the foreground deletion of an owner."""
     return any(
         reference.uid == owner_uid and reference.blockOwnerDeletion
@@ -171,7 +171,7 @@ class GarbageCollector:
         obj = self._informers[plural].get(place)
         return None if obj is None else await self._check_object(self._kinds[plural], obj)
 
-    async def _check_object(self, kind: Kind[Any], obj: Any) -> float | None:
+    async def _check_object(self, kind: Kind[Any], obj: ObjectWithMetadata) -> float | None:
         meta = obj.metadata
         if meta.deletionTimestamp is None:
             if meta.ownerReferences:
@@ -203,17 +203,19 @@ class GarbageCollector:
         self._aggregated = {(kind.group, kind.name): kind for kind in [*kept, *discovered.kinds]}
         return discovered.kinds
 
-    def _dependents_of_kind(self, kind: Kind[Any], living: set[str | None]) -> Iterable[tuple[Kind[Any], Any]]:
+    def _dependents_of_kind(self, kind: Kind[Any], living: set[str]) -> Iterable[tuple[Kind[Any], ObjectWithMetadata]]:
         """Yields the cached objects that name an owner of an uncached kind which is not among the `living` UIDs."""
         for uid in self._by_owner_uid:
             if uid in living or uid in self._by_own_uid:
                 continue
             for dependent_kind, dependent in self._dependents_of(uid):
-                if any(_names_kind(reference, kind) for reference in dependent.metadata.ownerReferences):
+                if any(_names_kind(reference, kind) for reference in dependent.metadata.ownerReferences or ()):
                     yield dependent_kind, dependent
 
-    def _event_key_mapper_for_resource(self, plural: str, kind: Kind[Any]) -> Any:
-        def keys(obj: Any) -> Iterable[str]:
+    def _event_key_mapper_for_resource(
+        self, plural: str, kind: Kind[Any]
+    ) -> Callable[[ObjectWithMetadata], Iterable[str]]:
+        def keys(obj: ObjectWithMetadata) -> Iterable[str]:
             """The object itself if it may have lost an owner or is being deleted, and the objects that it affects."""
             meta = obj.metadata
             if meta.finalizers if meta.deletionTimestamp is not None else not self._has_solid_owners(obj):
@@ -232,19 +234,19 @@ class GarbageCollector:
 
         return keys
 
-    def _has_solid_owners(self, obj: Any) -> bool:
+    def _has_solid_owners(self, obj: ObjectWithMetadata) -> bool:
         """Whether the caches have all owners of an object, and none is being deleted. If that changes, `keys` of the
         owner returns the object."""
         for reference in obj.metadata.ownerReferences or ():
-            owner = self._cached_owner(reference, obj.metadata.namespace)
+            owner = self._cached_owner(reference, obj.metadata.namespace or "")
             if owner is None or owner.metadata.deletionTimestamp is not None:
                 return False
         return True
 
-    async def _collect_if_ownerless(self, kind: Kind[Any], obj: Any) -> None:
+    async def _collect_if_ownerless(self, kind: Kind[Any], obj: ObjectWithMetadata) -> None:
         self._warn_of_owner_namespace(obj)
         states: dict[str, str] = {}
-        for reference in obj.metadata.ownerReferences:
+        for reference in obj.metadata.ownerReferences or ():
             owner_kind = self._kind_of_owner(reference)
             if owner_kind and owner_kind.namespaced and not obj.metadata.namespace:
                 return  # As upstream: a cluster-scoped object cannot have a namespaced owner.
@@ -252,7 +254,7 @@ class GarbageCollector:
         dependents = [dependent for _, dependent in self._dependents_of(obj.metadata.uid)]
         verdict = dependent_action(obj.metadata.finalizers or (), states, has_dependents=bool(dependents))
         # The server has confirmed the states. The version matters, too: a reference may just have been removed.
-        victim: Victim[Any] | None = Victim.unchanged(kind, obj)
+        victim: Victim[ObjectWithMetadata] | None = Victim.unchanged(kind, obj)
         if victim and verdict.drop:
             await victim.patch(self._client, _remove_owners_patch(obj, verdict.drop))
         if victim and verdict.delete and WAITING in states.values() and any(map(_is_deleting_dependents, dependents)):
@@ -261,7 +263,7 @@ class GarbageCollector:
         if victim and verdict.delete:
             await victim.delete(self._client, propagation=verdict.delete)
 
-    async def _owner_state(self, owner: OwnerReference, dependent: Any) -> str:
+    async def _owner_state(self, owner: OwnerReference, dependent: ObjectWithMetadata) -> str:
         """Returns the state of an owner. The cache is trusted only if it says SOLID, which destroys nothing."""
         kind, version = self._kind_of_owner(owner), owner.apiVersion.rpartition("/")[2]
         if kind is None:
@@ -271,7 +273,7 @@ class GarbageCollector:
             if kind is None:
                 return self._unreadable_owner_state(owner)
             version = kind.version
-        namespace = dependent.metadata.namespace if kind.namespaced else ""
+        namespace = (dependent.metadata.namespace or "") if kind.namespaced else ""
         cached = self._cached_owner(owner, namespace)
         if cached is not None and not _is_deleting_dependents(cached):
             return SOLID
@@ -293,7 +295,7 @@ class GarbageCollector:
             return self._kinds[self._places[group_kind]]
         return (self._aggregated or {}).get(group_kind)
 
-    def _cached_owner(self, owner: OwnerReference, namespace: str) -> Any:
+    def _cached_owner(self, owner: OwnerReference, namespace: str) -> ObjectWithMetadata | None:
         """Returns the cached owner of an object in a namespace; None if the cache lacks it, or has another UID."""
         place = self._places.get((_owner_api_group(owner), owner.kind))
         if place is None:
@@ -307,10 +309,10 @@ class GarbageCollector:
         gone = self._gone.get(owner.uid)
         return ABSENT if gone and _names_kind(owner, gone) else SOLID
 
-    def _warn_of_owner_namespace(self, obj: Any) -> None:
+    def _warn_of_owner_namespace(self, obj: ObjectWithMetadata) -> None:
         """Emits a warning event if an owner exists, but in another namespace."""
         place = obj.metadata.namespace or ""
-        for reference in obj.metadata.ownerReferences:
+        for reference in obj.metadata.ownerReferences or ():
             homes = {owner_object.metadata.namespace or "" for _, owner_object in self._objects_with_uid(reference.uid)}
             if homes and not homes & {"", place}:
                 kind = f"{reference.apiVersion}/{reference.kind}"
@@ -346,17 +348,18 @@ class GarbageCollector:
             return None
         return owner_object if owner_object.metadata.uid == owner.uid else None
 
-    async def _orphan_dependents(self, kind: Kind[Any], obj: Any) -> None:
-        async def orphan(dependent_kind: Kind[Any], dependent: Any) -> None:
+    async def _orphan_dependents(self, kind: Kind[Any], obj: ObjectWithMetadata) -> None:
+        async def orphan(dependent_kind: Kind[Any], dependent: ObjectWithMetadata) -> None:
             patch = _remove_owners_patch(dependent, [obj.metadata.uid])
             await Victim.unchanged(dependent_kind, dependent).patch(self._client, patch)
 
+        assert obj.metadata.deletionTimestamp is not None
         waited_s = self._context.clock.now_s() - obj.metadata.deletionTimestamp.timestamp()
         cached, listed = await self._all_dependents(obj, may_skip=waited_s >= _ORPHAN_PATIENCE_S)
         await write_concurrently([*cached, *listed], lambda entry: orphan(*entry))
         await Victim.unchanged(kind, obj).remove_finalizer(self._client, ORPHAN)
 
-    async def _delete_in_foreground(self, kind: Kind[Any], obj: Any) -> float | None:
+    async def _delete_in_foreground(self, kind: Kind[Any], obj: ObjectWithMetadata) -> float | None:
         """Removes the finalizer `foregroundDeletion` of an owner once no dependent blocks it.
 
         Each cached dependent is deleted under its own key (see `keys`).
@@ -372,7 +375,7 @@ class GarbageCollector:
         await Victim.unchanged(kind, obj).remove_finalizer(self._client, FOREGROUND)
         return None
 
-    async def _all_dependents(self, obj: Any, *, may_skip: bool) -> tuple[Dependents, Dependents]:
+    async def _all_dependents(self, obj: ObjectWithMetadata, *, may_skip: bool) -> tuple[Dependents, Dependents]:
         """Returns the dependents that exist now: those in caches that are up to date, and those of all other kinds."""
         lagging = await lagging_caches(self._informers, await self._client.current_revision(NAMESPACES))
         if self._aggregated is None:
@@ -380,7 +383,7 @@ class GarbageCollector:
         uncached = [kind for name, kind in self._kinds.items() if name in lagging]
         uncached += (self._aggregated or {}).values()
         listed = await list_dependents(self._client, uncached, obj.metadata, may_skip=may_skip)
-        return [entry for entry in self._dependents_of(obj.metadata.uid) if entry[0] not in uncached], listed
+        return [entry for entry in self._dependents_of(obj.metadata.uid) if entry[0] not in uncached], [*listed]
 
     def _add_indexes(self, plural: str) -> None:
         store, prefix = self._informers[plural].store, f"{plural}/"
@@ -391,14 +394,14 @@ class GarbageCollector:
         """The cached objects that name this UID as an owner."""
         return [(self._kinds[key.partition("/")[0]], obj) for key, obj in self._by_owner_uid.get(uid, {}).items()]
 
-    def _objects_with_uid(self, uid: str) -> list[tuple[Kind[Any], Any]]:
+    def _objects_with_uid(self, uid: str) -> list[tuple[Kind[Any], ObjectWithMetadata]]:
         """The cached objects with this UID, each with its kind."""
         return [(self._kinds[key.partition("/")[0]], obj) for key, obj in self._by_own_uid.get(uid, {}).items()]
 
 
-def _can_change_ownership(type_: str, old: Any, new: Any) -> bool:
+def _can_change_ownership(type_: str, old: ObjectWithMetadata | None, new: ObjectWithMetadata) -> bool:
     """Whether an event matters to the garbage collector. As upstream, most changes of an object do not."""
-    if type_ != "MODIFIED":
+    if old is None or type_ != "MODIFIED":
         return True
     before, after = old.metadata, new.metadata
     return bool(
@@ -408,7 +411,7 @@ def _can_change_ownership(type_: str, old: Any, new: Any) -> bool:
     )
 
 
-def _owner_uids(obj: Any) -> list[str]:
+def _owner_uids(obj: ObjectWithMetadata) -> list[str]:
     return [reference.uid for reference in obj.metadata.ownerReferences or ()]
 
 
@@ -421,19 +424,20 @@ def _names_kind(owner: OwnerReference, kind: Kind[Any]) -> bool:
     return owner.kind in (kind.name, kind.name.lower()) and _owner_api_group(owner) in (kind.group, "extensions")
 
 
-def _is_deleting_dependents(obj: Any) -> bool:
+def _is_deleting_dependents(obj: ObjectWithMetadata) -> bool:
     """Whether the object is deleted in the foreground, after its dependents."""
     return obj.metadata.deletionTimestamp is not None and FOREGROUND in (obj.metadata.finalizers or ())
 
 
-def _unblock_owners_patch(obj: Any) -> dict[str, Any]:
+def _unblock_owners_patch(obj: ObjectWithMetadata) -> dict[str, Any]:
     references = [
-        msgspec.to_builtins(reference) | {"blockOwnerDeletion": False} for reference in obj.metadata.ownerReferences
+        msgspec.to_builtins(reference) | {"blockOwnerDeletion": False}
+        for reference in obj.metadata.ownerReferences or ()
     ]
     return {"metadata": {"ownerReferences": references}}
 
 
-def _remove_owners_patch(obj: Any, uids: Sequence[str]) -> dict[str, Any]:
+def _remove_owners_patch(obj: ObjectWithMetadata, uids: Sequence[str]) -> dict[str, Any]:
     left = [
         msgspec.to_builtins(reference) for reference in obj.metadata.ownerReferences or () if reference.uid not in uids
     ]

@@ -8,9 +8,11 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from minik8s.api.conditions import conditions_of
 from minik8s.api.core_v1 import Namespace, Pod
 from minik8s.api.kind import Kind
-from minik8s.control.controllers.shared import pod_states as pod_rules
+from minik8s.api.meta_v1 import ObjectWithMetadata
+from minik8s.api.pod_phases import has_ended
 
 # condition type → (reason, message) when nothing blocks the deletion, in upstream's order
 _FINE = {
@@ -44,7 +46,7 @@ class RemainingNamespaceContent:
         return not (self.objects or self.failures or self.silent or self.has_pods)
 
     def record_remaining(
-        self, kind: Kind[Any], namespace: str, objects: Iterable[Any], *, may_take_time: bool = False
+        self, kind: Kind[Any], namespace: str, objects: Iterable[ObjectWithMetadata], *, may_take_time: bool = False
     ) -> None:
         """Records the objects of a kind that still exist after their deletion was requested.
 
@@ -85,9 +87,7 @@ class RemainingNamespaceContent:
 
     def changed_conditions(self, namespace: Namespace, now: str) -> list[dict[str, str]]:
         """Returns the conditions that have changed."""
-        old_conditions = {
-            condition.type: condition for condition in (namespace.status.conditions if namespace.status else None) or ()
-        }
+        old_conditions = {condition.type: condition for condition in conditions_of(namespace)}
         troubles, changed = self._deletion_problems(), []
         for type_, fine in _FINE.items():
             status, (reason, message) = ("True", troubles[type_]) if type_ in troubles else ("False", fine)
@@ -103,5 +103,5 @@ class RemainingNamespaceContent:
 
 def longest_grace_period_s(pods: Iterable[Pod]) -> int:
     """Returns the longest grace period of the pods."""
-    running = [pod for pod in pods if pod_rules.phase(pod) not in ("Succeeded", "Failed")]
+    running = [pod for pod in pods if not has_ended(pod)]
     return max(((pod.spec and pod.spec.terminationGracePeriodSeconds) or 0 for pod in running), default=0)

@@ -10,7 +10,7 @@ Custom resources and Events are not watched here: the controller lists those tha
 often. A cluster has several Events for each pod, and hardly any quota limits them.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 import msgspec
@@ -19,8 +19,9 @@ from minik8s.api.compute_resources import device_quota, quota_usage, resource_li
 from minik8s.api.compute_resources.device_quota import ClaimUsageInputs
 from minik8s.api.compute_resources.resource_lists import Amounts
 from minik8s.api.core_v1 import EVENTS, PODS, RESOURCEQUOTAS, PersistentVolumeClaim, Pod, ResourceQuota, Service
+from minik8s.api.documents import Document
 from minik8s.api.kind import Kind
-from minik8s.api.meta_v1 import key_of, split_key
+from minik8s.api.meta_v1 import ObjectWithMetadata, key_of, split_key
 from minik8s.api.resource_v1 import DEVICECLASSES, RESOURCECLAIMS, ResourceClaim
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
@@ -38,7 +39,7 @@ _CUSTOM_RESYNC_S = 15.0  # of quotas that limit custom kinds
 
 
 def calculate_usage(
-    quota: Any,
+    quota: Document,
     objects: Sequence[tuple[Kind[Any], Iterable[Any]]],
     *,
     now_s: float,
@@ -106,7 +107,7 @@ def _group_by_equal_usage(items: Iterable[Any]) -> Iterable[tuple[Any, int]]:
     return groups.values()
 
 
-def _quota_relevant_fields(item: Any) -> Any:
+def _quota_relevant_fields(item: object) -> Any:
     """The parts of an object that decide what it counts, and in which scopes."""
     match item:
         case Pod():
@@ -206,15 +207,15 @@ class ResourceQuotaController:
                 objects.append((kind, (await self._context.client.list(kind, namespace=namespace)).items))
         return objects
 
-    def _quota_key_function(self, kind: Kind[Any]) -> Any:
-        def keys(obj: Any) -> Iterable[str]:
+    def _quota_key_function(self, kind: Kind[Any]) -> Callable[[ObjectWithMetadata], Iterable[str]]:
+        def keys(obj: ObjectWithMetadata) -> Iterable[str]:
             quotas = self._quotas.by_index("namespace", obj.metadata.namespace or "")
             return [key_of(quota) for quota in quotas if _quota_limits_kind(quota, kind)]
 
         return keys
 
 
-def _namespace_index_keys(obj: Any) -> Iterable[str]:
+def _namespace_index_keys(obj: ObjectWithMetadata) -> Iterable[str]:
     return [obj.metadata.namespace or ""]
 
 

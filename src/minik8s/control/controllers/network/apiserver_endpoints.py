@@ -4,7 +4,6 @@ Prometheus and `kubectl get endpoints kubernetes` read this object.
 """
 
 from collections.abc import Iterable, Sequence
-from typing import Any
 
 import msgspec
 
@@ -12,7 +11,7 @@ from minik8s.api.core_v1 import ENDPOINTS, SERVICES
 from minik8s.api.discovery_v1 import ENDPOINTSLICES, EndpointSlice
 from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
-from minik8s.api.meta_v1 import document_of, key_of
+from minik8s.api.meta_v1 import ObjectWithMetadata, document_of, key_of
 from minik8s.client.controller import Writes
 from minik8s.control.controllers.network.endpointslice import SERVICE_NAME, canonical_json
 from minik8s.control.controllers.shared.context import Context, Watch
@@ -79,7 +78,7 @@ class ApiServerEndpointsController:
         return None
 
 
-def _kubernetes_service_keys(obj: Any) -> list[str]:
+def _kubernetes_service_keys(obj: ObjectWithMetadata) -> list[str]:
     return [_KEY] if key_of(obj) == _KEY else []
 
 

@@ -8,11 +8,10 @@ alone.
 import asyncio
 from collections.abc import Iterable
 from functools import partial
-from typing import Any
 
 import msgspec
 
-from minik8s.api.core_v1 import ENDPOINTS, SERVICES, Endpoints, Service
+from minik8s.api.core_v1 import ENDPOINTS, SERVICES, Endpoints, Pod, Service
 from minik8s.api.documents import Document
 from minik8s.api.meta_v1 import key_of
 from minik8s.client.compact_pods import COMPACT_PODS
@@ -104,15 +103,15 @@ class EndpointsController:
             raise
         return addresses
 
-    def _on_service_changed(self, type_: str, old: Any, new: Any) -> None:
+    def _on_service_changed(self, type_: str, old: Service | None, new: Service) -> None:
         self._followed.pop(key_of(new), None)
 
-    def _on_pod_changed(self, type_: str, old: Any, new: Any) -> None:
+    def _on_pod_changed(self, type_: str, old: Pod | None, new: Pod) -> None:
         if not self._followed or not can_change_endpoints(type_, old, new):
             return
         for key in keys_of_services(self._services, old) if old else ():
             if addresses := self._followed.get(key):
-                addresses.remove(old.metadata.name)
+                addresses.remove(new.metadata.name)
         for key in keys_of_services(self._services, new) if type_ != "DELETED" else ():
             if addresses := self._followed.get(key):
                 addresses.add(new)
@@ -121,7 +120,6 @@ class EndpointsController:
 async def _write_endpoints(
     service: Service, endpoints: Endpoints | None, subsets: list[Document], writes: Writes, *, is_truncated: bool
 ) -> None:
-    assert service.metadata is not None and service.spec is not None
     meta = service.metadata
     labels = inherited_labels(service) | {MANAGED_BY: MANAGER}
     over = {OVER_CAPACITY: "truncated"} if is_truncated else {}
@@ -129,13 +127,12 @@ async def _write_endpoints(
         metadata = {"name": meta.name, "namespace": meta.namespace, "labels": labels, "annotations": over}
         await writes.create(ENDPOINTS, {"metadata": metadata, "subsets": subsets})
         return
-    assert endpoints.metadata is not None
     before, capacity_note = endpoints.metadata.labels or {}, (endpoints.metadata.annotations or {}).get(OVER_CAPACITY)
     desired = msgspec.convert({"subsets": subsets}, Endpoints).subsets
     if (endpoints.subsets or []) == (desired or []) and before == labels and capacity_note == over.get(OVER_CAPACITY):
         return
     # A delayed write must fail if the object has changed: its addresses would be those of deleted pods.
-    change = {"uid": endpoints.metadata.uid, "resourceVersion": endpoints.metadata.resourceVersion}
+    change: Document = {"uid": endpoints.metadata.uid, "resourceVersion": endpoints.metadata.resourceVersion}
     change |= {"labels": dict.fromkeys(before) | labels, "annotations": {OVER_CAPACITY: over.get(OVER_CAPACITY)}}
     patch = {"metadata": change, "subsets": subsets or None}
-    await writes.patch(ENDPOINTS, meta.name or "", patch, namespace=meta.namespace or "")
+    await writes.patch(ENDPOINTS, meta.name, patch, namespace=meta.namespace)

@@ -18,6 +18,7 @@ from minik8s.api.discovery_v1 import ENDPOINTSLICES, EndpointSlice
 from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import controller_of, document_of, key_of
+from minik8s.api.pod_phases import has_ended
 from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
@@ -92,18 +93,18 @@ def plan_slices(
     maps nodes to zones, and `processors` zones to their share of the cluster's CPUs. `taken` has the names of
     further slices, whose pods are not given.
     """
-    decided = EndpointSlicePlan()
+    slice_plan = EndpointSlicePlan()
     pods = sorted(pods, key=lambda pod: pod.metadata.name)
     families = ip_families_of(service)
     for family in families:
         own = [slice_ for slice_ in slices if slice_.addressType == family]
-        _plan_ip_family(decided, service, family, pods, own, zones or {}, processors or {}, taken)
-    decided.delete += [slice_ for slice_ in slices if slice_.addressType not in families]
-    return decided
+        _plan_ip_family(slice_plan, service, family, pods, own, zones or {}, processors or {}, taken)
+    slice_plan.delete += [slice_ for slice_ in slices if slice_.addressType not in families]
+    return slice_plan
 
 
 def _plan_ip_family(
-    decided: EndpointSlicePlan,
+    slice_plan: EndpointSlicePlan,
     service: Service,
     family: str,
     pods: Sequence[Pod],
@@ -113,7 +114,6 @@ def _plan_ip_family(
     taken: Collection[str],
 ) -> None:
     """Adds the writes to the plan for the slices of one IP family."""
-    assert service.spec is not None
     groups: dict[str, tuple[list[Document], dict[str, Document]]] = {}
     for pod in pods:
         endpoint = endpoint_of(service, pod, family)
@@ -132,28 +132,29 @@ def _plan_ip_family(
     taken = {*taken, *(slice_.metadata.name for slice_ in slices)}
     left = sorted(slices, key=lambda slice_: slice_.metadata.name)
     for ports, endpoints in groups.values():
-        mine = [slice_ for slice_ in left if canonical_json(document_of(slice_.ports or [])) == canonical_json(ports)]
-        names = {slice_.metadata.name for slice_ in mine}
+        same_ports = [
+            slice_ for slice_ in left if canonical_json(document_of(slice_.ports or [])) == canonical_json(ports)
+        ]
+        names = {slice_.metadata.name for slice_ in same_ports}
         left = [slice_ for slice_ in left if slice_.metadata.name not in names]
-        places += _distribute_endpoints(service, family, ports, endpoints, mine, taken)
+        places += _distribute_endpoints(service, family, ports, endpoints, same_ports, taken)
         kept = {place.slice.metadata.name for place in places if place.slice}
-        unused += [slice_ for slice_ in mine if slice_.metadata.name not in kept]
+        unused += [slice_ for slice_ in same_ports if slice_.metadata.name not in kept]
     unused += left
     # As upstream, a slice is reused instead of replaced, so that clients never see the old one beside the new one.
     for place in places:
         if place.slice is None and unused:
             place.slice = unused.pop()
-    decided.delete += unused
+    slice_plan.delete += unused
     if wants_topology_hints(service):
-        decided.unshared[family] = set_proportional_hints(places, processors)
+        slice_plan.unshared[family] = set_proportional_hints(places, processors)
     else:
         set_same_locality_hints(places, service.spec.trafficDistribution)
-    _plan_slice_writes(decided, places, _slice_labels(service))
+    _plan_slice_writes(slice_plan, places, _slice_labels(service))
 
 
 def ip_families_of(service: Service) -> list[str]:
     """Returns the IP families of a Service, with the primary one first."""
-    assert service.spec is not None
     return service.spec.ipFamilies or ["IPv6" if ":" in (service.spec.clusterIP or "") else "IPv4"]
 
 
@@ -161,8 +162,7 @@ def endpoint_of(service: Service, pod: Pod, family: str = "IPv4") -> Document | 
     """Returns the endpoint for a pod of the Service; None if the pod has no address of the IP family or has
     finished."""
     status, meta, spec = pod.status, pod.metadata, pod.spec
-    assert meta is not None and service.metadata is not None and service.spec is not None
-    if status is None or pod_rules.phase(pod) in ("Succeeded", "Failed"):
+    if status is None or has_ended(pod):
         return None
     addresses = [address for address in pod_rules.pod_ips(pod) if (":" in address) == (family == "IPv6")]
     if not addresses:
@@ -249,11 +249,11 @@ class EndpointSliceController:
         # As upstream, pods of deleted nodes are left out: they may stay for long.
         nodes = self._nodes.items
         pods = [pod for pod in selected if pod.spec.nodeName in nodes or service.spec.publishNotReadyAddresses]
-        decided, compared = await self._plan_service_slices(key, service, pods, slices, zones)
+        slice_plan, compared = await self._plan_service_slices(key, service, pods, slices, zones)
         for family in ip_families_of(service):
-            self._emit_hints_event(key, service, family, decided.unshared.get(family, ""))
+            self._emit_hints_event(key, service, family, slice_plan.unshared.get(family, ""))
         try:
-            await self._apply_plan(service, decided, writes)
+            await self._apply_plan(service, slice_plan, writes)
         except StatusError as error:
             if error.reason not in ("AlreadyExists", "Conflict"):  # These only say that the cache is behind.
                 message = f"Error updating Endpoint Slices for Service {key}: {error.message}"
@@ -268,8 +268,8 @@ class EndpointSliceController:
         """Returns the plan, and the number of pods that it has compared with their endpoints."""
         settled, taken = self._settled.pop(key, None), {slice_.metadata.name for slice_ in slices}
         # As upstream, slices that are being deleted do not count, and those of an earlier Service are replaced.
-        living = [slice_ for slice_ in slices if slice_.metadata.deletionTimestamp is None]
-        slices = [slice_ for slice_ in living if _is_slice_of(slice_, service)]
+        not_terminating = [slice_ for slice_ in slices if slice_.metadata.deletionTimestamp is None]
+        slices = [slice_ for slice_ in not_terminating if _is_slice_of(slice_, service)]
         if len(slices) < 2 or wants_topology_hints(service) or len(ip_families_of(service)) > 1:
             settled = None
         else:
@@ -277,27 +277,27 @@ class EndpointSliceController:
                 settled = UnchangedSliceCache(service, endpoints_max=ENDPOINTS_MAX)
             pods, slices = settled.unsettled_pods_and_slices(pods, slices, zones)
         parts = cpu_shares_by_zone(self._nodes.items.values()) if wants_topology_hints(service) else {}
-        decided = await compute_in_thread_if_large(
+        slice_plan = await compute_in_thread_if_large(
             len(pods), partial(plan_slices, service, pods, slices, zones, parts, taken=taken)
         )
         if settled is not None:
-            written = [*decided.delete, *(slice_ for slice_, _ in decided.patch)]
+            written = [*slice_plan.delete, *(slice_ for slice_, _ in slice_plan.patch)]
             settled.mark_settled(pods, slices, {slice_.metadata.name for slice_ in written})
             self._settled[key] = settled
         if service.metadata.deletionTimestamp is None:
-            decided.delete += [slice_ for slice_ in living if not _is_slice_of(slice_, service)]
+            slice_plan.delete += [slice_ for slice_ in not_terminating if not _is_slice_of(slice_, service)]
         else:
-            decided.create.clear()  # The garbage collector may be deleting the slices.
-        return decided, len(pods)
+            slice_plan.create.clear()  # The garbage collector may be deleting the slices.
+        return slice_plan, len(pods)
 
-    async def _apply_plan(self, service: Service, decided: EndpointSlicePlan, writes: Writes) -> None:
+    async def _apply_plan(self, service: Service, slice_plan: EndpointSlicePlan, writes: Writes) -> None:
         # Create slices before removing endpoints from old ones: an address may appear twice, but is never missing.
-        for document in decided.create:
+        for document in slice_plan.create:
             await writes.create(ENDPOINTSLICES, document)
-        for slice_, patch in decided.patch:
+        for slice_, patch in slice_plan.patch:
             await writes.patch(ENDPOINTSLICES, slice_.metadata.name, patch, namespace=slice_.metadata.namespace)
         is_service_as_cached = partial(is_cache_current, self._client, SERVICES, key_of(service), service)
-        for victim in await Victim.confirmed(ENDPOINTSLICES, decided.delete, is_service_as_cached):
+        for victim in await Victim.confirmed(ENDPOINTSLICES, slice_plan.delete, is_service_as_cached):
             await victim.delete(writes)
 
     def _emit_hints_event(self, key: str, service: Service, family: str, unshared: str) -> None:
@@ -328,12 +328,12 @@ def _distribute_endpoints(
     taken: Collection[str],
 ) -> list[_PlannedSlice]:
     """Distributes the endpoints of one set of ports over slices. Slices that are not in the result are deleted."""
-    homeless = dict(endpoints)
+    unplaced = dict(endpoints)
     kept: list[list[Document]] = []
     for slice_ in slices:
         uids = [ref.uid for endpoint in slice_.endpoints or () if (ref := endpoint.targetRef)]
-        kept.append([homeless.pop(uid) for uid in uids if uid in homeless][:ENDPOINTS_MAX])
-    waiting = list(homeless.values())
+        kept.append([unplaced.pop(uid) for uid in uids if uid in unplaced][:ENDPOINTS_MAX])
+    waiting = list(unplaced.values())
     for members in kept:
         free = ENDPOINTS_MAX - len(members)
         members += waiting[:free]
@@ -359,22 +359,21 @@ def _distribute_endpoints(
     return places
 
 
-def _plan_slice_writes(decided: EndpointSlicePlan, places: Iterable[_PlannedSlice], labels: dict[str, str]) -> None:
+def _plan_slice_writes(slice_plan: EndpointSlicePlan, places: Iterable[_PlannedSlice], labels: dict[str, str]) -> None:
     """Adds the writes to the plan that turn the existing slices into the planned ones."""
     for place in places:
         slice_, members = place.slice, place.endpoints
         if slice_ is None:
-            decided.create.append(place.new | {"endpoints": members})
+            slice_plan.create.append(place.new | {"endpoints": members})
             continue
         before = (slice_.metadata and slice_.metadata.labels) or {}
         is_same = canonical_json(members) == canonical_json(msgspec.to_builtins(slice_.endpoints or []))
         if place.new or not is_same or before != labels:
-            assert slice_.metadata is not None
             meta = {"uid": slice_.metadata.uid} | (
                 {"labels": dict.fromkeys(before) | labels} if before != labels else {}
             )
             ports = {"ports": place.new["ports"]} if place.new else {}
-            decided.patch.append((slice_, {"metadata": meta, "endpoints": members} | ports))
+            slice_plan.patch.append((slice_, {"metadata": meta, "endpoints": members} | ports))
 
 
 def _without_hints(endpoint: Document) -> Document:
@@ -382,7 +381,6 @@ def _without_hints(endpoint: Document) -> Document:
 
 
 def _slice_document(service: Service, name: str, family: str, ports: list[Document]) -> Document:
-    assert service.metadata is not None
     return {
         "metadata": {
             "name": name,
@@ -397,19 +395,16 @@ def _slice_document(service: Service, name: str, family: str, ports: list[Docume
 
 def _slice_labels(service: Service) -> dict[str, str]:
     """Returns the labels of a slice: those of the Service, its name and the managing controller."""
-    assert service.metadata is not None
-    return inherited_labels(service) | {SERVICE_NAME: service.metadata.name or "", MANAGED_BY: MANAGER}
+    return inherited_labels(service) | {SERVICE_NAME: service.metadata.name, MANAGED_BY: MANAGER}
 
 
 def inherited_labels(service: Service) -> dict[str, str]:
     """Returns the labels that Endpoints and slices copy from their Service, and the label for headless Services."""
-    assert service.metadata is not None and service.spec is not None
     labels = {key: value for key, value in (service.metadata.labels or {}).items() if key != HEADLESS}
     return labels | ({HEADLESS: ""} if service.spec.clusterIP in (None, "", "None") else {})
 
 
 def _slice_name(service: Service, family: str, ports: list[Document], number: int) -> str:
-    assert service.metadata is not None and service.metadata.name is not None
     source = f"{service.metadata.uid} {canonical_json(ports)} {number}"
     if family != "IPv4":
         source += f" {family}"
@@ -435,7 +430,6 @@ def _service_keys(slice_: EndpointSlice) -> list[str]:
 
 
 def _container_port(pod: Pod, name: str, protocol: str) -> int | None:
-    assert pod.spec is not None
     sidecars = (container for container in pod.spec.initContainers or () if container.restartPolicy == "Always")
     for container in (*pod.spec.containers, *sidecars):
         for port in container.ports or ():

@@ -7,11 +7,10 @@ read only EndpointSlices. Each set of ports has one slice for each address famil
 import hashlib
 import ipaddress
 from collections.abc import Iterable
-from typing import Any
 
 import msgspec
 
-from minik8s.api.core_v1 import ENDPOINTS, SERVICES, Endpoints, Service
+from minik8s.api.core_v1 import ENDPOINTS, SERVICES, EndpointAddress, Endpoints, Service
 from minik8s.api.discovery_v1 import ENDPOINTSLICES, EndpointSlice
 from minik8s.api.documents import Document
 from minik8s.api.meta_v1 import document_of, key_of
@@ -33,7 +32,6 @@ _NOT_COPIED = ("endpoints.kubernetes.io/last-change-trigger-time", "kubectl.kube
 def mirrored_slices(endpoints: Endpoints) -> dict[str, Document]:
     """Returns the EndpointSlices with the addresses of the Endpoints, by name."""
     meta = endpoints.metadata
-    assert meta is not None and meta.name is not None
     labels = dict(meta.labels or {}) | {SERVICE_NAME: meta.name, MANAGED_BY: MANAGER}
     annotations = {name: value for name, value in (meta.annotations or {}).items() if name not in _NOT_COPIED}
     slices: dict[str, Document] = {}
@@ -116,7 +114,6 @@ async def _update_slice(slice_: EndpointSlice, document: Document, writes: Write
 
 def _is_mirrored(endpoints: Endpoints, service: Service | None) -> bool:
     meta = endpoints.metadata
-    assert meta is not None
     is_left_out = (meta.labels or {}).get(SKIP_MIRROR) == "true" or _LEADER in (meta.annotations or {})
     has_selector = service is None or bool(service.spec and service.spec.selector)
     return not (is_left_out or has_selector)
@@ -129,7 +126,7 @@ def _slice_name(service: str, family: str, ports: list[Document]) -> str:
     return f"{prefix}-{hashlib.sha256(source).hexdigest()[:10]}"
 
 
-def _endpoint_document(address: Any, *, is_ready: bool) -> Document:
+def _endpoint_document(address: EndpointAddress, *, is_ready: bool) -> Document:
     endpoint: Document = {"addresses": [address.ip], "conditions": {"ready": is_ready}}
     for name in ("hostname", "nodeName"):
         if value := getattr(address, name):
@@ -143,7 +140,6 @@ def _comparable_content(slice_: EndpointSlice) -> str:
     endpoints = document_of(slice_.endpoints or [])
     for endpoint in endpoints:
         endpoint["conditions"] = {"ready": endpoint["conditions"].get("ready")}
-    assert slice_.metadata is not None
     return canonical_json([endpoints, slice_.metadata.labels, slice_.metadata.annotations or {}])
 
 

@@ -1,13 +1,14 @@
 """Finds the Services that select a pod, by an index of selectors, and pod changes that can affect endpoints."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any
 
+from minik8s.api.conditions import is_ready
 from minik8s.api.core_v1 import Pod, Service
 from minik8s.api.meta_v1 import key_of
+from minik8s.client.compact_pods import CompactPod
 from minik8s.client.informer import Informer
 from minik8s.control.controllers.shared.controller_refs import selector_of
-from minik8s.control.controllers.shared.pod_states import is_ready
 from minik8s.control.controllers.shared.selector_indexes import LabelIndex
 
 _INDEX = "selector"
@@ -19,7 +20,7 @@ def selects_pod(service: Service, pod: Pod) -> bool:
     return bool(selector) and selector.items() <= (pod.metadata.labels or {}).items()
 
 
-def selected_pods(pods: LabelIndex[Pod], service: Service) -> list[Pod]:
+def selected_pods(pods: LabelIndex[CompactPod], service: Service) -> Sequence[Pod]:
     """The pods that a Service with a selector selects."""
     return pods.matching_objects(service.metadata.namespace, selector_of(service))
 
@@ -40,9 +41,11 @@ def keys_of_services(services: Informer[Service], pod: Pod) -> Iterable[str]:
                 yield key_of(service)
 
 
-def can_change_endpoints(type_: str, old: Any, new: Any) -> bool:
+def can_change_endpoints(type_: str, old: Pod | None, new: Pod) -> bool:
     """Whether an event of a pod can change endpoints. Most changes of a status cannot."""
-    return type_ != "MODIFIED" or _endpoint_relevant_fields(old) != _endpoint_relevant_fields(new)
+    if old is None or type_ != "MODIFIED":
+        return True
+    return _endpoint_relevant_fields(old) != _endpoint_relevant_fields(new)
 
 
 def _selector_index_keys(service: Service) -> list[str]:

@@ -10,6 +10,7 @@ from datetime import datetime
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 from typing import Any
 
+from minik8s.api.conditions import condition_status
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.networking_v1 import IPADDRESSES, SERVICECIDRS, IPAddress, ServiceCIDR
 from minik8s.client.controller import Writes
@@ -110,10 +111,8 @@ class ServiceCidrController:
             await victim.remove_finalizer(writes, FINALIZER)
 
     async def _write_condition(self, cidr: ServiceCIDR, condition: dict[str, str], writes: Writes) -> None:
-        conditions = (cidr.status.conditions if cidr.status else None) or []
-        if any(each.type == "Ready" and each.status == condition["status"] for each in conditions):
+        if condition_status(cidr, "Ready") == condition["status"]:
             return
-        assert cidr.metadata is not None and cidr.metadata.name
         new_condition = condition | {"lastTransitionTime": timestamp(self._clock)}
         patch = {"metadata": {"uid": cidr.metadata.uid}, "status": {"conditions": [new_condition]}}
         await writes.patch(SERVICECIDRS, cidr.metadata.name, patch, subresource="status")

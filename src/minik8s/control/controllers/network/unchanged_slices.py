@@ -53,5 +53,6 @@ class UnchangedSliceCache:
         by_uid = {pod.metadata.uid: pod for pod in pods}
         for slice_ in slices:
             if slice_.endpoints and slice_.metadata.name not in written:
-                uids = [endpoint.targetRef.uid for endpoint in slice_.endpoints]
+                targets = [endpoint.targetRef for endpoint in slice_.endpoints]
+                uids = [target.uid for target in targets if target and target.uid]
                 self._slices[slice_.metadata.name] = slice_, uids, [by_uid[uid] for uid in uids]

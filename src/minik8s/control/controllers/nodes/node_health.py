@@ -5,12 +5,13 @@ grace period. Nodes that are not ready get taints. A pod is evicted if it does n
 its tolerationSeconds are over.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
 import msgspec
 
+from minik8s.api.conditions import condition_status, conditions_of
 from minik8s.api.core_v1 import Node, Pod, Taint
 from minik8s.api.nodes.taints import tolerates
 from minik8s.kit.time.clock import rfc3339
@@ -54,12 +55,12 @@ class TolerationCountdown:
 
 def ready_status(node: Node) -> str:
     """Returns the status of the condition Ready; Unknown if the node has never reported one."""
-    return _condition_status(node, "Ready") or "Unknown"
+    return condition_status(node, "Ready") or "Unknown"
 
 
 def unknown_conditions(node: Node, now_s: float) -> list[dict[str, Any]]:
     """Returns patches that set the conditions of a silent node to Unknown; empty if they are Unknown already."""
-    conditions = {condition.type: condition for condition in (node.status.conditions if node.status else None) or ()}
+    conditions = {condition.type: condition for condition in conditions_of(node)}
     now = rfc3339(now_s)
     patches = []
     for type_ in _WATCHED:
@@ -82,7 +83,6 @@ def unknown_conditions(node: Node, now_s: float) -> list[dict[str, Any]]:
 
 def desired_taints(node: Node, *, evict: bool, now_s: float) -> list[dict[str, Any]] | None:
     """Returns the taints that the node should have; None if it has them. `evict`: whether to set NoExecute taints."""
-    assert node.spec is not None
     current = list(node.spec.taints or ())
     desired = _taint_keys(node, evict=evict)
     kept = [taint for taint in current if taint.key not in _OURS or (taint.key, taint.effect) in desired]
@@ -131,17 +131,9 @@ def _tolerated_seconds(pod: Pod, taints: Iterable[Taint]) -> float | None:
     return min(limits, default=None)
 
 
-def is_full_disruption(nodes: Sequence[Node]) -> bool:
-    """Whether no node is ready.
-
-    Then the controller is probably cut off from the nodes itself, and evictions would do harm.
-    """
-    return bool(nodes) and all(ready_status(node) != "True" for node in nodes)
-
-
 def is_unready(node: Node) -> bool:
     """Whether a node has reported that it is not ready, or has stopped reporting."""
-    return _condition_status(node, "Ready") in ("False", "Unknown")
+    return condition_status(node, "Ready") in ("False", "Unknown")
 
 
 def has_eviction_taint(node: Node) -> bool:
@@ -154,18 +146,11 @@ def _taint_keys(node: Node, *, evict: bool) -> list[tuple[str, str]]:
     taints = []
     ready = ready_status(node)
     if ready != "True":
-        key = NOT_READY if ready == "False" or _condition_status(node, "Ready") is None else UNREACHABLE
+        key = NOT_READY if ready == "False" or condition_status(node, "Ready") is None else UNREACHABLE
         taints.append((key, "NoSchedule"))
         if evict:
             taints.append((key, "NoExecute"))
-    taints += [(key, "NoSchedule") for type_, key in _TROUBLES.items() if _condition_status(node, type_) == "True"]
+    taints += [(key, "NoSchedule") for type_, key in _TROUBLES.items() if condition_status(node, type_) == "True"]
     if node.spec is not None and node.spec.unschedulable:
         taints.append((UNSCHEDULABLE, "NoSchedule"))
     return taints
-
-
-def _condition_status(node: Node, type_: str) -> str | None:
-    for condition in (node.status and node.status.conditions) or ():
-        if condition.type == type_:
-            return condition.status
-    return None

@@ -40,7 +40,7 @@ def allocate_pod_cidrs(
 
 
 def _pod_cidrs(node: Node) -> list[str]:
-    return [cidr for cidr in node.spec.podCIDRs or [node.spec.podCIDR] if cidr] if node.spec else []
+    return [cidr for cidr in node.spec.podCIDRs or [node.spec.podCIDR or ""] if cidr] if node.spec else []
 
 
 def _keys_if_waiting(node: Node) -> tuple[str, ...]:

@@ -9,6 +9,7 @@ import math
 from collections import defaultdict
 from collections.abc import Iterable
 
+from minik8s.api.conditions import conditions_of
 from minik8s.api.coordination_v1 import LEASES, Lease
 from minik8s.api.core_v1 import NODES, PODS, Node, Pod
 from minik8s.api.errors import StatusError
@@ -107,7 +108,9 @@ class NodeLifecycleController:
             meta = {"resourceVersion": node.metadata.resourceVersion}
             await writes.patch(NODES, key, {"metadata": meta, "spec": {"taints": taints or None}})
             return 0.0
-        pods = self._pods.by_index("node", key) if _is_unhealthy(node) or self._evictions.has_countdowns(key) else []
+        pods: list[Pod] = []
+        if _is_unhealthy(node) or self._evictions.has_countdowns(key):
+            pods += self._pods.by_index("node", key)
         evict_in_s = None
         with defer_write_errors() as attempt:
             for place, pod in enumerate(pods if ready_status(node) == "Unknown" else ()):
@@ -190,7 +193,6 @@ class NodeLifecycleController:
         """Marks a pod of a lost node as not ready, so that Services skip it. Returns the pod as it is afterwards."""
         if not pod_rules.is_ready(pod):
             return pod
-        assert pod.metadata is not None
         condition = {"type": "Ready", "status": "False", "lastTransitionTime": timestamp(self._context.clock)}
         patch = {"metadata": {"uid": pod.metadata.uid}, "status": {"conditions": [condition]}}
         where = {"namespace": pod.metadata.namespace, "patch_type": STRATEGIC_MERGE_PATCH, "subresource": "status"}
@@ -209,7 +211,7 @@ class NodeLifecycleController:
 
 def _heartbeat_fingerprint(node: Node, lease: Lease | None) -> tuple[object, ...]:
     """Returns a value that changes with every renewal of the Lease and every heartbeat in the status."""
-    conditions = (node.status.conditions if node.status else None) or ()
+    conditions = conditions_of(node)
     beats = tuple(condition.lastHeartbeatTime for condition in conditions)
     return (node.metadata.uid, beats, lease.spec.renewTime if lease and lease.spec else None)
 

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from minik8s.api.core_v1 import PODS, Node, Pod
+from minik8s.api.pod_phases import has_ended
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.compact_pods import COMPACT_PODS
@@ -36,9 +37,8 @@ def finished_pods_to_delete(ended: Sequence[Pod], *, limit: int = ENDED_MAX) -> 
     """Returns the finished pods beyond the limit: evicted ones first, then the oldest."""
 
     def rank(pod: Pod) -> tuple[bool, str, str]:
-        assert pod.metadata is not None
         is_evicted = pod.status is not None and pod.status.reason == "Evicted"
-        return not is_evicted, str(pod.metadata.creationTimestamp), pod.metadata.name or ""
+        return not is_evicted, str(pod.metadata.creationTimestamp), pod.metadata.name
 
     return sorted(ended, key=rank)[: len(ended) - limit] if len(ended) > limit else []
 
@@ -160,4 +160,4 @@ def _is_unscheduled_terminating(pod: Pod) -> bool:
 
 
 def _has_ended(pod: Pod) -> bool:
-    return pod_rules.phase(pod) in ("Succeeded", "Failed")
+    return has_ended(pod)

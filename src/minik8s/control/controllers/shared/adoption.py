@@ -5,22 +5,24 @@ from typing import Any
 
 from minik8s.api.core_v1 import REPLICATIONCONTROLLERS
 from minik8s.api.kind import Kind
+from minik8s.api.meta_v1 import ObjectWithMetadata
 from minik8s.client.client import Client
 from minik8s.client.controller import Writes
 from minik8s.client.independent_writes import defer_write_errors
+from minik8s.client.unstructured import metadata_kind
 from minik8s.client.victims import Victim
-from minik8s.control.controllers.shared.controller_refs import adoption_patch, release_patch
+from minik8s.control.controllers.shared.controller_refs import Child, Workload, adoption_patch, release_patch
 from minik8s.control.controllers.shared.live_checks import has_same_spec
 
 
 async def adopt_and_release(
     client: Client,
-    owner: Any,
+    owner: Workload,
     kind: Kind[Any],
     children: Kind[Any],
     *,
-    adopt: Sequence[Any],
-    let_go: Iterable[Any],
+    adopt: Sequence[Child],
+    let_go: Iterable[Child],
     writes: Writes,
     finalizer: str = "",
 ) -> None:
@@ -31,7 +33,7 @@ async def adopt_and_release(
     namespace, name = owner.metadata.namespace or "", owner.metadata.name or ""
     if adopt:
         # The owner may be being deleted, although the cache does not show it: it would take adopted objects with it.
-        live = await client.get(kind, name, namespace=namespace)
+        live = await client.get(metadata_kind(kind), name, namespace=namespace)
         if live.metadata.uid != owner.metadata.uid or live.metadata.deletionTimestamp is not None:
             adopt = ()
 
@@ -55,5 +57,5 @@ async def adopt_and_release(
                 await victim.patch(writes, patch)
 
 
-def _other_finalizers(obj: Any, finalizer: str) -> list[str]:
+def _other_finalizers(obj: ObjectWithMetadata, finalizer: str) -> list[str]:
     return [name for name in obj.metadata.finalizers or () if name != finalizer]

@@ -10,6 +10,7 @@ import msgspec
 
 from minik8s.api import errors
 from minik8s.api.apiregistration_v1 import APIService
+from minik8s.api.conditions import is_condition_true
 from minik8s.api.errors import StatusError
 from minik8s.api.kind import Kind
 from minik8s.api.request import Request
@@ -71,5 +72,4 @@ async def _request_kinds(client: Client, group: str, version: str) -> list[Kind[
 
 
 def _is_available(api_service: APIService) -> bool:
-    conditions = (api_service.status and api_service.status.conditions) or ()
-    return any((condition.type, condition.status) == ("Available", "True") for condition in conditions)
+    return is_condition_true(api_service, "Available")

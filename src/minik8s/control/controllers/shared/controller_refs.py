@@ -7,30 +7,38 @@ The functions return patches; the caller sends them.
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Generic, TypeVar
 
 import msgspec
 
+from minik8s.api.apps_v1 import ControllerRevision, DaemonSet, Deployment, ReplicaSet, StatefulSet
+from minik8s.api.batch_v1 import Job
+from minik8s.api.core_v1 import Pod, ReplicationController, Service
 from minik8s.api.kind import Kind
-from minik8s.api.meta_v1 import controller_of, key_of
+from minik8s.api.meta_v1 import ObjectWithMetadata, controller_of, key_of
+from minik8s.api.policy_v1 import PodDisruptionBudget
 from minik8s.api.syntax.selectors import ParsedLabelSelector, from_label_selector
+
+Workload = DaemonSet | Deployment | Job | ReplicaSet | ReplicationController | StatefulSet
+SelectingObject = Workload | PodDisruptionBudget | Service
+Child = TypeVar("Child", bound=ControllerRevision | Pod | ReplicaSet)  # what a workload controls
 
 
 @dataclass(slots=True)
-class ClaimedObjects:
+class ClaimedObjects(Generic[Child]):
     """The objects that a controller owns, those it has to adopt, and those it has to release."""
 
-    owned: list[Any] = field(default_factory=list)
-    adopt: list[Any] = field(default_factory=list)  # orphans that match
-    release: list[Any] = field(default_factory=list)  # owned, but no longer matching
+    owned: list[Child] = field(default_factory=list)
+    adopt: list[Child] = field(default_factory=list)  # orphans that match
+    release: list[Child] = field(default_factory=list)  # owned, but no longer matching
 
 
-def claim_objects(owner: Any, candidates: Iterable[Any]) -> ClaimedObjects:
+def claim_objects(owner: Workload, candidates: Iterable[Child]) -> ClaimedObjects[Child]:
     """Sorts `candidates` by their owner and labels.
 
     Objects of other controllers are left out, and so are orphans that are being deleted.
     """
-    claimed = ClaimedObjects()
+    claimed: ClaimedObjects[Child] = ClaimedObjects()
     selector = selector_of(owner)
     is_owner_deleting = owner.metadata.deletionTimestamp is not None
     for candidate in candidates:
@@ -48,13 +56,13 @@ def claim_objects(owner: Any, candidates: Iterable[Any]) -> ClaimedObjects:
     return claimed
 
 
-def selector_of(owner: Any) -> ParsedLabelSelector | None:
+def selector_of(owner: SelectingObject) -> ParsedLabelSelector | None:
     """Returns the selector of a workload; None if it selects nothing. A ReplicationController has labels only."""
     selector = owner.spec.selector
     return from_label_selector({"matchLabels": selector} if isinstance(selector, dict) else selector)
 
 
-def owner_reference(owner: Any, kind: Kind[Any]) -> dict[str, Any]:
+def owner_reference(owner: ObjectWithMetadata, kind: Kind[Any]) -> dict[str, Any]:
     """Returns the ownerReference that names `owner` as the controller of an object."""
     return {
         "apiVersion": kind.api_version,
@@ -66,7 +74,7 @@ def owner_reference(owner: Any, kind: Kind[Any]) -> dict[str, Any]:
     }
 
 
-def adoption_patch(owner: Any, kind: Kind[Any], orphan: Any) -> Mapping[str, Any]:
+def adoption_patch(owner: ObjectWithMetadata, kind: Kind[Any], orphan: ObjectWithMetadata) -> Mapping[str, Any]:
     """Returns the merge patch with which `owner` adopts an orphan. It fails if the orphan has changed.
 
     A reference to `owner` that the orphan already has is replaced.
@@ -74,12 +82,12 @@ def adoption_patch(owner: Any, kind: Kind[Any], orphan: Any) -> Mapping[str, Any
     return _owner_references_patch(orphan, [*_references_to_others(owner, orphan), owner_reference(owner, kind)])
 
 
-def release_patch(owner: Any, child: Any) -> Mapping[str, Any]:
+def release_patch(owner: ObjectWithMetadata, child: ObjectWithMetadata) -> Mapping[str, Any]:
     """Returns the merge patch that removes the reference to `owner`. It fails if the object has changed."""
     return _owner_references_patch(child, _references_to_others(owner, child))
 
 
-def controller_key(obj: Any, kind: Kind[Any]) -> str | None:
+def controller_key(obj: ObjectWithMetadata, kind: Kind[Any]) -> str | None:
     """Returns the key of the controller of `obj` if that is of `kind`; otherwise None."""
     controller = controller_of(obj)
     if controller is None or controller.kind != kind.name:
@@ -88,7 +96,7 @@ def controller_key(obj: Any, kind: Kind[Any]) -> str | None:
     return f"{namespace}/{controller.name}" if namespace and kind.namespaced else controller.name
 
 
-def matching_owner_keys(obj: Any, owners: Iterable[Any]) -> Iterable[str]:
+def matching_owner_keys(obj: ObjectWithMetadata, owners: Iterable[SelectingObject]) -> Iterable[str]:
     """Returns the keys of the `owners` in the orphan's namespace whose selector matches it."""
     labels = obj.metadata.labels or {}
     for owner in owners:
@@ -98,12 +106,12 @@ def matching_owner_keys(obj: Any, owners: Iterable[Any]) -> Iterable[str]:
                 yield key_of(owner)
 
 
-def _references_to_others(owner: Any, obj: Any) -> list[dict[str, Any]]:
+def _references_to_others(owner: ObjectWithMetadata, obj: ObjectWithMetadata) -> list[dict[str, Any]]:
     references = obj.metadata.ownerReferences or ()
     return [msgspec.to_builtins(reference) for reference in references if reference.uid != owner.metadata.uid]
 
 
-def _owner_references_patch(obj: Any, references: list[Any]) -> Mapping[str, Any]:
+def _owner_references_patch(obj: ObjectWithMetadata, references: list[Any]) -> Mapping[str, Any]:
     # The patch replaces the whole list, so it must fail if the object has changed since it was read.
     meta = {"uid": obj.metadata.uid, "resourceVersion": obj.metadata.resourceVersion}
     return {"metadata": meta | {"ownerReferences": references or None}}

@@ -5,8 +5,9 @@ from typing import Any
 import msgspec
 
 from minik8s.api.apiextensions_v1 import CUSTOMRESOURCEDEFINITIONS
+from minik8s.api.conditions import is_condition_true
 from minik8s.api.kind import Kind
-from minik8s.api.meta_v1 import ObjectMeta
+from minik8s.api.meta_v1 import StoredMeta
 from minik8s.client.unstructured import PartialObject
 
 
@@ -57,7 +58,7 @@ class DefinitionStatus(msgspec.Struct):
 class Definition(msgspec.Struct):
     """A CustomResourceDefinition without its schemas, which take most of the memory."""
 
-    metadata: ObjectMeta
+    metadata: StoredMeta
     spec: DefinitionSpec
     status: DefinitionStatus | None = None
     apiVersion: str = ""
@@ -69,8 +70,7 @@ DEFINITIONS = CUSTOMRESOURCEDEFINITIONS.read_as(Definition)
 
 def kind_of(definition: Definition) -> Kind[Any] | None:
     """Returns the kind of a definition, whose objects are read as metadata only; None while it is not served."""
-    conditions = (definition.status.conditions if definition.status else None) or ()
-    if not any(each.type == "Established" and each.status == "True" for each in conditions):
+    if not is_condition_true(definition, "Established"):
         return None
     spec = definition.spec
     served = [version for version in spec.versions if version.served]

@@ -6,16 +6,17 @@ If the answer is no, an event of that object is on its way, and starts the next 
 from typing import Any
 
 from minik8s.api.kind import Kind
-from minik8s.api.meta_v1 import split_key
+from minik8s.api.meta_v1 import ObjectWithMetadata, split_key
 from minik8s.client.client import Client
 from minik8s.client.unstructured import metadata_kind
-from minik8s.client.victims import ObjectWithMetadata, read_again, read_live
+from minik8s.client.victims import read_again, read_live
 
 
 async def has_same_spec(client: Client, kind: Kind[Any], workload: ObjectWithMetadata) -> bool:
     """Whether a workload still exists with its cached spec, and no deletion has begun since. Its status may differ."""
-    cached, live = workload.metadata, await read_again(client, metadata_kind(kind), workload)
-    if cached is None or live is None:
+    cached = workload.metadata
+    live = await read_again(client, metadata_kind(kind), workload)
+    if live is None:
         return False
     return live.metadata.generation == cached.generation and live.metadata.deletionTimestamp == cached.deletionTimestamp
 
@@ -24,6 +25,6 @@ async def is_cache_current(client: Client, kind: Kind[Any], key: str, cached: Ob
     """Whether the server has exactly the cached version of an object, or lacks it as the cache does."""
     namespace, name = split_key(key)
     live = await read_live(client, metadata_kind(kind), name, namespace=namespace)
-    if cached is None or cached.metadata is None:
+    if cached is None:
         return live is None
     return live is not None and live.metadata.resourceVersion == cached.metadata.resourceVersion

@@ -14,7 +14,7 @@ from typing import Any
 
 import msgspec
 
-from minik8s.api.core_v1 import PODS, Pod
+from minik8s.api.core_v1 import PODS, Pod, PodTemplateSpec
 from minik8s.api.errors import StatusError
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import key_of
@@ -25,7 +25,7 @@ from minik8s.client.victims import Victim
 from minik8s.control.controllers.shared.adoption import adopt_and_release
 from minik8s.control.controllers.shared.concurrent_writes import write_concurrently
 from minik8s.control.controllers.shared.context import Context
-from minik8s.control.controllers.shared.controller_refs import owner_reference
+from minik8s.control.controllers.shared.controller_refs import Workload, owner_reference
 from minik8s.control.controllers.shared.live_checks import has_same_spec
 from minik8s.control.controllers.shared.pod_states import is_terminating
 from minik8s.kit.data.ids import random_name_suffix
@@ -43,7 +43,7 @@ Failure = tuple[str, StatusError]
 Make = Callable[[str, str], dict[str, Any]]
 """A function (place, name suffix) → the pod to create."""
 
-Wording = Callable[[str, Any, str, str], str]
+Wording = Callable[[str, Workload, str, str], str]
 """A function ("create" or "delete", owner, pod name, error or "") → the message of the event."""
 
 
@@ -78,7 +78,7 @@ class PodControl:
         return uids
 
     async def adopt_and_release(
-        self, owner: Any, adopt: Sequence[Pod], let_go: Iterable[Pod], writes: Writes, *, finalizer: str = ""
+        self, owner: Workload, adopt: Sequence[Pod], let_go: Iterable[Pod], writes: Writes, *, finalizer: str = ""
     ) -> None:
         """Adopts and releases pods. If `finalizer` is given, adopted pods get it and released ones lose it."""
         client = self._context.client
@@ -86,7 +86,7 @@ class PodControl:
             client, owner, self._kind, PODS, adopt=adopt, let_go=let_go, writes=writes, finalizer=finalizer
         )
 
-    async def create_pods(self, owner: Any, places: Sequence[str], make: Make, writes: Writes) -> Failure | None:
+    async def create_pods(self, owner: Workload, places: Sequence[str], make: Make, writes: Writes) -> Failure | None:
         """Creates a pod for each place, in batches of 1, 2, 4, …, and stops after a batch with an error.
 
         A place distinguishes the missing pods: a node, an index, or "" if they are all alike. Returns the first error.
@@ -107,7 +107,7 @@ class PodControl:
         return None
 
     async def delete_pods(
-        self, owner: Any, pods: Iterable[Pod], writes: Writes, *, finalizer: str = ""
+        self, owner: Workload, pods: Iterable[Pod], writes: Writes, *, finalizer: str = ""
     ) -> Failure | None:
         """Deletes pods, unless the owner's spec has changed at the server. Removes `finalizer` from them if given.
 
@@ -138,7 +138,7 @@ class PodControl:
             return "FailedDelete", error
         return None
 
-    async def retry_unconfirmed_deletions(self, owner: Any, pods: Iterable[Pod], writes: Writes) -> bool:
+    async def retry_unconfirmed_deletions(self, owner: Workload, pods: Iterable[Pod], writes: Writes) -> bool:
         """Repeats delete requests of unknown outcome. Returns whether there were any.
 
         For owners whose pods are not interchangeable: if they chose another pod instead, two could be missing at once.
@@ -150,7 +150,7 @@ class PodControl:
             raise failure[1]
         return bool(pending_deletions)
 
-    def emit_event(self, owner: Any, type_: str, reason: str, message: str) -> None:
+    def emit_event(self, owner: Workload, type_: str, reason: str, message: str) -> None:
         """Emits an event for the owner."""
         self._context.events.event(owner, type_, reason, message, component=self._component)
 
@@ -164,7 +164,7 @@ class PodControl:
                 return entry[1]
         return random_name_suffix(self._context.rng)
 
-    async def _create_pod(self, owner: Any, document: dict[str, Any], writes: Writes) -> StatusError | None:
+    async def _create_pod(self, owner: Workload, document: dict[str, Any], writes: Writes) -> StatusError | None:
         name = document["metadata"]["name"]
         try:
             await writes.create(PODS, document)
@@ -182,7 +182,9 @@ def generate_name(prefix: str, suffix: str) -> str:
     return prefix[:_PREFIX_CHARS_MAX] + suffix
 
 
-def pod_document(owner: Any, kind: Kind[Any], name: str, *, template: Any = None) -> dict[str, Any]:
+def pod_document(
+    owner: Workload, kind: Kind[Any], name: str, *, template: PodTemplateSpec | None = None
+) -> dict[str, Any]:
     """Returns a pod from the owner's template, or from `template`. The caller may change its fields."""
     document = msgspec.to_builtins(owner.spec.template if template is None else template)
     meta = document.get("metadata") or {}
@@ -200,6 +202,6 @@ def pod_document(owner: Any, kind: Kind[Any], name: str, *, template: Any = None
     }
 
 
-def _default_event_message(verb: str, owner: Any, pod: str, error: str) -> str:
+def _default_event_message(verb: str, owner: Workload, pod: str, error: str) -> str:
     stem = verb.removesuffix("e")
     return f"Error {stem}ing: {error}" if error else f"{stem.capitalize()}ed pod: {pod}"

@@ -12,7 +12,11 @@ from functools import cmp_to_key
 
 import msgspec
 
-from minik8s.api.core_v1 import Pod, PodCondition
+from minik8s.api.conditions import find_condition
+from minik8s.api.conditions import is_ready as is_ready
+from minik8s.api.core_v1 import Pod
+from minik8s.api.meta_v1 import is_terminating
+from minik8s.api.pod_phases import has_ended
 
 DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
 
@@ -22,17 +26,12 @@ _PHASE_RANK = {"Pending": 0, "Unknown": 1, "Running": 2}
 
 def is_active(pod: Pod) -> bool:
     """Whether the pod counts as a replica: it has neither finished nor been deleted."""
-    return not is_terminating(pod) and phase(pod) not in ("Succeeded", "Failed")
-
-
-def is_terminating(pod: Pod) -> bool:
-    """Whether the pod is being deleted."""
-    return pod.metadata is not None and pod.metadata.deletionTimestamp is not None
+    return not is_terminating(pod) and not has_ended(pod)
 
 
 def is_terminating_unfinished(pod: Pod) -> bool:
     """Whether the pod is being deleted and has not finished yet."""
-    return is_terminating(pod) and phase(pod) not in ("Succeeded", "Failed")
+    return is_terminating(pod) and not has_ended(pod)
 
 
 def phase(pod: Pod) -> str:
@@ -45,20 +44,6 @@ def pod_ips(pod: Pod) -> list[str]:
     if pod.status is None:
         return []
     return [each.ip for each in pod.status.podIPs or () if each.ip] or [each for each in (pod.status.podIP,) if each]
-
-
-def find_condition(pod: Pod, type_: str) -> PodCondition | None:
-    """Returns the pod's condition of a type."""
-    for item in (pod.status and pod.status.conditions) or ():
-        if item.type == type_:
-            return item
-    return None
-
-
-def is_ready(pod: Pod) -> bool:
-    """Whether the pod's condition Ready is True."""
-    ready = find_condition(pod, "Ready")
-    return ready is not None and ready.status == "True"
 
 
 def ready_since_s(pod: Pod) -> float | None:
@@ -110,7 +95,6 @@ def in_job_deletion_order(pods: Sequence[Pod]) -> list[Pod]:
     """
 
     def rank(pod: Pod) -> tuple[object, ...]:
-        assert pod.metadata is not None
         since_s, created_s = ready_since_s(pod), _epoch_seconds(pod.metadata.creationTimestamp) or 0.0
         place = (bool(_node_name(pod)), _PHASE_RANK.get(phase(pod), 2), since_s is not None)
         containers, sidecars = _max_restart_counts(pod)
@@ -132,7 +116,6 @@ class _DeletionRank(msgspec.Struct, frozen=True):
 
 
 def _deletion_rank(pod: Pod, on_node: Mapping[str, int]) -> _DeletionRank:
-    assert pod.metadata is not None
     node, since_s = _node_name(pod), ready_since_s(pod)
     ranked = (
         bool(node),
@@ -165,14 +148,12 @@ def _age_bucket(age_s: float) -> int:
 
 
 def _deletion_cost(pod: Pod) -> int:
-    assert pod.metadata is not None
     text = (pod.metadata.annotations or {}).get(DELETION_COST, "0")
     cost = int(text) if _COST.fullmatch(text) else 0
     return cost if -(2**31) <= cost < 2**31 else 0
 
 
 def _max_restart_counts(pod: Pod) -> tuple[int, int]:
-    assert pod.spec is not None
     sidecars = {container.name for container in pod.spec.initContainers or () if container.restartPolicy == "Always"}
     status = pod.status
     containers = (status.containerStatuses if status else None) or ()

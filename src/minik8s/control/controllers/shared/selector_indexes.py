@@ -8,37 +8,46 @@ Controllers that ask for the same index of an informer share it.
 """
 
 from collections.abc import Callable, Mapping
-from typing import Any, Generic
+from typing import Any, Generic, TypeVar
 
-from minik8s.api.kind import Kind, T
-from minik8s.api.meta_v1 import controller_of
+from minik8s.api.kind import Kind
+from minik8s.api.meta_v1 import NamespacedObject, controller_of
 from minik8s.api.syntax.selectors import ParsedLabelSelector
 from minik8s.client.informer import Informer
-from minik8s.control.controllers.shared.controller_refs import controller_key, matching_owner_keys, selector_of
+from minik8s.control.controllers.shared.controller_refs import (
+    Child,
+    SelectingObject,
+    Workload,
+    controller_key,
+    matching_owner_keys,
+    selector_of,
+)
+
+Selecting = TypeVar("Selecting", bound=SelectingObject)
 
 _EQUALITIES = ("=", "==", "in")
 
 
-class LabelIndex(Generic[T]):
+class LabelIndex(Generic[Child]):
     """Finds the objects of a namespace that a label selector matches."""
 
-    def __init__(self, informer: Informer[T]) -> None:
+    def __init__(self, informer: Informer[Child]) -> None:
         self._store = informer.store
         informer.add_index("label", _label_index_keys)
 
-    def matching_objects(self, namespace: str, selector: ParsedLabelSelector | None) -> list[T]:
+    def matching_objects(self, namespace: str, selector: ParsedLabelSelector | None) -> list[Child]:
         """Returns the matching objects. The selector None matches nothing."""
         return _matching_objects(lambda value: self._store.indexed("label", value), namespace, selector)
 
 
-class SelectorIndex(Generic[T]):
+class SelectorIndex(Generic[Selecting]):
     """Finds the objects whose `spec.selector` matches the labels of another object in their namespace."""
 
-    def __init__(self, informer: Informer[T]) -> None:
+    def __init__(self, informer: Informer[Selecting]) -> None:
         self._store = informer.store
         informer.add_index("selector", _selector_index_keys)
 
-    def keys_of_selecting_objects(self, obj: Any) -> list[str]:
+    def keys_of_selecting_objects(self, obj: NamespacedObject) -> list[str]:
         """Returns the keys of the objects that select `obj`."""
         if not self._store.items:
             return []
@@ -48,29 +57,29 @@ class SelectorIndex(Generic[T]):
         return list(matching_owner_keys(obj, owners))
 
 
-class OwnerIndex(Generic[T]):
+class OwnerIndex(Generic[Child]):
     """Connects the workloads of one kind with the objects that they control, such as ReplicaSets with pods."""
 
-    def __init__(self, owners: Informer[Any], children: Informer[T]) -> None:
+    def __init__(self, owners: Informer[Any], children: Informer[Child]) -> None:
         self._kind: Kind[Any] = owners.kind
         self._selectors = SelectorIndex(owners)
         self._store = children.store
         # An object has a controller or is an orphan, so one index serves both.
         children.add_index("controller or label", _controller_or_label_index_keys)
 
-    def controlled_by(self, owner: Any) -> Mapping[str, T]:
+    def controlled_by(self, owner: Workload) -> Mapping[str, Child]:
         """Returns the objects that name `owner` as their controller, by key. Do not keep the result over an await."""
         return self._look_up_index(f"{owner.metadata.namespace} {owner.metadata.uid}")
 
-    def matching_orphans(self, owner: Any) -> list[T]:
+    def matching_orphans(self, owner: Workload) -> list[Child]:
         """Returns the objects without a controller that the selector of `owner` matches."""
         return _matching_objects(self._look_up_index, owner.metadata.namespace, selector_of(owner))
 
-    def controlled_or_adoptable(self, owner: Any) -> list[T]:
+    def controlled_or_adoptable(self, owner: Workload) -> list[Child]:
         """Returns the objects that `owner` controls or may adopt."""
         return [*self.controlled_by(owner).values(), *self.matching_orphans(owner)]
 
-    def owner_keys(self, obj: Any) -> list[str]:
+    def owner_keys(self, obj: NamespacedObject) -> list[str]:
         """Returns the key of the object's controller if it is of this kind; for an orphan, all that may adopt it."""
         controller = controller_of(obj)
         if controller is None:
@@ -78,13 +87,13 @@ class OwnerIndex(Generic[T]):
         key = controller_key(obj, self._kind) if controller.kind == self._kind.name else None
         return [key] if key else []
 
-    def _look_up_index(self, value: str) -> Mapping[str, T]:
+    def _look_up_index(self, value: str) -> Mapping[str, Child]:
         return self._store.indexed("controller or label", value)
 
 
 def _matching_objects(
-    indexed: Callable[[str], Mapping[str, Any]], namespace: str, selector: ParsedLabelSelector | None
-) -> list[Any]:
+    indexed: Callable[[str], Mapping[str, Child]], namespace: str, selector: ParsedLabelSelector | None
+) -> list[Child]:
     """Returns the objects that a selector matches. Looks only at those with its rarest label."""
     if selector is None:
         return []
@@ -106,21 +115,22 @@ def _matching_objects(
     return objects
 
 
-def _label_index_keys(obj: Any) -> list[str]:
+def _label_index_keys(obj: NamespacedObject) -> list[str]:
     """Returns the namespace of an object, and each of its labels within that namespace."""
     meta = obj.metadata
     namespace = meta.namespace
     return [namespace, *[f"{namespace}/{name}={value}" for name, value in (meta.labels or {}).items()]]
 
 
-def _controller_or_label_index_keys(obj: Any) -> list[str]:
+def _controller_or_label_index_keys(obj: NamespacedObject) -> list[str]:
     controller = controller_of(obj)
     return [f"{obj.metadata.namespace} {controller.uid}"] if controller else _label_index_keys(obj)
 
 
-def _selector_index_keys(owner: Any) -> list[str]:
+def _selector_index_keys(owner: SelectingObject) -> list[str]:
     """Returns values of `_label_index_keys`, one of which an object must have for the owner's selector to match it."""
-    namespace, selector = owner.metadata.namespace, selector_of(owner) if owner.spec else None
+    namespace = owner.metadata.namespace
+    selector = selector_of(owner)
     if selector is None:
         return []
     equalities = [requirement for requirement in selector.requirements if requirement.operator in _EQUALITIES]

@@ -18,6 +18,7 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.conditions import is_ready
 from minik8s.api.core_v1 import (
     NODES,
     PERSISTENTVOLUMECLAIMS,
@@ -27,7 +28,8 @@ from minik8s.api.core_v1 import (
     PersistentVolumeClaim,
     Pod,
 )
-from minik8s.api.meta_v1 import key_of
+from minik8s.api.meta_v1 import is_terminating, key_of
+from minik8s.api.pod_phases import has_ended
 from minik8s.api.storage_v1 import CSIDRIVERS, VOLUMEATTACHMENTS, VolumeAttachment
 from minik8s.api.volumes import volume_matching
 from minik8s.api.volumes.attachments import attachment_name, is_attachment_name, must_be_attached
@@ -35,7 +37,6 @@ from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.victims import Victim, catch_up
-from minik8s.control.controllers.shared import pod_states
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.volumes.attachment_events import AttachmentEvents
 from minik8s.control.controllers.volumes.attachment_state import (
@@ -83,7 +84,7 @@ def plan_attachments(
     if node is not None and attached != sorted(_volumes_attached(node)):
         return AttachmentAction(attached=attached)
     for unique_name, attachment in attachments.items():
-        if unique_name not in held and not _is_terminating(attachment):
+        if unique_name not in held and not is_terminating(attachment):
             return AttachmentAction(detach=key_of(attachment))
     missing = [volume for volume in needed if volume.unique_name not in attachments]
     blocked = tuple(each for each in missing if each.is_exclusive and taken.get(each.unique_name, name) != name)
@@ -213,9 +214,9 @@ class AttachDetachController:
     def _update_timers(self, key: str, node: Node | None, needed: Collection[str]) -> set[str]:
         """Starts and stops the timers of a node's volumes. Returns those in use whose time is not over."""
         in_use, volumes = self._in_use.get(key, ()), self._actual.on_node(key)
-        is_ready = _is_node_ready(node)
+        is_node_ready = _is_node_ready(node)
         for name, volume in volumes.items():
-            if is_ready or name in needed or name not in in_use:
+            if is_node_ready or name in needed or name not in in_use:
                 volume.unneeded_since_s = None
             elif volume.unneeded_since_s is None:
                 volume.unneeded_since_s = self._clock.monotonic_s()
@@ -295,17 +296,13 @@ def _attachment_document(volume: VolumeToAttach, node: str) -> dict[str, Any]:
     }
 
 
-def _is_terminating(attachment: VolumeAttachment) -> bool:
-    return attachment.metadata is not None and attachment.metadata.deletionTimestamp is not None
-
-
 def _is_attached(attachment: VolumeAttachment) -> bool:
-    return attachment.status is not None and bool(attachment.status.attached) and not _is_terminating(attachment)
+    return attachment.status is not None and bool(attachment.status.attached) and not is_terminating(attachment)
 
 
 def _is_pod_terminated(pod: Pod) -> bool:
     """Whether a pod has finished, or is being deleted and has no running container, as upstream's IsPodTerminated."""
-    if pod_states.phase(pod) in ("Succeeded", "Failed"):
+    if has_ended(pod):
         return True
     if not (pod.metadata and pod.metadata.deletionTimestamp):
         return False
@@ -317,8 +314,7 @@ def _is_pod_terminated(pod: Pod) -> bool:
 
 
 def _is_node_ready(node: Node | None) -> bool:
-    conditions = (node and node.status and node.status.conditions) or ()
-    return any(condition.type == "Ready" and condition.status == "True" for condition in conditions)
+    return node is not None and is_ready(node)
 
 
 def _volumes_attached(node: Node | None) -> list[str]:
@@ -336,5 +332,4 @@ def _nodes_of_pod(pod: Pod) -> list[str]:
 
 
 def _claims_of_pod(pod: Pod) -> list[str]:
-    assert pod.metadata is not None
     return [f"{pod.metadata.namespace}/{claim.name}" for claim in volume_matching.pod_volume_claims(pod)]

@@ -53,7 +53,6 @@ def plan_claim(
 
     `default` is the StorageClass for claims that name none, including claims that are older than the class.
     """
-    assert claim.spec is not None
     named = volumes.get(claim.spec.volumeName or "")
     if volume_matching.get_annotation(claim, volume_matching.BIND_COMPLETED):
         return _plan_bound_claim(claim, named)
@@ -81,7 +80,6 @@ def plan_claim(
 
 def _plan_bound_claim(claim: PersistentVolumeClaim, volume: PersistentVolume | None) -> ClaimAction:
     """Returns the next step for a claim that was bound: it stays so, or becomes Lost if its volume is gone."""
-    assert claim.spec is not None
     if not claim.spec.volumeName:
         message = "Bound claim has lost reference to PersistentVolume. Data on the volume is lost!"
         return _claim_lost_action(claim, "ClaimLost", message)
@@ -89,7 +87,6 @@ def _plan_bound_claim(claim: PersistentVolumeClaim, volume: PersistentVolume | N
         return _claim_lost_action(
             claim, "ClaimLost", "Bound claim has lost its PersistentVolume. Data on the volume is lost!"
         )
-    assert volume.spec is not None
     if volume.spec.claimRef is not None and not volume_matching.is_reserved_for_claim(volume, claim):
         message = "Two claims are bound to the same volume, this one is bound incorrectly"
         return _claim_lost_action(claim, "ClaimMisbound", message)
@@ -100,7 +97,6 @@ def _plan_prebound_claim(claim: PersistentVolumeClaim, volume: PersistentVolume 
     """Returns the next step for a claim that names its volume, chosen by the user or in an earlier step."""
     if volume is None:
         return ClaimAction()  # wait until the volume exists
-    assert volume.metadata is not None and volume.spec is not None
     if volume.spec.claimRef is not None:
         if volume_matching.is_reserved_for_claim(volume, claim):
             # As upstream: if both name each other, they are bound without checking that they match.
@@ -116,7 +112,6 @@ def _plan_prebound_claim(claim: PersistentVolumeClaim, volume: PersistentVolume 
 
 def _plan_binding(claim: PersistentVolumeClaim, volume: PersistentVolume) -> ClaimAction:
     """Returns the first write of the binding that is still missing."""
-    assert claim.spec is not None and volume.spec is not None and volume.metadata is not None
     held = volume.spec.claimRef
     if held is None or not held.uid:
         return ClaimAction(volume_matching.claim_ref_patch(claim, volume), volume=volume)
@@ -176,7 +171,7 @@ def default_storage_class(storageclasses: Iterable[StorageClass]) -> str:
         and any((storageclass.metadata.annotations or {}).get(mark) == "true" for mark in _DEFAULT_MARKS)
     ]
     newest = max((str(meta.creationTimestamp) for meta in marked), default="")
-    return min((meta.name or "" for meta in marked if str(meta.creationTimestamp) == newest), default="")
+    return min((meta.name for meta in marked if str(meta.creationTimestamp) == newest), default="")
 
 
 class ClaimBinder:
@@ -206,7 +201,6 @@ class ClaimBinder:
         claim = self._claims.get(key)
         if claim is None:
             return None
-        assert claim.metadata is not None
         storageclass = self._classes.get(volume_matching.storage_class_name(claim))
         step = plan_claim(
             claim, self._volumes.items, storageclass, default=default_storage_class(self._classes.items.values())
@@ -223,7 +217,6 @@ class ClaimBinder:
 
     def _keys_of_volume(self, volume: PersistentVolume) -> list[str]:
         """Returns the claim that a volume is reserved for; if it is free, all claims that wait for its class."""
-        assert volume.spec is not None and volume.metadata is not None
         if held := volume.spec.claimRef:
             return [f"{held.namespace}/{held.name}"]
         return self._unbound_claim_keys(volume_matching.storage_class_name(volume))

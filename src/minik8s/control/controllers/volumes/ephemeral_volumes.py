@@ -10,6 +10,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.core_v1 import PERSISTENTVOLUMECLAIMS, PODS, PersistentVolumeClaim, Pod
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.volumes import volume_matching
@@ -26,11 +27,11 @@ log = get_logger(__name__)
 
 def ephemeral_claims_for(pod: Pod) -> Iterable[dict[str, Any]]:
     """Returns the claims for the ephemeral volumes of a pod."""
-    assert pod.spec is not None and pod.metadata is not None
     for volume in pod.spec.volumes or ():
         template = volume.ephemeral.volumeClaimTemplate if volume.ephemeral else None
         if template is not None:
-            meta = {"name": volume_matching.ephemeral_claim_name(pod, volume), "namespace": pod.metadata.namespace}
+            name = volume_matching.ephemeral_claim_name(pod, volume)
+            meta: Document = {"name": name, "namespace": pod.metadata.namespace}
             meta |= {"ownerReferences": [owner_reference(pod, PODS)]}
             if metadata := template.metadata:
                 meta |= {"labels": metadata.labels, "annotations": metadata.annotations}
@@ -78,7 +79,6 @@ class EphemeralVolumeController:
         return None
 
     def _emit_failed_binding(self, pod: Pod, document: dict[str, Any], why: str) -> None:
-        assert pod.metadata is not None
         volume = document["metadata"]["name"].removeprefix(f"{pod.metadata.name}-")
         message = f"ephemeral volume {volume}: {why}"
         self._events.event(pod, WARNING, "FailedBinding", message, component="ephemeral_volume")

@@ -20,7 +20,7 @@ from minik8s.api.core_v1 import (
     PersistentVolumeClaim,
 )
 from minik8s.api.errors import internal
-from minik8s.api.meta_v1 import key_of
+from minik8s.api.meta_v1 import ObjectWithMetadata, key_of
 from minik8s.api.storage_v1 import STORAGECLASSES, StorageClass
 from minik8s.api.volumes import provisioning, volume_matching
 from minik8s.client.compact_nodes import COMPACT_NODES
@@ -41,7 +41,6 @@ def should_provision_volume(claim: PersistentVolumeClaim, storageclass: StorageC
 
 def refusal_reason(claim: PersistentVolumeClaim) -> str:
     """Returns why a directory cannot satisfy a claim; "" if it can."""
-    assert claim.spec is not None
     if claim.spec.volumeMode == "Block":
         return "directories support only volumeMode Filesystem"
     if claim.spec.selector is not None:
@@ -55,8 +54,7 @@ def refusal_reason(claim: PersistentVolumeClaim) -> str:
 
 def volume_document(claim: PersistentVolumeClaim, storageclass: StorageClass, node: Node, path: str) -> dict[str, Any]:
     """Returns the PersistentVolume for a claim, with affinity to a node."""
-    assert claim.metadata is not None and claim.spec is not None and claim.spec.resources is not None
-    assert node.metadata is not None
+    assert claim.spec.resources is not None
     hostname = (node.metadata.labels or {}).get(_HOSTNAME, node.metadata.name)
     here = {"matchExpressions": [{"key": _HOSTNAME, "operator": "In", "values": [hostname]}]}
     return {
@@ -190,7 +188,7 @@ class LocalVolumeProvisioner:
         self._emit_event(claim, NORMAL, "VolumeResizeSuccessful", "Resize volume succeeded")
 
     async def _delete_volume(self, volume: PersistentVolume, writes: Writes) -> None:
-        assert volume.metadata is not None and volume.metadata.name is not None and self._directories is not None
+        assert self._directories is not None
         name = volume.metadata.name
         # Deleted data cannot be restored, and the cache may be stale: read the volume from the server.
         live = await read_again(self._client, PERSISTENTVOLUMES, volume)
@@ -209,9 +207,8 @@ class LocalVolumeProvisioner:
             await victim.delete(writes)
 
     def _report_failure(self, claim: PersistentVolumeClaim, storageclass: StorageClass, why: str) -> None:
-        assert storageclass.metadata is not None
         message = f'failed to provision volume with StorageClass "{storageclass.metadata.name}": {why}'
         self._emit_event(claim, WARNING, "ProvisioningFailed", message)
 
-    def _emit_event(self, obj: Any, type_: str, reason: str, message: str) -> None:
+    def _emit_event(self, obj: ObjectWithMetadata, type_: str, reason: str, message: str) -> None:
         self._events.event(obj, type_, reason, message, component=PROVISIONER)

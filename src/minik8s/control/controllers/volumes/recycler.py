@@ -43,7 +43,6 @@ class RecyclingAction(msgspec.Struct, frozen=True):
 
 def plan_recycling(volume: PersistentVolume, pod: Pod | None) -> RecyclingAction:
     """Returns the next step; an empty one if there is nothing to do, or the pod is still running."""
-    assert volume.spec is not None and volume.metadata is not None
     phase, held = (volume.status and volume.status.phase) or "", volume.spec.claimRef
     is_due = phase == "Released" and held is not None and can_recycle(volume)
     if pod is None:
@@ -59,7 +58,7 @@ def plan_recycling(volume: PersistentVolume, pod: Pod | None) -> RecyclingAction
 
 
 def _recycler_pod(volume: PersistentVolume) -> dict[str, Any]:
-    assert volume.spec is not None and volume.spec.claimRef is not None
+    assert volume.spec.claimRef is not None
     kind = "hostPath" if volume.spec.hostPath else "nfs"
     source = document_of(getattr(volume.spec, kind))
     least_s, more_s = _TIMEOUTS_S[kind]
@@ -143,7 +142,6 @@ def _plan_for_any(volume: PersistentVolume | None, pod: Pod | None) -> Recycling
 
 
 def _volumes_of_pod(pod: Pod) -> list[str]:
-    assert pod.metadata is not None
-    name = pod.metadata.name or ""
+    name = pod.metadata.name
     is_one = pod.metadata.namespace == _NAMESPACE and name.startswith(_PREFIX)
     return [name.removeprefix(_PREFIX)] if is_one else []

@@ -18,7 +18,7 @@ from minik8s.api.core_v1 import (
     Pod,
 )
 from minik8s.api.kind import Kind
-from minik8s.api.meta_v1 import key_of, split_key
+from minik8s.api.meta_v1 import ObjectWithMetadata, key_of, split_key
 from minik8s.api.storage_v1 import VOLUMEATTRIBUTESCLASSES
 from minik8s.api.volumes import volume_matching
 from minik8s.client.compact_pods import COMPACT_PODS
@@ -36,7 +36,6 @@ def pod_uses_claim(pod: Pod, claim: PersistentVolumeClaim) -> bool:
 
     The claim of an ephemeral volume is released when the kubelet is done with the pod, as the pod may wait for it.
     """
-    assert pod.metadata is not None and claim.metadata is not None
     if not (pod.spec and pod.spec.nodeName):
         return False
     is_shut_down = pod.metadata.deletionTimestamp is not None and pod.metadata.deletionGracePeriodSeconds == 0
@@ -47,7 +46,7 @@ def pod_uses_claim(pod: Pod, claim: PersistentVolumeClaim) -> bool:
     )
 
 
-def updated_finalizers(obj: Any, finalizer: str, *, is_used: bool) -> list[str] | None:
+def updated_finalizers(obj: ObjectWithMetadata, finalizer: str, *, is_used: bool) -> list[str] | None:
     """Returns the new list of finalizers; None if the object needs no change."""
     finalizers = list(obj.metadata.finalizers or ())
     if obj.metadata.deletionTimestamp is None:
@@ -144,7 +143,7 @@ class AttributesClassProtectionController:
     def _is_used(self, name: str) -> bool:
         return any(users.by_index("attributes", name) for users in self._users)
 
-    def _terminating_class_keys(self, user: Any) -> list[str]:
+    def _terminating_class_keys(self, user: ObjectWithMetadata) -> list[str]:
         return [key_of(each) for each in self._classes.items.values() if each.metadata.deletionTimestamp is not None]
 
 
@@ -161,14 +160,13 @@ def _attributes_class_names(user: PersistentVolume | PersistentVolumeClaim) -> l
 
 
 def _claim_keys(pod: Pod) -> list[str]:
-    assert pod.metadata is not None
     return [f"{pod.metadata.namespace}/{claim.name}" for claim in volume_matching.pod_volume_claims(pod)]
 
 
 async def _sync_finalizer(
     writes: Writes,
     kind: Kind[Any],
-    obj: Any,
+    obj: ObjectWithMetadata,
     finalizer: str,
     *,
     is_used: bool,

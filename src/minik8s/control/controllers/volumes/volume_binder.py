@@ -38,14 +38,12 @@ class VolumeAction(msgspec.Struct, frozen=True):
 
 def plan_volume(volume: PersistentVolume, claim: PersistentVolumeClaim | None) -> VolumeAction:
     """Returns the next step, given the claim that the volume is reserved for. It is empty if there is nothing to do."""
-    assert volume.spec is not None and volume.metadata is not None
     phase = (volume.status.phase if volume.status else None) or "Pending"
     held = volume.spec.claimRef
     if held is None or not held.uid:
         return _plan_phase_change(phase, "Available")
     if claim is None:
         return _plan_reclaim(volume, phase)
-    assert claim.spec is not None
     if claim.spec.volumeName == volume.metadata.name:
         return _plan_phase_change(phase, "Bound")
     if not claim.spec.volumeName:
@@ -62,7 +60,6 @@ def _plan_phase_change(phase: str, next_phase: str) -> VolumeAction:
 
 def _plan_reclaim(volume: PersistentVolume, phase: str) -> VolumeAction:
     """Returns the next step for a volume whose claim is gone, by its reclaim policy."""
-    assert volume.spec is not None and volume.metadata is not None
     if phase not in _LEFT_BEHIND:
         return VolumeAction("Released")
     policy = volume.spec.persistentVolumeReclaimPolicy or "Retain"
@@ -122,7 +119,6 @@ class VolumeBinder:
 
     async def _referenced_claim(self, volume: PersistentVolume) -> PersistentVolumeClaim | None:
         """Returns the claim that a volume is reserved for, if its UID matches. Raises StatusError."""
-        assert volume.spec is not None
         reference = volume.spec.claimRef
         if reference is None or not reference.uid:
             return None
@@ -137,12 +133,10 @@ class VolumeBinder:
         return claim if claim and volume_matching.is_reserved_for_claim(volume, claim) else None
 
     def _keys_of_claim(self, claim: PersistentVolumeClaim) -> set[str]:
-        assert claim.spec is not None
         keys = {key_of(volume) for volume in self._volumes.store.by_index("holder", key_of(claim))}
         return keys | ({claim.spec.volumeName} if claim.spec.volumeName else set())
 
 
 def _claim_ref_keys(volume: PersistentVolume) -> list[str]:
-    assert volume.spec is not None
     held = volume.spec.claimRef
     return [f"{held.namespace}/{held.name}"] if held else []

@@ -51,7 +51,6 @@ def plan_cronjob(cronjob: CronJob, jobs: Sequence[Job], *, now_s: float, changed
 
     `jobs` are the Jobs that the CronJob owns. `changed_s` is when it got its schedule; earlier times are ignored.
     """
-    assert cronjob.spec is not None and cronjob.metadata is not None
     decided = CronJobPlan()
     active = _active_jobs(decided, cronjob, jobs)
     last = max(
@@ -115,7 +114,6 @@ class CronJobController:
 
     def _schedule_changed_s(self, key: str, cronjob: CronJob, now_s: float) -> float | None:
         """Returns when the CronJob's schedule was last changed; None if no change was seen."""
-        assert cronjob.spec is not None
         schedule = cronjob.spec.schedule, cronjob.spec.timeZone
         old_schedule, changed_s = self._schedules.get(key, (schedule, None))
         self._schedules[key] = schedule, changed_s if old_schedule == schedule else now_s
@@ -152,7 +150,6 @@ class CronJobController:
         self._emit_event(cronjob, NORMAL, "SuccessfulDelete", f"Deleted job {victim.obj.metadata.name}")
 
     async def _write_status(self, cronjob: CronJob, status: dict[str, Any], writes: Writes) -> None:
-        assert cronjob.metadata is not None
         old = msgspec.to_builtins(cronjob.status) if cronjob.status else {}
         uids = [[reference["uid"] for reference in each.get("active") or ()] for each in (status, old)]
         if uids[0] == uids[1] and all(status[name] == old.get(name) for name in status if name != "active"):
@@ -161,7 +158,7 @@ class CronJobController:
         # A delayed write must fail if the object has changed: it would restore an old lastScheduleTime, and repeat
         # Jobs.
         patch = {"metadata": {"uid": meta.uid, "resourceVersion": meta.resourceVersion}, "status": status}
-        await writes.patch(CRONJOBS, meta.name or "", patch, namespace=meta.namespace or "", subresource="status")
+        await writes.patch(CRONJOBS, meta.name, patch, namespace=meta.namespace, subresource="status")
 
     def _emit_event(self, cronjob: CronJob, type_: str, reason: str, message: str) -> None:
         self._context.events.event(cronjob, type_, reason, message, component="cronjob-controller")
@@ -171,7 +168,6 @@ def _latest_missed_time(
     actions: CronJobPlan, cronjob: CronJob, last: datetime | None, now: datetime
 ) -> datetime | None:
     """Returns the latest scheduled time whose Job is missing, and sets when the next one is due."""
-    assert cronjob.spec is not None and cronjob.metadata is not None
     schedule = _parse_schedule(actions, cronjob)
     if schedule is None or cronjob.spec.suspend or cronjob.metadata.deletionTimestamp is not None:
         return None
@@ -199,7 +195,6 @@ def _latest_missed_time(
 
 
 def _parse_schedule(actions: CronJobPlan, cronjob: CronJob) -> CronSchedule | None:
-    assert cronjob.spec is not None
     try:
         zone = parse_time_zone(cronjob.spec.timeZone)
     except ValueError as error:
@@ -231,7 +226,6 @@ def _active_jobs(actions: CronJobPlan, cronjob: CronJob, jobs: Sequence[Job]) ->
     active_uids = {reference.uid for reference in (cronjob.status and cronjob.status.active) or ()}
     active_jobs = []
     for job in jobs:
-        assert job.metadata is not None
         if is_finished(job):
             continue
         if _scheduled_time(job) or job.metadata.uid in active_uids:
@@ -246,7 +240,7 @@ def _report_ended_jobs(actions: CronJobPlan, cronjob: CronJob, jobs: Sequence[Jo
     """Emits events for Jobs that the status lists as active, but that have finished or are gone."""
     by_uid = {job.metadata.uid: job for job in jobs if job.metadata}
     for reference in (cronjob.status and cronjob.status.active) or ():
-        job = by_uid.get(reference.uid)
+        job = by_uid.get(reference.uid or "")
         if job is None:
             actions.events.append((NORMAL, "MissingJob", f"Active job went missing: {reference.name}"))
         elif ended := find_true_condition(job, "Complete", "Failed"):
@@ -256,12 +250,11 @@ def _report_ended_jobs(actions: CronJobPlan, cronjob: CronJob, jobs: Sequence[Jo
 
 def _jobs_beyond_history(cronjob: CronJob, jobs: Sequence[Job]) -> list[Job]:
     """Returns the oldest finished Jobs beyond successfulJobsHistoryLimit and failedJobsHistoryLimit."""
-    assert cronjob.spec is not None
     expired_jobs: list[Job] = []
     limits = {"Complete": cronjob.spec.successfulJobsHistoryLimit, "Failed": cronjob.spec.failedJobsHistoryLimit}
     for outcome, limit in limits.items():
         ended = [job for job in jobs if find_true_condition(job, outcome) and not job.metadata.deletionTimestamp]
-        ended.sort(key=lambda job: (str(job.status.startTime), job.metadata.name))
+        ended.sort(key=lambda job: (str(job.status and job.status.startTime), job.metadata.name))
         expired_jobs += ended[: max(0, len(ended) - limit)] if limit is not None else []
     return expired_jobs
 
@@ -280,7 +273,6 @@ def _cronjob_status(
 
 def _job_document(cronjob: CronJob, due: datetime) -> dict[str, Any]:
     """Returns the Job for a scheduled time."""
-    assert cronjob.spec is not None and cronjob.metadata is not None
     template = msgspec.to_builtins(cronjob.spec.jobTemplate)
     meta = template.get("metadata") or {}
     at = due.astimezone(parse_time_zone(cronjob.spec.timeZone)).isoformat().replace("+00:00", "Z")
@@ -307,7 +299,6 @@ def _scheduled_time(job: Job) -> datetime | None:
 
 
 def _job_reference(job: Job) -> dict[str, Any]:
-    assert job.metadata is not None
     meta = job.metadata
     named = {"apiVersion": "batch/v1", "kind": "Job", "name": meta.name, "namespace": meta.namespace}
     return named | {"uid": meta.uid, "resourceVersion": meta.resourceVersion}

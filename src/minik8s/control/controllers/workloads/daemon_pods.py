@@ -23,7 +23,6 @@ _ON_HOST_NETWORK = ("network-unavailable", "NoSchedule")
 
 def node_eligibility(daemonset: DaemonSet, node: Node) -> tuple[bool, bool]:
     """Returns whether the node should have a daemon pod, and whether an existing one may stay."""
-    assert daemonset.spec is not None and node.metadata is not None
     spec = daemonset.spec.template.spec
     assert spec is not None
     if spec.nodeName and spec.nodeName != node.metadata.name:
@@ -32,7 +31,10 @@ def node_eligibility(daemonset: DaemonSet, node: Node) -> tuple[bool, bool]:
         return False, False
     tolerations = [
         *(spec.tolerations or ()),
-        *(Toleration(**fields) for fields in _daemon_tolerations(bool(spec.hostNetwork))),
+        *(
+            Toleration(key=fields["key"], operator=fields["operator"], effect=fields["effect"])
+            for fields in _daemon_tolerations(bool(spec.hostNetwork))
+        ),
     ]
     taints = (node.spec.taints if node.spec else None) or ()
     bad = {taint.effect for taint in taints if not any(tolerates(toleration, taint) for toleration in tolerations)}
@@ -41,7 +43,6 @@ def node_eligibility(daemonset: DaemonSet, node: Node) -> tuple[bool, bool]:
 
 def target_node_name(pod: Pod) -> str:
     """Returns the node that a pod runs on or was created for; "" if it is unknown."""
-    assert pod.spec is not None
     if pod.spec.nodeName:
         return pod.spec.nodeName
     affinity = pod.spec.affinity.nodeAffinity if pod.spec.affinity else None
@@ -55,7 +56,6 @@ def target_node_name(pod: Pod) -> str:
 
 def daemon_pod_document(daemonset: DaemonSet, node: str, suffix: str, *, revision: str) -> dict[str, Any]:
     """Returns the DaemonSet's pod for a node."""
-    assert daemonset.metadata is not None
     pod = pod_document(daemonset, DAEMONSETS, generate_name(f"{daemonset.metadata.name}-", suffix))
     pod["metadata"]["labels"][HASH] = revision
     spec = pod["spec"]

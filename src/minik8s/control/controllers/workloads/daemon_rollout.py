@@ -28,7 +28,6 @@ class NodeWithDaemonPods(msgspec.Struct, frozen=True):
 
     def is_pod_updated(self, pod: Pod) -> bool:
         """Whether the pod was created from the current template."""
-        assert pod.metadata is not None
         return (pod.metadata.labels or {}).get(HASH) == self.revision
 
     def pod_available_in_s(self, pod: Pod) -> float | None:
@@ -52,7 +51,6 @@ class NodeWithDaemonPods(msgspec.Struct, frozen=True):
 
 def plan_rolling_update(daemonset: DaemonSet, places: Sequence[NodeWithDaemonPods]) -> tuple[list[str], list[Pod]]:
     """Returns the nodes on which to create a pod, and the pods to delete."""
-    assert daemonset.spec is not None
     create = [place.node for place in places if not place.pods]
     strategy = daemonset.spec.updateStrategy
     rolling = strategy.rollingUpdate if strategy else None

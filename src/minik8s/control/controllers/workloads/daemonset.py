@@ -15,6 +15,7 @@ import msgspec
 from minik8s.api.apps_v1 import DAEMONSETS, DaemonSet
 from minik8s.api.core_v1 import Node, Pod
 from minik8s.api.meta_v1 import key_of
+from minik8s.api.pod_phases import has_ended
 from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
@@ -63,7 +64,6 @@ def plan_daemonset(
     `revision` is the hash of the current template. `resting` has the time at which a node's finished pod may be
     replaced.
     """
-    assert daemonset.spec is not None and daemonset.metadata is not None
     claimed = claim_objects(daemonset, pods)
     if claimed.adopt:
         return DaemonSetPlan(claimed.adopt, claimed.release)  # adopted pods count from the next reconcile on
@@ -134,7 +134,6 @@ class DaemonSetController:
             self._pacing.forget(key)
             self._resting.pop(key, None)
             return None
-        assert daemonset.metadata is not None
         if daemonset.metadata.deletionTimestamp is not None:
             return None
         if left_s := self._pacing.pause_left_s(key):
@@ -195,18 +194,19 @@ class DaemonSetController:
             self._resting[key][node] = (now_s + wait_s, min(2 * wait_s, _RETRY_MAX_S))
 
     async def _write_status(self, daemonset: DaemonSet, counts: dict[str, int], writes: Writes) -> None:
-        assert daemonset.metadata is not None
         old = msgspec.to_builtins(daemonset.status) if daemonset.status else {}
         if all((old.get(name) or 0) == value for name, value in counts.items()):
             return
         meta = daemonset.metadata
         patch = {"metadata": {"uid": meta.uid}, "status": counts}
-        await writes.patch(DAEMONSETS, meta.name or "", patch, namespace=meta.namespace or "", subresource="status")
+        await writes.patch(DAEMONSETS, meta.name, patch, namespace=meta.namespace, subresource="status")
 
 
-def _can_change_eligibility(type_: str, old: Any, new: Any) -> bool:
+def _can_change_eligibility(type_: str, old: Node | None, new: Node) -> bool:
     """Whether an event of a node can change which DaemonSets run there. A change of its status cannot."""
-    return type_ != "MODIFIED" or old.metadata.labels != new.metadata.labels or old.spec.taints != new.spec.taints
+    if old is None or type_ != "MODIFIED":
+        return True
+    return old.metadata.labels != new.metadata.labels or old.spec.taints != new.spec.taints
 
 
 def _replace_finished_pods(
@@ -214,7 +214,7 @@ def _replace_finished_pods(
 ) -> None:
     """Adds finished pods to the deletions, or sets when they may be deleted."""
     for pod in live:
-        if pod_rules.phase(pod) not in ("Succeeded", "Failed"):
+        if not has_ended(pod):
             continue
         wait_s = resting.get(daemon_pods.target_node_name(pod), 0.0) - now_s
         if wait_s <= 0:
@@ -224,7 +224,6 @@ def _replace_finished_pods(
 
 
 def _daemonset_status(daemonset: DaemonSet, places: Sequence[NodeWithDaemonPods], misplaced: int) -> dict[str, int]:
-    assert daemonset.metadata is not None
     available = sum(place.is_available for place in places)
     return {
         "desiredNumberScheduled": len(places),
@@ -240,5 +239,4 @@ def _daemonset_status(daemonset: DaemonSet, places: Sequence[NodeWithDaemonPods]
 
 def _pod_sort_key(pod: Pod) -> tuple[bool, str, str]:
     """Returns the sort key for the pods of a node: scheduled ones first, then the oldest."""
-    assert pod.metadata is not None
-    return not (pod.spec and pod.spec.nodeName), str(pod.metadata.creationTimestamp), pod.metadata.name or ""
+    return not (pod.spec and pod.spec.nodeName), str(pod.metadata.creationTimestamp), pod.metadata.name

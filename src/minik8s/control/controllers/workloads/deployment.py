@@ -16,9 +16,11 @@ from typing import Any
 import msgspec
 
 from minik8s.api.apps_v1 import DEPLOYMENTS, REPLICASETS, Deployment, ReplicaSet
+from minik8s.api.conditions import find_condition
 from minik8s.api.core_v1 import Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import controller_of, key_of
+from minik8s.api.pod_phases import has_ended
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
@@ -65,7 +67,6 @@ def plan_deployment(
     `replicasets` are those that the Deployment owns. `old_pods_exist`: ReplicaSets of earlier templates still have
     pods.
     """
-    assert deployment.spec is not None and deployment.metadata is not None
     actions = DeploymentActions()
     bounds = rollout.rollout_bounds(deployment)
     recreate = rollout.is_recreate(deployment)
@@ -125,7 +126,6 @@ class DeploymentController:
         deployment = self._deployments.get(key)
         if deployment is None:
             return None
-        assert deployment.metadata is not None
         claimed = claim_objects(deployment, self._owners.controlled_or_adoptable(deployment))
         await adopt_and_release(
             self._context.client,
@@ -153,7 +153,6 @@ class DeploymentController:
     async def _apply_actions(
         self, deployment: Deployment, replicasets: Sequence[ReplicaSet], actions: DeploymentActions, writes: Writes
     ) -> None:
-        assert deployment.metadata is not None
         namespace = deployment.metadata.namespace or ""
         by_name = {replicaset.metadata.name: replicaset for replicaset in replicasets}
         if actions.create is not None:
@@ -179,7 +178,7 @@ class DeploymentController:
             annotation = {"annotations": {deployment_revisions.REVISION: str(actions.revision)}}
             await writes.patch(
                 DEPLOYMENTS,
-                deployment.metadata.name or "",
+                deployment.metadata.name,
                 {"metadata": {"uid": deployment.metadata.uid} | annotation},
                 namespace=namespace,
                 subresource="status",  # A write of the main resource would increase the generation.
@@ -224,7 +223,7 @@ class DeploymentController:
 
     def _has_unfinished_pods(self, replicaset: ReplicaSet) -> bool:
         pods = self._pod_owners.controlled_by(replicaset).values()
-        return any(pod_rules.phase(pod) not in ("Succeeded", "Failed") for pod in pods)
+        return any(not has_ended(pod) for pod in pods)
 
     def _keys_of_pod(self, pod: Pod) -> Iterable[str]:
         """Returns the Deployment of an ended pod if its strategy is Recreate, which waits for old pods to be gone."""
@@ -236,8 +235,8 @@ class DeploymentController:
         return [key] if key and deployment and rollout.is_recreate(deployment) else ()
 
     def _emit_scaling_event(self, deployment: Deployment, name: str, before: int, after: int) -> None:
-        way = "up" if after > before else "down"
-        message = f"Scaled {way} replica set {name} from {before} to {after}"
+        direction = "up" if after > before else "down"
+        message = f"Scaled {direction} replica set {name} from {before} to {after}"
         self._emit_event(deployment, NORMAL, "ScalingReplicaSet", message)
 
     def _emit_event(self, deployment: Deployment, type_: str, reason: str, message: str) -> None:
@@ -248,15 +247,17 @@ def _new_replicaset_document(
     deployment: Deployment, bounds: rollout.RolloutBounds, old: Sequence[ReplicaSet], *, revision: int, collisions: int
 ) -> dict[str, Any]:
     """Returns the ReplicaSet for the current template, as large as the rollout allows."""
-    assert deployment.spec is not None and deployment.metadata is not None
-    letters = deployment_revisions.template_hash(deployment, collisions)
-    prefix = (deployment.metadata.name or "")[: _NAME_CHARS_MAX - len(letters) - 1]
-    name = f"{prefix.rstrip('.')}-{letters}"
+    pod_template_hash = deployment_revisions.template_hash(deployment, collisions)
+    prefix = (deployment.metadata.name)[: _NAME_CHARS_MAX - len(pod_template_hash) - 1]
+    name = f"{prefix.rstrip('.')}-{pod_template_hash}"
     template = msgspec.to_builtins(deployment.spec.template)
     meta = template.setdefault("metadata", {})
-    meta["labels"] = {**(meta.get("labels") or {}), deployment_revisions.TEMPLATE_HASH: letters}
+    meta["labels"] = {**(meta.get("labels") or {}), deployment_revisions.TEMPLATE_HASH: pod_template_hash}
     selector = msgspec.to_builtins(deployment.spec.selector)
-    selector["matchLabels"] = {**(selector.get("matchLabels") or {}), deployment_revisions.TEMPLATE_HASH: letters}
+    selector["matchLabels"] = {
+        **(selector.get("matchLabels") or {}),
+        deployment_revisions.TEMPLATE_HASH: pod_template_hash,
+    }
     spec = {
         "replicas": min(rollout.surge_room(bounds, old), bounds.replicas),
         "selector": selector,
@@ -282,7 +283,6 @@ def _plan_annotations(
     actions: DeploymentActions, deployment: Deployment, bounds: rollout.RolloutBounds, new: ReplicaSet, *, revision: int
 ) -> str:
     """Adds annotation updates for `new` to the actions. Returns its name if a rollout to it begins now."""
-    assert new.metadata is not None and new.metadata.name is not None
     revision = max(revision, deployment_revisions.revision_of(new))
     desired = deployment_revisions.annotated_desired_replicas(new)
     annotations = deployment_revisions.new_replicaset_annotations(
@@ -294,21 +294,13 @@ def _plan_annotations(
     )
     if annotations != (new.metadata.annotations or {}):
         actions.annotate[new.metadata.name] = annotations
-    assert deployment.spec is not None and new.spec is not None
     if (new.spec.minReadySeconds or 0) != (deployment.spec.minReadySeconds or 0):
         actions.steady[new.metadata.name] = deployment.spec.minReadySeconds or 0
     actions.revision = revision
-    progressing = next(
-        (
-            condition
-            for condition in (deployment.status and deployment.status.conditions) or ()
-            if condition.type == "Progressing"
-        ),
-        None,
-    )
+    progressing = find_condition(deployment, "Progressing")
     # A rollout to another template restarts the progress deadline.
-    is_news = progressing is None or revision > deployment_revisions.revision_of(deployment)
-    return new.metadata.name if is_news else ""
+    is_new_revision = progressing is None or revision > deployment_revisions.revision_of(deployment)
+    return new.metadata.name if is_new_revision else ""
 
 
 def _is_scaled_to(replicaset: ReplicaSet, bounds: rollout.RolloutBounds, replicas: int) -> bool:
@@ -325,7 +317,6 @@ def _is_rollout_complete(bounds: rollout.RolloutBounds, status: dict[str, Any]) 
 
 def _replicasets_to_clean_up(deployment: Deployment, old: Sequence[ReplicaSet]) -> list[ReplicaSet]:
     """Returns the oldest empty ReplicaSets beyond revisionHistoryLimit."""
-    assert deployment.spec is not None
     limit = deployment.spec.revisionHistoryLimit
     if limit is None or limit == 2**31 - 1:
         return []

@@ -8,6 +8,8 @@ import msgspec
 
 from minik8s.api.apps_v1 import Deployment, ReplicaSet
 from minik8s.api.core_v1 import PodTemplateSpec
+from minik8s.api.meta_v1 import ObjectWithMetadata
+from minik8s.control.controllers.shared.controller_refs import Workload
 from minik8s.control.controllers.shared.template_equality import find_equivalent_template
 
 REVISION = "deployment.kubernetes.io/revision"
@@ -31,7 +33,7 @@ _OWN_ANNOTATIONS = frozenset(
 _ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
 
 
-def template_hash(owner: Any, collisions: int = 0) -> str:
+def template_hash(owner: Workload, collisions: int = 0) -> str:
     """Returns a hash of ten letters for the owner's pod template, which is the same on every machine."""
     document = msgspec.json.encode(msgspec.to_builtins(owner.spec.template), order="sorted")
     number = int.from_bytes(hashlib.sha256(document + b"%d" % collisions).digest()[:8], "big")
@@ -44,10 +46,8 @@ def template_hash(owner: Any, collisions: int = 0) -> str:
 
 def find_new_replicaset(deployment: Deployment, replicasets: Iterable[ReplicaSet]) -> ReplicaSet | None:
     """Returns the ReplicaSet with the Deployment's current template; the oldest if there are several."""
-    assert deployment.spec is not None
     template, candidates = _without_hash_label(deployment.spec.template), sort_oldest_first(replicasets)
     for replicaset in candidates:
-        assert replicaset.spec is not None
         if _without_hash_label(replicaset.spec.template) == template:
             return replicaset
     return find_equivalent_template(_owner_template_without_hash(deployment), candidates, _owner_template_without_hash)
@@ -60,7 +60,7 @@ def sort_oldest_first(replicasets: Iterable[ReplicaSet]) -> list[ReplicaSet]:
     )
 
 
-def revision_of(obj: Any) -> int:
+def revision_of(obj: ObjectWithMetadata) -> int:
     """Returns the revision number in an object's annotations; 0 if it has none."""
     text = (obj.metadata.annotations or {}).get(REVISION, "")
     return int(text) if text.isdigit() else 0
@@ -70,7 +70,6 @@ def new_replicaset_annotations(
     deployment: Deployment, replicaset: ReplicaSet | None, *, revision: int, desired: int, maximum: int
 ) -> dict[str, str]:
     """Returns the annotations for the ReplicaSet of the current template."""
-    assert deployment.metadata is not None
     annotations = dict((replicaset.metadata.annotations or {}) if replicaset and replicaset.metadata else {})
     inherited = (deployment.metadata.annotations or {}).items()
     annotations |= {key: value for key, value in inherited if key not in _OWN_ANNOTATIONS}

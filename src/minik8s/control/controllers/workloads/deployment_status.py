@@ -12,6 +12,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.apps_v1 import Deployment, DeploymentStatus, ReplicaSet
+from minik8s.api.conditions import conditions_of
 from minik8s.control.controllers.workloads.rollout import RolloutBounds, desired_replicas
 from minik8s.kit.time.clock import rfc3339
 
@@ -45,7 +46,6 @@ def calculate_status(
 
     `created`, `rollout_to`: the name of the ReplicaSet with which a rollout has just begun.
     """
-    assert deployment.metadata is not None
     everyone = [*old, new] if new else list(old)
     total_available = sum((replicaset.status and replicaset.status.availableReplicas) or 0 for replicaset in everyone)
     counts: dict[str, Any] = {
@@ -76,7 +76,6 @@ def calculate_status(
 
 def creation_failure_status(deployment: Deployment, message: str, now_s: float) -> dict[str, Any] | None:
     """Returns the status when a ReplicaSet cannot be created; None if the Deployment has no progress deadline."""
-    assert deployment.spec is not None
     if deployment.spec.progressDeadlineSeconds in (None, _NO_DEADLINE):
         return None
     before = deployment.status or DeploymentStatus()
@@ -104,7 +103,6 @@ def _set_progressing_condition(
     rollout_to: str,
     now_s: float,
 ) -> float | None:
-    assert deployment.spec is not None and deployment.metadata is not None
     deadline_s = deployment.spec.progressDeadlineSeconds
     if deadline_s is None or deadline_s == _NO_DEADLINE:
         conditions.pop("Progressing", None)
@@ -165,7 +163,7 @@ def _set_failure_condition(
 ) -> None:
     """Copies the condition ReplicaFailure from the ReplicaSets, first of all from the new one."""
     for replicaset in [*([new] if new else []), *old]:
-        for failure in (replicaset.status and replicaset.status.conditions) or ():
+        for failure in conditions_of(replicaset):
             if failure.type == "ReplicaFailure" and failure.status == "True":
                 _set_condition(conditions, "ReplicaFailure", "True", failure.reason or "", failure.message or "", now_s)
                 return

@@ -13,9 +13,10 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.conditions import transition_time
 from minik8s.api.core_v1 import Pod
 from minik8s.api.errors import StatusError
-from minik8s.api.meta_v1 import OwnerReference, controller_of, key_of, split_key
+from minik8s.api.meta_v1 import LabelSelector, NamespacedObject, OwnerReference, controller_of, key_of, split_key
 from minik8s.api.policy_v1 import PODDISRUPTIONBUDGETS, PodDisruptionBudget
 from minik8s.api.syntax.selectors import from_label_selector
 from minik8s.client.compact_pods import COMPACT_PODS
@@ -23,6 +24,7 @@ from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
 from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
+from minik8s.control.controllers.shared.controller_refs import Workload
 from minik8s.control.controllers.shared.reconcile_pacing import ReconcilePacing
 from minik8s.control.controllers.shared.selector_indexes import LabelIndex, SelectorIndex
 from minik8s.control.controllers.workloads import expected_pod_counts
@@ -155,7 +157,6 @@ class DisruptionController:
     async def _write_status(
         self, key: str, budget: PodDisruptionBudget, before: dict[str, Any], after: dict[str, Any], writes: Writes
     ) -> None:
-        assert budget.metadata is not None
         namespace, name = split_key(key)
         gone = dict.fromkeys((before.get("disruptedPods") or {}).keys() - after.get("disruptedPods", {}).keys())
         status = after | ({"disruptedPods": gone | after.get("disruptedPods", {})} if gone else {})
@@ -168,18 +169,17 @@ class DisruptionController:
     ) -> list[dict[str, Any]]:
         type_, (status, reason, message) = "DisruptionAllowed", verdict
         old = next((condition for condition in before if condition["type"] == type_), {})
-        since = old.get("lastTransitionTime") if old.get("status") == status else None
         condition = {
             "type": type_,
             "status": status,
             "reason": reason,
             "message": message,
             "observedGeneration": generation,
-            "lastTransitionTime": since or timestamp(self._context.clock),
+            "lastTransitionTime": transition_time(old, status, timestamp(self._context.clock)),
         }
         return [*(condition for condition in before if condition["type"] != type_), condition]
 
-    def _keys_in_namespace(self, obj: Any) -> Iterable[str]:
+    def _keys_in_namespace(self, obj: NamespacedObject) -> Iterable[str]:
         return [key_of(budget) for budget in self._budgets.by_index("namespace", obj.metadata.namespace or "")]
 
     def _emit_pod_selection_events(self, budget: PodDisruptionBudget, pods: Sequence[Pod]) -> None:
@@ -187,7 +187,6 @@ class DisruptionController:
         if not pods:
             self._emit_event(budget, NORMAL, "NoPods", "No matching pods found")
         elif _needs_workload_scale(budget) and any(controller_of(pod) is None for pod in pods):
-            assert budget.spec is not None
             self._emit_event(
                 budget, WARNING, "UnmanagedPods", _UNMANAGED.format(_format_selector(budget.spec.selector))
             )
@@ -196,9 +195,11 @@ class DisruptionController:
         self._context.events.event(budget, type_, reason, message, component=_COMPONENT)
 
 
-def _can_change_expected_pod_count(type_: str, old: Any, new: Any) -> bool:
+def _can_change_expected_pod_count(type_: str, old: Workload | None, new: Workload) -> bool:
     """Whether an event of a workload can change the number of expected pods. A change of its status cannot."""
-    return type_ != "MODIFIED" or old.spec != new.spec or old.metadata.ownerReferences != new.metadata.ownerReferences
+    if old is None or type_ != "MODIFIED":
+        return True
+    return old.spec != new.spec or old.metadata.ownerReferences != new.metadata.ownerReferences
 
 
 def _needs_workload_scale(budget: PodDisruptionBudget) -> bool:
@@ -207,7 +208,7 @@ def _needs_workload_scale(budget: PodDisruptionBudget) -> bool:
     return spec is not None and (spec.maxUnavailable is not None or isinstance(spec.minAvailable, str))
 
 
-def _format_selector(selector: Any) -> str:
+def _format_selector(selector: LabelSelector | None) -> str:
     """Returns a LabelSelector in the form of upstream's messages."""
     labels = "".join(f"{key}: {value}," for key, value in sorted(((selector and selector.matchLabels) or {}).items()))
     expressions = "".join(
@@ -222,7 +223,6 @@ def _expected_pod_count(pods: Iterable[Pod], scale: Scale) -> int:
     """Returns the total size of the workloads that the pods belong to. Pods without a controller do not count."""
     sizes: dict[str, int] = {}
     for pod in pods:
-        assert pod.metadata is not None
         owner = controller_of(pod)
         if owner is None or owner.uid in sizes:
             continue
@@ -237,9 +237,9 @@ def _resolve_int_or_percent(amount: int | str, whole: int) -> int:
     return math.ceil(int(amount.removesuffix("%")) * whole / 100) if isinstance(amount, str) else amount
 
 
-def _epoch_seconds(at: Any) -> float:
+def _epoch_seconds(at: datetime | str) -> float:
     return (at if isinstance(at, datetime) else datetime.fromisoformat(at)).timestamp()
 
 
-def _namespace_index_keys(obj: Any) -> Iterable[str]:
+def _namespace_index_keys(obj: NamespacedObject) -> Iterable[str]:
     return [obj.metadata.namespace or ""]

@@ -5,16 +5,17 @@ its ReplicaSets together are larger during a rollout. For other kinds, the size 
 """
 
 from collections.abc import Iterable
-from typing import Any
 
-from minik8s.api.apps_v1 import DEPLOYMENTS, REPLICASETS, STATEFULSETS
-from minik8s.api.core_v1 import REPLICATIONCONTROLLERS, Pod
+from minik8s.api.apps_v1 import DEPLOYMENTS, REPLICASETS, STATEFULSETS, Deployment, ReplicaSet, StatefulSet
+from minik8s.api.core_v1 import REPLICATIONCONTROLLERS, Pod, ReplicationController
 from minik8s.api.errors import StatusError
+from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import OwnerReference, controller_of
 from minik8s.control.controllers.autoscaling.scale_targets import ScaleClient
 from minik8s.control.controllers.shared.context import Context
 
-KINDS = (REPLICASETS, STATEFULSETS, REPLICATIONCONTROLLERS, DEPLOYMENTS)
+_Scalable = Deployment | ReplicaSet | ReplicationController | StatefulSet
+KINDS: tuple[Kind[_Scalable], ...] = (REPLICASETS, STATEFULSETS, REPLICATIONCONTROLLERS, DEPLOYMENTS)
 """The kinds that are watched, because their size matters to disruption budgets."""
 
 Size = tuple[str, int]
@@ -39,7 +40,6 @@ class ExpectedPodCounts:
         """
         sizes: dict[str, Size | None] = {}
         for pod in pods:
-            assert pod.metadata is not None
             owner, namespace = controller_of(pod), pod.metadata.namespace or ""
             if owner is not None and owner.uid not in sizes:
                 sizes[owner.uid] = self._workload_scale_from_cache(
@@ -60,7 +60,7 @@ class ExpectedPodCounts:
             else None
         )
 
-    def _find_workload(self, owner: OwnerReference, namespace: str) -> Any:
+    def _find_workload(self, owner: OwnerReference, namespace: str) -> _Scalable | None:
         informer = self._informers.get((owner.apiVersion.rpartition("/")[0], owner.kind))
         workload = informer.get(f"{namespace}/{owner.name}") if informer else None
         return workload if workload is not None and workload.metadata.uid == owner.uid else None

@@ -59,7 +59,6 @@ def plan_job(job: Job, pods: Iterable[Pod], *, pending_deletions: Collection[str
 
     `pods` are the pods of the namespace that may belong to the Job. `pending_deletions` is explained in `pod_control`.
     """
-    assert job.spec is not None and job.metadata is not None
     claimed = claim_objects(job, pods)
     if claimed.adopt:
         return JobPlan(claimed.adopt, claimed.release)  # adopted pods count from the next reconcile on
@@ -135,11 +134,10 @@ class JobController:
         return decided.again_s
 
     async def _write_status(self, job: Job, decided: JobPlan, writes: Writes) -> None:
-        assert job.metadata is not None
         meta = job.metadata
         if decided.status is not None:
             patch = {"metadata": {"uid": meta.uid, "resourceVersion": meta.resourceVersion}, "status": decided.status}
-            await writes.patch(JOBS, meta.name or "", patch, namespace=meta.namespace or "", subresource="status")
+            await writes.patch(JOBS, meta.name, patch, namespace=meta.namespace, subresource="status")
         for type_, reason, message in decided.events:
             self._control.emit_event(job, type_, reason, message)
 
@@ -170,7 +168,9 @@ class JobController:
         if not is_finished and job.metadata.deletionTimestamp is None:
             return False
         pods = list(self._owners.controlled_by(job).values())
-        tracked = [Victim.irrevocable(PODS, pod) for pod in pods if job_pods.has_tracking_finalizer(pod)]
+        tracked: list[Victim[Pod]] = [
+            Victim.irrevocable(PODS, pod) for pod in pods if job_pods.has_tracking_finalizer(pod)
+        ]
         await _remove_finalizers(tracked, writes)
         if is_finished and (failure := await self._control.delete_pods(job, filter(pod_rules.is_active, pods), writes)):
             raise failure[1]
@@ -209,7 +209,6 @@ def _plan_pod_changes(
     now_s: float,
 ) -> None:
     """Adds to the plan the pods to create, or those to delete; never both at once."""
-    assert job.spec is not None
     parallelism = 1 if job.spec.parallelism is None else job.spec.parallelism
     if job.spec.suspend:
         desired = 0
@@ -250,7 +249,6 @@ def _plan_pod_changes(
 
 def _first_pending_indexes(job: Job, counts: JobPodCounts, count: int) -> list[int]:
     """Returns the first `count` indexes that have not ended and have no pod."""
-    assert job.spec is not None
     busy = [*counts.active, *(counts.terminating if job_pods.replaces_only_failed_pods(job) else ())]
     taken = counts.indexes | counts.failed_indexes | {job_pods.completion_index_of(job, pod) for pod in busy}
     return list(islice((index for index in range(job.spec.completions or 0) if index not in taken), count))

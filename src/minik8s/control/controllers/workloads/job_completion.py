@@ -9,6 +9,7 @@ from collections.abc import Sequence
 import msgspec
 
 from minik8s.api.batch_v1 import Job, JobCondition, SuccessPolicyRule
+from minik8s.api.conditions import conditions_of
 from minik8s.api.core_v1 import Pod
 from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.workloads import completion_indexes, job_pods
@@ -29,7 +30,7 @@ class JobCompletion(msgspec.Struct, frozen=True):
 
 def find_true_condition(job: Job, *types: str) -> JobCondition | None:
     """Returns the first condition of one of the types that is True."""
-    conditions = (job.status and job.status.conditions) or ()
+    conditions = conditions_of(job)
     return next((condition for condition in conditions if condition.type in types and condition.status == "True"), None)
 
 
@@ -48,7 +49,6 @@ def decide_completion(job: Job, pods: Sequence[Pod], tally: JobPodCounts, *, now
 
 def deadline_in_s(job: Job, now_s: float) -> float | None:
     """Returns the seconds until activeDeadlineSeconds are over; None if the Job has no deadline or is not running."""
-    assert job.spec is not None
     started = job.status.startTime if job.status else None
     if job.spec.activeDeadlineSeconds is None or job.spec.suspend:
         return None
@@ -56,7 +56,6 @@ def deadline_in_s(job: Job, now_s: float) -> float | None:
 
 
 def _check_failure(job: Job, pods: Sequence[Pod], tally: JobPodCounts, *, now_s: float) -> JobCompletion | None:
-    assert job.spec is not None
     failed = [pod for pod in pods if job_pods.has_failed(job, pod)] if job.spec.podFailurePolicy else []
     for verdict in (job_pods.failure_action(job, pod) for pod in failed):
         if verdict.action == "FailJob":
@@ -78,7 +77,6 @@ def _check_failure(job: Job, pods: Sequence[Pod], tally: JobPodCounts, *, now_s:
 
 
 def _check_success(job: Job, tally: JobPodCounts) -> JobCompletion | None:
-    assert job.spec is not None
     for number, rule in enumerate(job.spec.successPolicy.rules if job.spec.successPolicy else ()):
         if _is_success_rule_met(rule, tally.indexes, job.spec.completions or 0):
             return JobCompletion(MET, "SuccessPolicy", f"Matched rules at index {number}")
@@ -102,7 +100,6 @@ def _is_success_rule_met(rule: SuccessPolicyRule, succeeded: set[int], completio
 
 def _container_restart_count(job: Job, pods: Sequence[Pod]) -> int:
     """Returns the number of container restarts in running pods, which count as failures."""
-    assert job.spec is not None
     if job.spec.template.spec is None or job.spec.template.spec.restartPolicy != "OnFailure":
         return 0
     running = [pod.status for pod in pods if pod.status and pod_rules.phase(pod) in ("Running", "Pending")]

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 
 from minik8s.api.batch_v1 import Job
 from minik8s.api.core_v1 import Pod
+from minik8s.api.pod_phases import has_ended
 from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.workloads import completion_indexes, job_pods
 
@@ -53,9 +54,7 @@ def count_job_pods(job: Job, pods: Sequence[Pod], *, end: str) -> JobPodCounts:
     """
     counts = _counts_from_status(job, {pod.metadata.uid for pod in pods if job_pods.has_tracking_finalizer(pod)})
     counts.active = [pod for pod in pods if pod_rules.is_active(pod)]
-    counts.terminating = [
-        pod for pod in pods if pod_rules.is_terminating(pod) and pod_rules.phase(pod) not in ("Succeeded", "Failed")
-    ]
+    counts.terminating = [pod for pod in pods if pod_rules.is_terminating(pod) and not has_ended(pod)]
     tracked = [pod for pod in pods if job_pods.has_tracking_finalizer(pod)]
     if job_pods.is_indexed(job):
         succeeded = (job_pods.completion_index_of(job, pod) for pod in tracked if pod_rules.phase(pod) == "Succeeded")
@@ -66,8 +65,8 @@ def count_job_pods(job: Job, pods: Sequence[Pod], *, end: str) -> JobPodCounts:
     for pod in tracked:
         if len(counts.new_succeeded) + len(counts.new_failed) >= _UNCOUNTED_MAX:
             break
-        has_ended = pod_rules.phase(pod) == "Succeeded" or job_pods.has_failed(job, pod)
-        if (has_ended and pod.metadata.uid not in kept) or (end and pod_rules.is_terminating(pod)):
+        is_countable = pod_rules.phase(pod) == "Succeeded" or job_pods.has_failed(job, pod)
+        if (is_countable and pod.metadata.uid not in kept) or (end and pod_rules.is_terminating(pod)):
             counts.counted.append(pod)
             _count_finished_pod(job, pod, counts, end=end)
     if not job_pods.is_indexed(job):
@@ -78,7 +77,6 @@ def count_job_pods(job: Job, pods: Sequence[Pod], *, end: str) -> JobPodCounts:
 
 def _counts_from_status(job: Job, tracked: set[str]) -> JobPodCounts:
     """Returns the counts in the status. Pods that have lost their finalizer are now finally counted."""
-    assert job.spec is not None
     status = job.status
     counts = JobPodCounts()
     if status is None:
@@ -96,7 +94,6 @@ def _counts_from_status(job: Job, tracked: set[str]) -> JobPodCounts:
 
 def _count_finished_pod(job: Job, pod: Pod, counts: JobPodCounts, *, end: str) -> None:
     """Adds the UID of a finished pod to the uncounted ones, if it counts as succeeded or failed."""
-    assert pod.metadata is not None
     uid = pod.metadata.uid or ""
     if uid in counts.new_succeeded or uid in counts.new_failed:
         return
@@ -113,7 +110,6 @@ def _count_finished_pod(job: Job, pod: Pod, counts: JobPodCounts, *, end: str) -
 
 def _classify_failed_indexes(job: Job, tracked: Sequence[Pod], counts: JobPodCounts) -> None:
     """With backoffLimitPerIndex: finds the indexes that have failed finally, and those that need another pod."""
-    assert job.spec is not None
     limit = job.spec.backoffLimitPerIndex
     if limit is None:
         return

@@ -1,11 +1,18 @@
 """The rules for a single pod of a Job: whether it has failed, whether that counts, and how to create the next. Pure."""
 
+from collections.abc import Sequence
 from typing import Any
 
 import msgspec
 
-from minik8s.api.batch_v1 import JOBS, Job, PodFailurePolicyOnExitCodesRequirement
-from minik8s.api.core_v1 import Pod
+from minik8s.api.batch_v1 import (
+    JOBS,
+    Job,
+    PodFailurePolicyOnExitCodesRequirement,
+    PodFailurePolicyOnPodConditionsPattern,
+)
+from minik8s.api.conditions import conditions_of
+from minik8s.api.core_v1 import ContainerStatus, Pod
 from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.pod_control import generate_name, pod_document
 
@@ -27,13 +34,11 @@ class PodFailureAction(msgspec.Struct, frozen=True):
 
 def is_indexed(job: Job) -> bool:
     """Whether the Job has completionMode Indexed."""
-    assert job.spec is not None
     return job.spec.completionMode == "Indexed"
 
 
 def replaces_only_failed_pods(job: Job) -> bool:
     """Whether a terminating pod must have finished before it is replaced (podReplacementPolicy Failed)."""
-    assert job.spec is not None
     return job.spec.podReplacementPolicy == "Failed" or job.spec.podFailurePolicy is not None
 
 
@@ -55,7 +60,6 @@ def has_failed(job: Job, pod: Pod) -> bool:
 
 def completion_index_of(job: Job, pod: Pod) -> int | None:
     """Returns the pod's completion index; None if it has none, or one that the Job does not have."""
-    assert job.spec is not None
     index = _integer_annotation(pod, INDEX, default=-1)
     return index if 0 <= index < (job.spec.completions or 0) else None
 
@@ -67,7 +71,6 @@ def index_failure_count(pod: Pod) -> int:
 
 def failure_action(job: Job, pod: Pod) -> PodFailureAction:
     """Returns the action of the first podFailurePolicy rule that matches a failed pod."""
-    assert job.spec is not None and pod.metadata is not None
     policy = job.spec.podFailurePolicy
     name = f"{pod.metadata.namespace}/{pod.metadata.name}"
     for number, rule in enumerate(policy.rules if policy else ()):
@@ -84,7 +87,6 @@ def failure_action(job: Job, pod: Pod) -> PodFailureAction:
 
 def finish_time_s(pod: Pod) -> float:
     """Returns when the pod finished, in seconds since the epoch, from its containers, conditions or deletion."""
-    assert pod.metadata is not None
     states = [status.state and status.state.terminated for status in _container_statuses(pod)]
     times = [state.finishedAt for state in states if state and state.finishedAt]
     if times and len(times) == len(states):
@@ -102,8 +104,7 @@ def job_pod_document(job: Job, place: str, suffix: str, *, replaced: Pod | None 
 
     `replaced` is the last failed pod of the index, with backoffLimitPerIndex.
     """
-    assert job.spec is not None and job.metadata is not None
-    name = job.metadata.name or ""
+    name = job.metadata.name
     pod = pod_document(job, JOBS, generate_name(f"{name}-", suffix))
     meta, spec = pod["metadata"], pod["spec"]
     meta["finalizers"] = [*(finalizer for finalizer in meta["finalizers"] if finalizer != FINALIZER), FINALIZER]
@@ -139,7 +140,7 @@ def _integer_annotation(pod: Pod, annotation: str, *, default: int = 0) -> int:
     return int(text) if text.isascii() and text.isdigit() and len(text) < 10 else default
 
 
-def _container_statuses(pod: Pod) -> list[Any]:
+def _container_statuses(pod: Pod) -> list[ContainerStatus]:
     return list((pod.status and pod.status.containerStatuses) or ())
 
 
@@ -154,7 +155,7 @@ def _matching_exit_code(pod: Pod, requirement: PodFailurePolicyOnExitCodesRequir
     return None
 
 
-def _matching_condition_type(pod: Pod, patterns: Any) -> str:
+def _matching_condition_type(pod: Pod, patterns: Sequence[PodFailurePolicyOnPodConditionsPattern] | None) -> str:
     accepted = {(pattern.type, pattern.status or "True") for pattern in patterns or ()}
-    conditions = (pod.status and pod.status.conditions) or ()
+    conditions = conditions_of(pod)
     return next((condition.type for condition in conditions if (condition.type, condition.status) in accepted), "")

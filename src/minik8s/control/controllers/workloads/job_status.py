@@ -24,7 +24,6 @@ def calculate_status(
     job: Job, counts: JobPodCounts, end: JobCompletion | None, *, now_s: float
 ) -> tuple[dict[str, Any] | None, Sequence[Event]]:
     """Returns the new status, or None if it is unchanged, and the events for the changes."""
-    assert job.spec is not None
     events: list[Event] = []
     before: dict[str, Any] = msgspec.to_builtins(job.status) if job.status else {}
     conditions = [dict(condition) for condition in before.get("conditions") or ()]

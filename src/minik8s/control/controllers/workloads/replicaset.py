@@ -12,9 +12,10 @@ import msgspec
 from msgspec.structs import replace
 
 from minik8s.api.apps_v1 import REPLICASETS, ReplicaSet
+from minik8s.api.conditions import conditions_of
 from minik8s.api.core_v1 import Pod
 from minik8s.api.kind import Kind
-from minik8s.api.meta_v1 import controller_of, key_of
+from minik8s.api.meta_v1 import ObjectWithMetadata, controller_of, key_of
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.control.controllers.shared import pod_states as pod_rules
@@ -57,27 +58,27 @@ def plan_replicaset(
     which matter for the deletion order. `pending_deletions` has the UIDs of pods with a delete request of unknown
     outcome; they are deleted first.
     """
-    assert replicaset.spec is not None and replicaset.metadata is not None
     claimed = claim_objects(replicaset, pods)
     counts = ReplicaCounts(claimed.owned)
-    decided = replace(plan_from_counts(replicaset, counts, now_s=now_s), adopt=claimed.adopt, release=claimed.release)
+    replica_plan = replace(
+        plan_from_counts(replicaset, counts, now_s=now_s), adopt=claimed.adopt, release=claimed.release
+    )
     if claimed.adopt:
-        return replace(decided, create=0)  # Adopted pods count from the next reconcile on.
+        return replace(replica_plan, create=0)  # Adopted pods count from the next reconcile on.
     # Each plan ranks all pods, so a very large ReplicaSet deletes more than BURST of them.
     surplus = min(_surplus_pod_count(replicaset, counts), max(BURST, counts.replicas() // 20))
     if surplus <= 0:
-        return decided
+        return replica_plan
     active = [pod for pod in claimed.owned if pod_rules.is_active(pod)]
     doubtful = [pod for pod in active if pod.metadata.uid in pending_deletions]
     others = [pod for pod in active if pod.metadata.uid not in pending_deletions]
     if _desired_replicas(replicaset):  # As upstream, the order does not matter if all pods are deleted.
         others = pod_rules.pods_to_delete(others, surplus, related=related, now_s=now_s)
-    return replace(decided, delete=[*doubtful, *others][:surplus])
+    return replace(replica_plan, delete=[*doubtful, *others][:surplus])
 
 
 def plan_from_counts(replicaset: ReplicaSet, counts: ReplicaCounts, *, now_s: float) -> ReplicaSetPlan:
     """Returns the status of a ReplicaSet with the counted pods, and how many to create."""
-    assert replicaset.spec is not None and replicaset.metadata is not None
     template = replicaset.spec.template.metadata if replicaset.spec.template else None
     unavailable, again_s = counts.ready_but_unavailable(replicaset.spec.minReadySeconds or 0, now_s)
     status = {
@@ -131,8 +132,8 @@ class ReplicaSetController:
             return None
         counts, now_s = self._replica_counts_of(replicaset), self._context.clock.now_s()
         if self._can_sync_from_counts_alone(replicaset, counts):
-            decided, examined = plan_from_counts(replicaset, counts, now_s=now_s), 0
-            if _only_reports_progress(replicaset, decided) and (left_s := self._status_pacing.pause_left_s(key)):
+            replica_plan, examined = plan_from_counts(replicaset, counts, now_s=now_s), 0
+            if _only_reports_progress(replicaset, replica_plan) and (left_s := self._status_pacing.pause_left_s(key)):
                 return left_s
         elif left_s := self._plan_pacing.pause_left_s(key):
             return left_s
@@ -142,20 +143,20 @@ class ReplicaSetController:
             related = list(self._related_pods(replicaset))
             examined = max(len(pods), len(related))
             decide = partial(plan_replicaset, replicaset, pods, related=related, pending_deletions=pending, now_s=now_s)
-            decided = await compute_in_thread_if_large(examined, decide)
-        await self._control.adopt_and_release(replicaset, decided.adopt, decided.release, writes)
+            replica_plan = await compute_in_thread_if_large(examined, decide)
+        await self._control.adopt_and_release(replicaset, replica_plan.adopt, replica_plan.release, writes)
 
         def make(place: str, suffix: str) -> dict[str, Any]:
             return pod_document(replicaset, self.kind, generate_name(f"{replicaset.metadata.name}-", suffix))
 
-        failure = await self._control.create_pods(replicaset, [""] * decided.create, make, writes)
-        failure = failure or await self._control.delete_pods(replicaset, decided.delete, writes)
+        failure = await self._control.create_pods(replicaset, [""] * replica_plan.create, make, writes)
+        failure = failure or await self._control.delete_pods(replicaset, replica_plan.delete, writes)
         # Write the status even if creating or deleting pods failed.
-        await self._write_status(replicaset, decided.status, failure, writes)
+        await self._write_status(replicaset, replica_plan.status, failure, writes)
         if failure:
             raise failure[1]
         self._plan_pacing.start_pause(key, examined)
-        return decided.again_s
+        return replica_plan.again_s
 
     def _update_pod_counts(self, type_: str, old: Pod | None, new: Pod) -> None:
         """Updates the counts for an event of a pod."""
@@ -210,9 +211,7 @@ class ReplicaSetController:
         )
 
     def _updated_conditions(self, replicaset: ReplicaSet, failure: Failure | None) -> list[dict[str, Any]]:
-        old = [
-            msgspec.to_builtins(condition) for condition in (replicaset.status and replicaset.status.conditions) or ()
-        ]
+        old = [msgspec.to_builtins(condition) for condition in conditions_of(replicaset)]
         other_conditions = [condition for condition in old if condition["type"] != "ReplicaFailure"]
         if failure is None:
             return other_conditions
@@ -224,13 +223,14 @@ class ReplicaSetController:
         return [*other_conditions, condition | {"lastTransitionTime": timestamp(self._context.clock)}]
 
 
-def can_change_replicas(type_: str, old: Any, new: Any) -> bool:
+def can_change_replicas(type_: str, old: Pod | None, new: Pod) -> bool:
     """Whether an event of a pod can change the number of replicas, or of those that are ready."""
-    return type_ != "MODIFIED" or _replica_relevant_fields(old) != _replica_relevant_fields(new)
+    if old is None or type_ != "MODIFIED":
+        return True
+    return _replica_relevant_fields(old) != _replica_relevant_fields(new)
 
 
 def _desired_replicas(replicaset: ReplicaSet) -> int:
-    assert replicaset.spec is not None
     return 1 if replicaset.spec.replicas is None else replicaset.spec.replicas
 
 
@@ -239,16 +239,15 @@ def _surplus_pod_count(replicaset: ReplicaSet, counts: ReplicaCounts) -> int:
     return 0 if replicaset.metadata.deletionTimestamp is not None else counts.replicas() - _desired_replicas(replicaset)
 
 
-def _only_reports_progress(replicaset: ReplicaSet, decided: ReplicaSetPlan) -> bool:
+def _only_reports_progress(replicaset: ReplicaSet, replica_plan: ReplicaSetPlan) -> bool:
     """Whether a plan only reports that pods are on their way, which can wait for a moment."""
-    status = decided.status
+    status = replica_plan.status
     is_observed = replicaset.status is not None and replicaset.status.observedGeneration == status["observedGeneration"]
     is_complete = status["availableReplicas"] == _desired_replicas(replicaset) and not status["terminatingReplicas"]
-    return is_observed and not decided.create and not is_complete
+    return is_observed and not replica_plan.create and not is_complete
 
 
 def _replica_relevant_fields(pod: Pod) -> tuple[Any, ...]:
-    assert pod.metadata is not None
     meta = pod.metadata
     return (
         meta.uid,
@@ -260,6 +259,6 @@ def _replica_relevant_fields(pod: Pod) -> tuple[Any, ...]:
     )
 
 
-def _controller_uids(obj: Any) -> list[str]:
+def _controller_uids(obj: ObjectWithMetadata) -> list[str]:
     controller = controller_of(obj)
     return [controller.uid] if controller else []

@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from minik8s.api.apps_v1 import CONTROLLERREVISIONS, ControllerRevision
+from minik8s.api.apps_v1 import CONTROLLERREVISIONS, ControllerRevision, DaemonSet, StatefulSet
 from minik8s.api.errors import StatusError
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import controller_of, document_of
@@ -40,7 +40,7 @@ class WorkloadRevisions(msgspec.Struct, frozen=True):
         return max((revision.revision for revision in self.old), default=0) + 1
 
 
-def history_of(owner: Any, revisions: Iterable[ControllerRevision]) -> WorkloadRevisions:
+def history_of(owner: DaemonSet | StatefulSet, revisions: Iterable[ControllerRevision]) -> WorkloadRevisions:
     """Returns the owner's revisions in order."""
     current_data = template_restore_patch(owner)
     by_age = sorted(revisions, key=lambda revision: (revision.revision, revision.metadata.name))
@@ -53,7 +53,7 @@ def history_of(owner: Any, revisions: Iterable[ControllerRevision]) -> WorkloadR
 
 
 def revisions_beyond_limit(
-    owner: Any, history: WorkloadRevisions, live: Collection[str], *, keeps_live: bool = False
+    owner: DaemonSet | StatefulSet, history: WorkloadRevisions, live: Collection[str], *, keeps_live: bool = False
 ) -> list[ControllerRevision]:
     """Returns the oldest revisions beyond revisionHistoryLimit, except those named in `live`.
 
@@ -66,7 +66,7 @@ def revisions_beyond_limit(
     return unused[: max(0, surplus)] if limit >= 0 else []
 
 
-def template_restore_patch(owner: Any) -> dict[str, Any]:
+def template_restore_patch(owner: DaemonSet | StatefulSet) -> dict[str, Any]:
     """Returns the strategic merge patch that restores the owner's present template.
 
     Its keys are sorted as upstream's, because kube-controller-manager compares bytes and would see a different
@@ -94,7 +94,7 @@ class RevisionHistory:
         """Returns the watch on revisions for the owner's controller."""
         return Watch(CONTROLLERREVISIONS, self._owner_keys)
 
-    async def sync_revisions(self, owner: Any, writes: Writes) -> WorkloadRevisions:
+    async def sync_revisions(self, owner: DaemonSet | StatefulSet, writes: Writes) -> WorkloadRevisions:
         """Returns the owner's history.
 
         Creates or renumbers the revision of the current template, so that it is the newest.
@@ -124,7 +124,13 @@ class RevisionHistory:
         return history
 
     async def truncate_history(
-        self, owner: Any, history: WorkloadRevisions, live: Collection[str], writes: Writes, *, keeps_live: bool = False
+        self,
+        owner: DaemonSet | StatefulSet,
+        history: WorkloadRevisions,
+        live: Collection[str],
+        writes: Writes,
+        *,
+        keeps_live: bool = False,
     ) -> None:
         """Deletes old revisions.
 
@@ -135,7 +141,7 @@ class RevisionHistory:
         for victim in await Victim.confirmed(CONTROLLERREVISIONS, surplus, is_still_wanted):
             await victim.delete(writes)
 
-    async def _create_revision(self, owner: Any, number: int, writes: Writes) -> ControllerRevision:
+    async def _create_revision(self, owner: DaemonSet | StatefulSet, number: int, writes: Writes) -> ControllerRevision:
         collisions = (owner.status and owner.status.collisionCount) or 0
         letters = template_hash(owner, collisions)
         template = owner.spec.template.metadata

@@ -48,7 +48,6 @@ def rollout_bounds(deployment: Deployment) -> RolloutBounds:
     maxSurge is rounded up and maxUnavailable down. If both are zero, maxUnavailable is 1.
     """
     spec = deployment.spec
-    assert spec is not None
     replicas = 1 if spec.replicas is None else spec.replicas
     if is_recreate(deployment):
         return RolloutBounds(replicas, 0, 0)  # Recreate: the Deployment is available only with all replicas
@@ -68,7 +67,6 @@ def is_recreate(deployment: Deployment) -> bool:
 
 def desired_replicas(replicaset: ReplicaSet) -> int:
     """Returns the desired number of pods of a ReplicaSet."""
-    assert replicaset.spec is not None
     return 1 if replicaset.spec.replicas is None else replicaset.spec.replicas
 
 
@@ -79,7 +77,6 @@ def available_replicas(replicaset: ReplicaSet) -> int:
 
 def is_status_current(replicaset: ReplicaSet) -> bool:
     """Whether the status of the ReplicaSet is about its current spec."""
-    assert replicaset.metadata is not None
     observed = (replicaset.status and replicaset.status.observedGeneration) or 0
     return observed >= (replicaset.metadata.generation or 0)
 
@@ -100,7 +97,6 @@ def scale_up_new(bounds: RolloutBounds, new: ReplicaSet, old: Sequence[ReplicaSe
 
     The new ReplicaSet grows as far as the limits allow, or shrinks to the desired size.
     """
-    assert new.metadata is not None and new.metadata.name is not None
     if desired_replicas(new) > bounds.replicas:
         return {new.metadata.name: bounds.replicas}
     growth = min(surge_room(bounds, [new, *old]), bounds.replicas - desired_replicas(new))
@@ -152,8 +148,8 @@ def scale_proportionally(
     Includes unchanged ReplicaSets, so that their annotations get the Deployment's new size. An empty result means:
     wait.
     """
-    everyone = [*old, new] if new else list(old)
-    active = [replicaset for replicaset in sort_oldest_first(everyone) if desired_replicas(replicaset) > 0]
+    all_replicasets = [*old, new] if new else list(old)
+    active = [replicaset for replicaset in sort_oldest_first(all_replicasets) if desired_replicas(replicaset) > 0]
     if len(active) <= 1:
         only = active[0] if active else new or (sort_oldest_first(old)[-1] if old else None)
         return {only.metadata.name: bounds.replicas} if only else {}

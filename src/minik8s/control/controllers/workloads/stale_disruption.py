@@ -7,7 +7,9 @@ disruption, and ignore it.
 from collections.abc import Iterable
 from typing import Any
 
+from minik8s.api.conditions import conditions_of
 from minik8s.api.core_v1 import PODS, Pod
+from minik8s.api.documents import Document
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.compact_pods import COMPACT_PODS
@@ -24,7 +26,7 @@ def seconds_until_condition_stale(pod: Pod, now_s: float) -> float | None:
     """Returns the seconds until the condition has to be reset, at least 0; None if there is none to reset."""
     if not pod_rules.is_active(pod):
         return None
-    for condition in (pod.status and pod.status.conditions) or ():
+    for condition in conditions_of(pod):
         # A kubelet that terminates a pod may take any time until the pod is deleted.
         if condition.type == _TARGET and condition.status == "True" and condition.reason != "TerminationByKubelet":
             since_s = condition.lastTransitionTime.timestamp() if condition.lastTransitionTime else now_s
@@ -52,10 +54,9 @@ class StaleDisruptionController:
         if pod is None or left_s is None or left_s > 0:
             return left_s
         meta = pod.metadata
-        assert meta is not None and meta.name is not None
         condition: dict[str, Any] = {"type": _TARGET, "status": "False", "reason": None, "message": None}
         condition |= {"observedGeneration": meta.generation or 0, "lastTransitionTime": timestamp(self._clock)}
-        patch = {"metadata": {"uid": meta.uid, "resourceVersion": meta.resourceVersion}}
+        patch: Document = {"metadata": {"uid": meta.uid, "resourceVersion": meta.resourceVersion}}
         patch |= {"status": {"conditions": [condition]}}
         where = {"namespace": meta.namespace or "", "patch_type": STRATEGIC_MERGE_PATCH, "subresource": "status"}
         await writes.patch(PODS, meta.name, patch, **where)

@@ -29,7 +29,6 @@ class StatefulSetClaimControl:
 
     async def create_missing_claims(self, statefulset: StatefulSet, ordinal: int, writes: Writes) -> bool:
         """Creates the missing claims of an ordinal. Returns whether its pod may be created now."""
-        assert statefulset.metadata is not None
         name = f"{statefulset.metadata.name}-{ordinal}"
         owners = stateful_pods.claim_owners(statefulset, None, surplus=False)
         for document in stateful_pods.claims_for(statefulset, ordinal).values():
@@ -50,10 +49,8 @@ class StatefulSetClaimControl:
 
         That includes pods that are being deleted: a user may still save their claims by another policy.
         """
-        assert statefulset.spec is not None
         refusals: dict[str, StatusError] = {}
         for pod in pods if statefulset.spec.volumeClaimTemplates else ():
-            assert pod.metadata is not None and pod.metadata.name is not None
             try:
                 await self._update_pod_claim_owners(statefulset, pod.metadata.name, pod, writes, surplus=surplus)
             except StatusError as error:
@@ -93,7 +90,6 @@ class StatefulSetClaimControl:
         self, statefulset: StatefulSet, name: str, claim: PersistentVolumeClaim
     ) -> None:
         """Emits a warning if the retention policy does not apply because another controller owns the claim."""
-        assert claim.metadata is not None
         if stateful_pods.retention_policy_deletes_claims(statefulset) and stateful_pods.has_other_controller(
             statefulset, name, claim
         ):
@@ -116,7 +112,6 @@ class StatefulSetClaimControl:
         owners: list[dict[str, Any]],
         writes: Writes,
     ) -> None:
-        assert statefulset.metadata is not None
         name = statefulset.metadata.name
         what, where = f"Create Claim {claim['metadata']['name']}", f"Pod {name}-{ordinal} in StatefulSet {name}"
         document = claim | {"metadata": claim["metadata"] | {"ownerReferences": [*owners]}}
@@ -133,7 +128,6 @@ class StatefulSetClaimControl:
 
 def _is_claim_owned_by_stale_pod(statefulset: StatefulSet, name: str, claim: PersistentVolumeClaim) -> bool:
     """Whether the claim will be deleted with an earlier pod of this name, after the set was scaled down."""
-    assert statefulset.spec is not None and claim.metadata is not None
     policy = statefulset.spec.persistentVolumeClaimRetentionPolicy
     if not policy or policy.whenScaled != "Delete":
         return False

@@ -22,17 +22,15 @@ POD_INDEX = "apps.kubernetes.io/pod-index"
 
 def ordinal_of(statefulset: StatefulSet, name: str) -> int | None:
     """Returns the ordinal in a pod's name; None if the name is not one of the set's."""
-    assert statefulset.metadata is not None
     match = re.fullmatch(r"(.+)-(0|[1-9][0-9]{0,9})", name, re.ASCII)
     return int(match[2]) if match and match[1] == statefulset.metadata.name else None
 
 
 def is_claim_of_set(statefulset: StatefulSet, claim: PersistentVolumeClaim) -> bool:
     """Whether a claim's name is one that the set's volumeClaimTemplates produce."""
-    assert statefulset.spec is not None and claim.metadata is not None
     for template in statefulset.spec.volumeClaimTemplates or ():
         prefix = f"{template.metadata.name}-" if template.metadata else "-"
-        name = claim.metadata.name or ""
+        name = claim.metadata.name
         if name.startswith(prefix) and ordinal_of(statefulset, name.removeprefix(prefix)) is not None:
             return True
     return False
@@ -40,13 +38,11 @@ def is_claim_of_set(statefulset: StatefulSet, claim: PersistentVolumeClaim) -> b
 
 def revision_of(pod: Pod) -> str:
     """Returns the name of the ControllerRevision with the pod's template."""
-    assert pod.metadata is not None
     return (pod.metadata.labels or {}).get(HASH, "")
 
 
 def stateful_pod_document(statefulset: StatefulSet, ordinal: int, *, template: Any, revision: str) -> dict[str, Any]:
     """Returns the pod of an ordinal, from the template of a revision."""
-    assert statefulset.metadata is not None and statefulset.spec is not None
     name = f"{statefulset.metadata.name}-{ordinal}"
     pod = pod_document(statefulset, STATEFULSETS, name, template=template)
     pod["metadata"]["labels"] |= {HASH: revision, POD_NAME: name, POD_INDEX: str(ordinal)}
@@ -66,7 +62,6 @@ def stateful_pod_document(statefulset: StatefulSet, ordinal: int, *, template: A
 
 def claims_for(statefulset: StatefulSet, ordinal: int) -> dict[str, dict[str, Any]]:
     """Returns the claims of an ordinal, by the names of their templates, which are also the volume names."""
-    assert statefulset.metadata is not None and statefulset.spec is not None
     claims = {}
     for template in statefulset.spec.volumeClaimTemplates or ():
         claim = msgspec.to_builtins(template)
@@ -89,7 +84,6 @@ def claim_owners(statefulset: StatefulSet, pod: Pod | None, *, surplus: bool) ->
 
     The set owns them if whenDeleted is Delete. The pod owns them if it is `surplus` and whenScaled is Delete.
     """
-    assert statefulset.spec is not None
     policy = statefulset.spec.persistentVolumeClaimRetentionPolicy
     if surplus and pod is not None and policy and policy.whenScaled == "Delete":
         return [owner_reference(pod, PODS)]
@@ -106,7 +100,6 @@ def retention_policy_deletes_claims(statefulset: StatefulSet) -> bool:
 
 def has_other_controller(statefulset: StatefulSet, pod_name: str, claim: PersistentVolumeClaim) -> bool:
     """Whether a claim has a controller other than the set and the pod of that name."""
-    assert claim.metadata is not None
     references = claim.metadata.ownerReferences or ()
     return any(
         reference.controller and not _refers_to_set_or_pod(statefulset, pod_name, reference) for reference in references
@@ -125,7 +118,6 @@ def updated_claim_references(
     Only references to the set and the pod change. Claims of an earlier set or pod with the same name are left to the
     garbage collector, and claims with another controller to that controller.
     """
-    assert claim.metadata is not None
     references = claim.metadata.ownerReferences or []
     own = [reference for reference in references if _refers_to_set_or_pod(statefulset, pod_name, reference)]
     living = {each.metadata.uid for each in (statefulset, pod) if each is not None and each.metadata is not None}
@@ -140,7 +132,6 @@ def updated_claim_references(
 
 def _refers_to_set_or_pod(statefulset: StatefulSet, pod_name: str, reference: OwnerReference) -> bool:
     """Whether a reference names the set or the pod, with any UID."""
-    assert statefulset.metadata is not None
     return (reference.apiVersion, reference.kind, reference.name) in (
         (STATEFULSETS.api_version, STATEFULSETS.name, statefulset.metadata.name),
         (PODS.api_version, PODS.name, pod_name),

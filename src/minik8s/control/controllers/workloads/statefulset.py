@@ -17,7 +17,8 @@ import msgspec
 from minik8s.api.apps_v1 import STATEFULSETS, StatefulSet
 from minik8s.api.core_v1 import PERSISTENTVOLUMECLAIMS, PODS, PersistentVolumeClaim, Pod
 from minik8s.api.errors import StatusError
-from minik8s.api.meta_v1 import key_of
+from minik8s.api.meta_v1 import ObjectWithMetadata, key_of
+from minik8s.api.pod_phases import has_ended
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.control.controllers.shared import pod_states as pod_rules
@@ -55,7 +56,6 @@ def plan_statefulset(
 
     `update` is the revision of the current template, and `current` the one that is being replaced by a rollout.
     """
-    assert statefulset.spec is not None and statefulset.metadata is not None
     numbers = ((stateful_pods.ordinal_of(statefulset, pod.metadata.name), pod) for pod in pods)
     by_name = {pod.metadata.name: number for number, pod in numbers if number is not None}
     claimed = claim_objects(statefulset, [pod for pod in pods if pod.metadata.name in by_name])
@@ -120,7 +120,6 @@ class StatefulSetController:
             self._control.forget_owner(key)
             self._pacing.forget(key)
             return None
-        assert statefulset.metadata is not None
         if left_s := self._pacing.pause_left_s(key):
             return left_s
         candidates = self._owners.controlled_or_adoptable(statefulset)
@@ -131,8 +130,8 @@ class StatefulSetController:
             return None  # the changed pods trigger another reconcile
         history = await self._history.sync_revisions(statefulset, writes)
         revisions = _templates_by_revision(history)
-        assert history.current is not None and history.current.metadata is not None
-        update = history.current.metadata.name or ""
+        assert history.current is not None
+        update = history.current.metadata.name
         current_revision = (statefulset.status and statefulset.status.currentRevision) or ""
         current = current_revision if current_revision in revisions else update
         decided = plan_statefulset(
@@ -147,7 +146,9 @@ class StatefulSetController:
         self._pacing.start_pause(key, len(candidates))
         return decided.again_s
 
-    async def _report_during_deletion(self, statefulset: StatefulSet, pods: list[Pod], writes: Writes) -> float | None:
+    async def _report_during_deletion(
+        self, statefulset: StatefulSet, pods: Sequence[Pod], writes: Writes
+    ) -> float | None:
         """Writes only the status, as upstream."""
         status = statefulset.status
         current, update = (status and status.currentRevision) or "", (status and status.updateRevision) or ""
@@ -185,14 +186,13 @@ class StatefulSetController:
             raise refusal
 
     async def _write_status(self, statefulset: StatefulSet, status: dict[str, Any], writes: Writes) -> None:
-        assert statefulset.metadata is not None
         old = msgspec.to_builtins(statefulset.status) if statefulset.status else {}
         if all(old.get(name) == value for name, value in status.items()):
             return
         meta = statefulset.metadata
         # A delayed write must fail if the object has changed: it would restore an old currentRevision.
         patch = {"metadata": {"uid": meta.uid, "resourceVersion": meta.resourceVersion}, "status": status}
-        await writes.patch(STATEFULSETS, meta.name or "", patch, namespace=meta.namespace or "", subresource="status")
+        await writes.patch(STATEFULSETS, meta.name, patch, namespace=meta.namespace, subresource="status")
 
     def _keys_of_claim(self, one: PersistentVolumeClaim) -> Iterable[str]:
         for key, statefulset in self._statefulsets.items.items():
@@ -205,8 +205,7 @@ class StatefulSetController:
 def _pending_ordinals(statefulset: StatefulSet, pods: Iterable[Pod]) -> Iterable[int]:
     """Returns the ordinals of Pending pods, which may wait for a deleted claim."""
     for pod in pods:
-        assert pod.metadata is not None
-        number = stateful_pods.ordinal_of(statefulset, pod.metadata.name or "")
+        number = stateful_pods.ordinal_of(statefulset, pod.metadata.name)
         if number is not None and pod_rules.is_active(pod) and pod_rules.phase(pod) == "Pending":
             yield number
 
@@ -222,7 +221,7 @@ def _plan_scale_up(
         pod = owned.get(number)
         if pod is None:
             actions.create[number] = ""
-        elif pod_rules.phase(pod) in ("Succeeded", "Failed") and not pod_rules.is_terminating(pod):
+        elif has_ended(pod) and not pod_rules.is_terminating(pod):
             actions.delete.append(pod)
         elif number in ready:
             continue
@@ -265,7 +264,6 @@ def _plan_rolling_update(
 
     As upstream with the feature MaxUnavailableStatefulSet off: one pod at a time, whatever maxUnavailable says.
     """
-    assert statefulset.spec is not None
     strategy = statefulset.spec.updateStrategy
     if strategy is not None and strategy.type == "OnDelete":
         return
@@ -286,7 +284,6 @@ def _update_partition(statefulset: StatefulSet) -> int:
 def _statefulset_status(
     statefulset: StatefulSet, owned: Mapping[int, Pod], available: set[int], desired: int, *, current: str, update: str
 ) -> dict[str, Any]:
-    assert statefulset.metadata is not None and statefulset.spec is not None
     revisions = [revision_of(pod) for pod in owned.values() if not pod_rules.is_terminating(pod)]
     updated = revisions.count(update)
     strategy = statefulset.spec.updateStrategy
@@ -321,10 +318,10 @@ def _has_identity(pod: Pod) -> bool:
 
 async def _restore_identity(statefulset: StatefulSet, pod: Pod, writes: Writes) -> None:
     """Gives a pod the labels with its name and ordinal, by which a Service can select this one pod."""
-    name = pod.metadata.name or ""
+    name = pod.metadata.name
     labels = {stateful_pods.POD_NAME: name, stateful_pods.POD_INDEX: str(stateful_pods.ordinal_of(statefulset, name))}
     patch = {"metadata": {"uid": pod.metadata.uid, "labels": labels}}
-    await writes.patch(PODS, name, patch, namespace=pod.metadata.namespace or "")
+    await writes.patch(PODS, name, patch, namespace=pod.metadata.namespace)
 
 
 def _templates_by_revision(history: WorkloadRevisions) -> dict[str, Any]:
@@ -337,6 +334,6 @@ def _revision_template(data: Any) -> dict[str, Any]:
     return {name: value for name, value in data["spec"]["template"].items() if name != "$patch"}
 
 
-def _pod_event_message(verb: str, owner: Any, pod: str, error: str) -> str:
+def _pod_event_message(verb: str, owner: ObjectWithMetadata, pod: str, error: str) -> str:
     outcome = f"failed error: {error}" if error else "successful"
     return f"{verb.capitalize()} Pod {pod} in StatefulSet {owner.metadata.name} {outcome}"

@@ -12,7 +12,6 @@ from minik8s.control.controllers.workloads import job_completion
 
 def expires_in_s(job: Job, now_s: float) -> float | None:
     """Returns the seconds until the Job is deleted, at least 0; None if it has no TTL or has not finished."""
-    assert job.spec is not None and job.metadata is not None
     ended = job_completion.find_true_condition(job, "Complete", "Failed")
     ttl_s = job.spec.ttlSecondsAfterFinished
     if ended is None or ended.lastTransitionTime is None or ttl_s is None or job.metadata.deletionTimestamp:

@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from minik8s.api.meta_v1 import document_of
-from minik8s.api.resource_v1 import ResourceClaim
+from minik8s.api.resource_v1 import Device, ResourceClaim, ResourceSliceSpec
 from minik8s.control.scheduler.devices.allocator import SelectedDevice
 
 _FIELDS = ("matchExpressions", "matchFields")
@@ -47,7 +47,6 @@ def _driver_configs(claim: ResourceClaim, selected: Sequence[SelectedDevice]) ->
     by_class: dict[str, list[dict[str, Any]]] = {}
     for name, request in requests.items():
         meta = request.device_class.metadata
-        assert meta is not None and meta.name is not None
         if meta.name in by_class:
             for config in by_class[meta.name]:
                 config["requests"].append(name)
@@ -59,9 +58,9 @@ def _driver_configs(claim: ResourceClaim, selected: Sequence[SelectedDevice]) ->
     configs = [config for each in by_class.values() for config in each]
     names = {*requests, *(name.partition("/")[0] for name in requests)}
     devices = claim.spec.devices
-    for config in (devices and devices.config) or ():
-        if not config.requests or names.intersection(config.requests):
-            configs.append({"source": "FromClaim", **document_of(config)})
+    for claim_config in (devices and devices.config) or ():
+        if not claim_config.requests or names.intersection(claim_config.requests):
+            configs.append({"source": "FromClaim", **document_of(claim_config)})
     return configs
 
 
@@ -70,7 +69,7 @@ def _node_selector(selected: Sequence[SelectedDevice], node: str) -> dict[str, A
     term: dict[str, list[Mapping[str, Any]]] = {}
     for each in selected:
         spec, device = each.device.slice.spec, each.device.device
-        place: Any = device if spec.perDeviceNodeSelection else spec
+        place: Device | ResourceSliceSpec = device if spec.perDeviceNodeSelection else spec
         if place.nodeName or device.bindsToNode:
             here = {"key": "metadata.name", "operator": "In", "values": [node]}
             return {"nodeSelectorTerms": [{"matchFields": [here]}]}

@@ -105,8 +105,7 @@ class Allocator:
 
         Raises AllocationError if no node can satisfy the claims, and InvalidPools.
         """
-        assert node.metadata is not None
-        self._node = node.metadata.name or ""
+        self._node = node.metadata.name
         pools = self.inventory.pools_for_node(node)
         search = _DeviceSearch(self, node, pools)
         if search.run():

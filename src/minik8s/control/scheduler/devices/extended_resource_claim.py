@@ -47,7 +47,6 @@ class _ContainerDeviceRequest(NamedTuple):
 
 def extended_claim(pod: Pod, classes: Mapping[str, str]) -> ExtendedResourceClaim:
     """Returns the claim for some resources of a pod. `classes` has the name of the DeviceClass of each."""
-    assert pod.metadata is not None
     requests: dict[str, Any] = {}
     mappings = []
     for resource in sorted(classes):
@@ -70,13 +69,11 @@ def extended_claim(pod: Pod, classes: Mapping[str, str]) -> ExtendedResourceClai
 
 def owner_pod_uids(claim: ResourceClaim) -> list[str]:
     """Returns the UID of the pod for whose extended resources a claim was created; nothing for other claims."""
-    assert claim.metadata is not None
     owner = controller_of(claim)
     return [owner.uid] if owner and (claim.metadata.annotations or {}).get(CLAIM_ANNOTATION) == "true" else []
 
 
 def _container_device_requests(pod: Pod, resource: str) -> list[_ContainerDeviceRequest]:
-    assert pod.spec is not None
     inits: list[Container] = pod.spec.initContainers or []
     needs = []
     for index, container in enumerate((*inits, *pod.spec.containers)):

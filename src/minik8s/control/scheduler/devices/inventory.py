@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from minik8s.api.core_v1 import Node
 from minik8s.api.nodes.node_selectors import term_matches
-from minik8s.api.resource_v1 import Device, ResourceSlice
+from minik8s.api.resource_v1 import Device, ResourceSlice, ResourceSliceSpec
 from minik8s.api.syntax.quantity import parse
 from minik8s.kit.data.bounded_cache import BoundedCache
 
@@ -91,8 +91,7 @@ class DeviceInventory:
 
         Pools with devices that have to be prepared before the pod is bound come last.
         """
-        assert node.metadata is not None
-        name, labels = node.metadata.name or "", node.metadata.labels or {}
+        name, labels = node.metadata.name, node.metadata.labels or {}
         cached = self._pools.get(name)
         if cached is None or cached[0] != labels:
             cached = self._pools[name] = labels, self._find_pools(node)
@@ -100,8 +99,7 @@ class DeviceInventory:
 
     def _find_pools(self, node: Node) -> list[Pool]:
         groups: dict[tuple[str, str], list[ResourceSlice]] = {}
-        assert node.metadata is not None
-        for slice_ in (*self._by_node.get(node.metadata.name or "", ()), *self._shared):
+        for slice_ in (*self._by_node.get(node.metadata.name, ()), *self._shared):
             if _is_slice_for_node(slice_, node):
                 _add_slice(groups.setdefault((slice_.spec.driver, slice_.spec.pool.name), []), slice_)
         pools = [pool for key, slices in groups.items() if (pool := self._build_pool(key, slices))]
@@ -136,7 +134,7 @@ class DeviceInventory:
         return Pool(*key, error=error) if error else Pool(*key, devices, counter_sets)
 
 
-def is_available_on_node(node: Node, place: Any) -> bool:
+def is_available_on_node(node: Node, place: Device | ResourceSliceSpec) -> bool:
     """Whether a node has what a ResourceSlice or a device describes by nodeName, allNodes or nodeSelector."""
     if place.nodeName:
         return node.metadata is not None and place.nodeName == node.metadata.name

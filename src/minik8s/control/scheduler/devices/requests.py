@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from minik8s.api.meta_v1 import key_of
-from minik8s.api.resource_v1 import DeviceClass, ResourceClaim
+from minik8s.api.resource_v1 import DeviceClass, DeviceRequest, DeviceSubRequest, ExactDeviceRequest, ResourceClaim
 from minik8s.control.scheduler.devices.inventory import OfferedDevice
 
 DEVICES_MAX = 32
@@ -23,7 +23,7 @@ class ParsedDeviceRequest:
     claim: str  # key of the ResourceClaim, for messages
     name: str  # `gpu`, or `gpu/large` for an alternative
     device_class: DeviceClass
-    spec: Any  # an ExactDeviceRequest or DeviceSubRequest
+    spec: ExactDeviceRequest | DeviceSubRequest
     count: int
     chosen: Sequence[OfferedDevice] | None = None  # the devices of a request for all, which depend on the node
 
@@ -44,7 +44,6 @@ class ParsedDeviceRequest:
 
     def selectors(self) -> Iterator[tuple[str, int, str]]:
         """Returns the CEL expressions of the class and the request, with their owner and index."""
-        assert self.device_class.metadata is not None
         owners = (
             (f"class {self.device_class.metadata.name}", self.device_class.spec.selectors),
             (f"claim {self.claim}", self.spec.selectors),
@@ -71,7 +70,7 @@ def parse_claim_requests(claim: ResourceClaim, classes: Mapping[str, DeviceClass
     return [_parse_alternatives(key_of(claim), request, classes) for request in (devices and devices.requests) or ()]
 
 
-def _parse_alternatives(claim: str, request: Any, classes: Mapping[str, DeviceClass]) -> RequestAlternatives:
+def _parse_alternatives(claim: str, request: DeviceRequest, classes: Mapping[str, DeviceClass]) -> RequestAlternatives:
     if request.firstAvailable:
         made = [_parse_request(claim, f"{request.name}/{each.name}", each, classes) for each in request.firstAvailable]
         return RequestAlternatives(made, is_list=True)
@@ -80,7 +79,9 @@ def _parse_alternatives(claim: str, request: Any, classes: Mapping[str, DeviceCl
     return RequestAlternatives([_parse_request(claim, request.name, request.exactly, classes)], is_list=False)
 
 
-def _parse_request(claim: str, name: str, spec: Any, classes: Mapping[str, DeviceClass]) -> ParsedDeviceRequest:
+def _parse_request(
+    claim: str, name: str, spec: ExactDeviceRequest | DeviceSubRequest, classes: Mapping[str, DeviceClass]
+) -> ParsedDeviceRequest:
     device_class = classes.get(spec.deviceClassName)
     if device_class is None:
         raise AllocationError(f"request {name}: device class {spec.deviceClassName} does not exist")

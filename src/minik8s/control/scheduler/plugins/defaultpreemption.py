@@ -158,7 +158,7 @@ def _select_victims_on_node(
 def _budget_violating_uids(pods: Iterable[PodInfo], budgets: Sequence[PodDisruptionBudget]) -> set[str]:
     """Returns the UIDs of pods whose eviction, after those before them, would violate a disruption budget."""
     uids = set()
-    left = [budget.status.disruptionsAllowed if budget.status else 0 for budget in budgets]
+    left = [(budget.status and budget.status.disruptionsAllowed) or 0 for budget in budgets]
     for pod in pods:
         for index, budget in enumerate(budgets):
             if _budget_covers_pod(budget, pod):
@@ -173,7 +173,6 @@ def _budget_covers_pod(budget: PodDisruptionBudget, pod: PodInfo) -> bool:
 
     As upstream, a pod in disruptedPods has been counted already, and an empty selector matches no pod.
     """
-    assert budget.metadata is not None and pod.pod.metadata is not None
     selector = from_label_selector(budget.spec.selector) if budget.spec else None
     return (
         budget.metadata.namespace == pod.namespace

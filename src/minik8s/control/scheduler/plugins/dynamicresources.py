@@ -158,7 +158,6 @@ def prepare_pod_devices(
     """
     missing = []
     for claim in claims:
-        assert claim.metadata is not None
         if resource_claims.is_allocated(claim):
             if not resource_claims.is_reserved_for(pod, claim) and not resource_claims.can_be_reserved(claim):
                 raise ClaimsUnavailable("resourceclaim in use")
@@ -189,7 +188,6 @@ def may_need_devices(pod: Pod) -> bool:
 
 def find_claims(pod: Pod, claims: Mapping[str, ResourceClaim]) -> list[ResourceClaim]:
     """Returns the pod's ResourceClaims, each once. Raises ClaimsUnavailable if one is missing."""
-    assert pod.spec is not None and pod.metadata is not None
     found = []
     for pod_claim in pod.spec.resourceClaims or ():
         reference = resource_claims.resolve_pod_claim(pod, pod_claim)
@@ -214,7 +212,7 @@ def binding_readiness(claim: ResourceClaim) -> tuple[bool, str]:
     allocation = claim.status and claim.status.allocation
     if not allocation:
         return False, ""
-    assert claim.status is not None and claim.metadata is not None
+    assert claim.status is not None
     states = {(each.driver, each.pool, each.device): each for each in claim.status.devices or ()}
     is_ready = True
     for result in (allocation.devices and allocation.devices.results) or ():

@@ -11,7 +11,6 @@ NAME = "ImageLocality"
 def score_nodes(info: PodInfo, snapshot: Snapshot, nodes: Sequence[NodeInfo]) -> Sequence[int] | None:
     """Returns the scores of the nodes for the images they have; None if they are equal."""
     spec = info.pod.spec
-    assert spec is not None
     containers = (*(spec.initContainers or ()), *spec.containers)
     names = [container.image or "" for container in containers]
     names += [volume.image.reference or "" for volume in spec.volumes or () if volume.image]

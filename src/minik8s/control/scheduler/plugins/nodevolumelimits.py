@@ -56,7 +56,6 @@ def prepare_filter(info: PodInfo, storage: StorageObjects, attached: AttachedVol
 
 def _csi_volumes_of(pod: Pod, storage: StorageObjects) -> Volumes:
     """Returns the CSI volumes that a pod uses, including those that are not provisioned yet."""
-    assert pod.metadata is not None
     volumes = {}
     for pod_claim in volume_matching.pod_volume_claims(pod):
         key = f"{pod.metadata.namespace}/{pod_claim.name}"

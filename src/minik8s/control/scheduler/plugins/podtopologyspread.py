@@ -11,6 +11,7 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.core_v1 import TopologySpreadConstraint
 from minik8s.api.nodes.node_selectors import pod_matches_node
 from minik8s.api.syntax.selectors import ParsedLabelSelector, from_label_selector
 from minik8s.control.scheduler.affinity import merge_match_label_keys
@@ -268,7 +269,7 @@ def _parse_constraints(info: PodInfo, when_unsatisfiable: str) -> list[Constrain
     ]
 
 
-def _parse_constraint(info: PodInfo, constraint: Any) -> Constraint:
+def _parse_constraint(info: PodInfo, constraint: TopologySpreadConstraint) -> Constraint:
     return Constraint(
         constraint.topologyKey,
         constraint.maxSkew,

@@ -81,7 +81,6 @@ class PodVolumeNeeds(msgspec.Struct, frozen=True):
 
 def pod_volume_needs(pod: Pod, storage: StorageObjects) -> PodVolumeNeeds:
     """Returns the requirements of the pod's claims."""
-    assert pod.metadata is not None
     bound: list[PersistentVolumeClaim] = []
     waiting: list[PersistentVolumeClaim] = []
     for _, name, is_own in volume_matching.pod_volume_claims(pod):
@@ -91,7 +90,6 @@ def pod_volume_needs(pod: Pod, storage: StorageObjects) -> PodVolumeNeeds:
             return PodVolumeNeeds(f'{maker}persistentvolumeclaim "{name}"{"" if is_own else " not found"}')
         if is_own and (why := volume_matching.ephemeral_claim_owner_error(pod, claim)):
             return PodVolumeNeeds(why)
-        assert claim.metadata is not None
         if claim.metadata.deletionTimestamp is not None:
             return PodVolumeNeeds(f'persistentvolumeclaim "{name}" is being deleted')
         if claim.status is not None and claim.status.phase == "Lost":
@@ -128,7 +126,6 @@ def _has_enough_capacity(claim: PersistentVolumeClaim, storage: StorageObjects, 
 
     True if it does not report its capacity.
     """
-    assert node.metadata is not None
     name = volume_matching.storage_class_name(claim)
     driver = storage.drivers.get(storage.classes[name].provisioner)
     size_bytes = volume_matching.requested_size(claim)

@@ -12,7 +12,7 @@ import msgspec
 
 from minik8s.api.apiextensions_v1 import CUSTOMRESOURCEDEFINITIONS
 from minik8s.api.kind import Kind, T
-from minik8s.api.meta_v1 import ObjectMeta
+from minik8s.api.meta_v1 import StoredMeta
 from minik8s.client.client import Client
 from minik8s.client.informer import Informer
 from minik8s.kit.time.clock import Clock
@@ -34,7 +34,7 @@ class PartialCrdSpec(msgspec.Struct):
 class PartialCrd(msgspec.Struct):
     """A CustomResourceDefinition, with the fields that are read."""
 
-    metadata: ObjectMeta
+    metadata: StoredMeta
     spec: PartialCrdSpec
 
 

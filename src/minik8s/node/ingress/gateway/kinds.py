@@ -9,7 +9,7 @@ from typing import Annotated, Any
 import msgspec
 
 from minik8s.api.kind import Kind
-from minik8s.api.meta_v1 import LabelSelector, ObjectMeta
+from minik8s.api.meta_v1 import LabelSelector, NamespacedMeta, StoredMeta
 from minik8s.node.ingress.gateway import validations as cel
 from minik8s.node.ingress.gateway.schema_markers import (
     AddressType,
@@ -87,7 +87,7 @@ class GatewayClassSpec(msgspec.Struct):
 class GatewayClass(msgspec.Struct):
     """A class of Gateways, which one controller serves."""
 
-    metadata: ObjectMeta
+    metadata: StoredMeta
     spec: GatewayClassSpec
     status: dict[str, Any] | None = None
 
@@ -230,7 +230,7 @@ class GatewaySpec(msgspec.Struct):
 class GatewayResource(msgspec.Struct):
     """An entrance to the cluster, with listeners to which routes attach."""
 
-    metadata: ObjectMeta
+    metadata: NamespacedMeta
     spec: GatewaySpec
     status: dict[str, Any] | None = None
 
@@ -260,7 +260,7 @@ class ListenerSetSpec(msgspec.Struct):
 class ListenerSet(msgspec.Struct):
     """Further listeners for a Gateway, for example from another namespace."""
 
-    metadata: ObjectMeta
+    metadata: NamespacedMeta
     spec: ListenerSetSpec
     status: dict[str, Any] | None = None
 
@@ -479,7 +479,7 @@ class RouteParentStatus(msgspec.Struct):
 class HTTPRoute(msgspec.Struct):
     """Rules by which requests reach Services."""
 
-    metadata: ObjectMeta
+    metadata: NamespacedMeta
     spec: HttpRouteSpec
     status: dict[str, Any] | None = None
 
@@ -527,7 +527,7 @@ class GrpcRouteSpec(msgspec.Struct):
 class GRPCRoute(msgspec.Struct):
     """Rules by which gRPC calls reach Services."""
 
-    metadata: ObjectMeta
+    metadata: NamespacedMeta
     spec: GrpcRouteSpec
     status: dict[str, Any] | None = None
 
@@ -558,7 +558,7 @@ PortRouteSpec = Annotated[StreamRouteSpec, openapi_constraints(without=["hostnam
 class TLSRoute(msgspec.Struct):
     """Backends for TLS connections to some hosts."""
 
-    metadata: ObjectMeta
+    metadata: NamespacedMeta
     spec: Annotated[StreamRouteSpec, openapi_constraints(required=["hostnames", "rules"])]
     status: dict[str, Any] | None = None
 
@@ -566,7 +566,7 @@ class TLSRoute(msgspec.Struct):
 class TCPRoute(msgspec.Struct):
     """Backends for the TCP connections of a listener."""
 
-    metadata: ObjectMeta
+    metadata: NamespacedMeta
     spec: PortRouteSpec
     status: dict[str, Any] | None = None
 
@@ -574,7 +574,7 @@ class TCPRoute(msgspec.Struct):
 class UDPRoute(msgspec.Struct):
     """Backends for the UDP datagrams of a listener."""
 
-    metadata: ObjectMeta
+    metadata: NamespacedMeta
     spec: PortRouteSpec
     status: dict[str, Any] | None = None
 
@@ -620,7 +620,7 @@ class BackendTLSPolicySpec(msgspec.Struct):
 class BackendTLSPolicy(msgspec.Struct):
     """Makes Gateways connect to a Service over TLS."""
 
-    metadata: ObjectMeta
+    metadata: NamespacedMeta
     spec: BackendTLSPolicySpec
     status: dict[str, Any] | None = None
 
@@ -651,7 +651,7 @@ class ReferenceGrantSpec(msgspec.Struct):
 class ReferenceGrant(msgspec.Struct):
     """Allows objects of other namespaces to refer to objects of this one."""
 
-    metadata: ObjectMeta
+    metadata: NamespacedMeta
     spec: ReferenceGrantSpec
 
 

@@ -21,10 +21,9 @@ def served_ingresses(ingresses: Iterable[Ingress], classes: Iterable[IngressClas
     controllers = {_ADOPTED: CONTROLLER}
     is_default = False
     for each in classes:
-        assert each.metadata is not None
-        controllers[each.metadata.name or ""] = (each.spec and each.spec.controller) or ""
+        controllers[each.metadata.name] = (each.spec and each.spec.controller) or ""
         says_default = (each.metadata.annotations or {}).get(DEFAULT_ANNOTATION) == "true"
-        is_default |= says_default and controllers[each.metadata.name or ""] == CONTROLLER
+        is_default |= says_default and controllers[each.metadata.name] == CONTROLLER
     served = []
     for ingress in ingresses:
         name = _ingress_class_name(ingress)
@@ -34,12 +33,10 @@ def served_ingresses(ingresses: Iterable[Ingress], classes: Iterable[IngressClas
 
 
 def _ingress_class_name(ingress: Ingress) -> str:
-    assert ingress.metadata is not None
     named = ingress.spec and ingress.spec.ingressClassName
     return named or (ingress.metadata.annotations or {}).get(CLASS_ANNOTATION, "")
 
 
 def _oldest_first_key(ingress: Ingress) -> tuple[str, str, str]:
     meta = ingress.metadata
-    assert meta is not None
-    return str(meta.creationTimestamp or ""), meta.namespace or "", meta.name or ""
+    return str(meta.creationTimestamp or ""), meta.namespace or "", meta.name

@@ -76,7 +76,6 @@ def build_routing_table(
     errors: dict[str, list[str]] = {}
     for ingress in ingresses:
         meta, spec = ingress.metadata, ingress.spec
-        assert meta is not None and spec is not None
         options, wrong = parse(meta.annotations or {})
         reader = _IngressRuleReader(meta.namespace or "", options, backends, wrong)
         named = list(dict.fromkeys(rule.host or EVERY_HOST for rule in spec.rules or ()))

@@ -32,7 +32,7 @@ class IngressStatusWriter:
         self._ingresses = ingresses
         self._events = events
         self._address = address
-        self._last_statuses: dict[str, tuple[str | None, int | None, list[str]]] = {}
+        self._last_statuses: dict[str, tuple[str, int | None, list[str]]] = {}
         self._queue = WorkQueue(rng)
         informers = {INGRESSES.plural: ingresses}
         self._controller = Controller(
@@ -44,7 +44,6 @@ class IngressStatusWriter:
         reported = {}
         for ingress in served:
             meta, key = ingress.metadata, key_of(ingress)
-            assert meta is not None
             reported[key] = (meta.uid, meta.generation, faults.get(key, []))
             if reported[key] != self._last_statuses.get(key):
                 self._emit_error_events(ingress, reported[key][-1])
@@ -79,8 +78,8 @@ class IngressStatusWriter:
         patch = {"metadata": {"uid": ingress.metadata.uid}, "status": {"loadBalancer": {"ingress": addresses}}}
         await writes.patch(
             INGRESSES,
-            ingress.metadata.name or "",
+            ingress.metadata.name,
             patch,
-            namespace=ingress.metadata.namespace or "",
+            namespace=ingress.metadata.namespace,
             subresource="status",
         )

@@ -103,5 +103,4 @@ def _usable_endpoints(slices: list[EndpointSlice], port_name: str) -> tuple[Endp
 
 
 def _namespace_and_name(service: Service) -> tuple[str, str]:
-    assert service.metadata is not None
-    return service.metadata.namespace or "", service.metadata.name or ""
+    return service.metadata.namespace or "", service.metadata.name

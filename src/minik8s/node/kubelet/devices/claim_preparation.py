@@ -99,7 +99,6 @@ class ResourceClaimPreparer:
         """Returns the CDI names of the devices that a container of a prepared pod uses."""
         used = [(use.name, use.request) for use in (container.resources and container.resources.claims) or ()]
         used += [("", request) for request in extended_resources.container_claim_request_names(pod, container.name)]
-        assert pod.metadata is not None
         for reference in resource_claims.pod_claim_references(pod):
             claim = self._claims.get(f"{pod.metadata.namespace}/{reference.claim}")
             for name, request in used:
@@ -110,7 +109,6 @@ class ResourceClaimPreparer:
 
     def device_statuses(self, pod: Pod, container: Container) -> list[Document]:
         """Returns the health of a container's devices, for its `allocatedResourcesStatus`."""
-        assert pod.metadata is not None
         keys = {
             each.name: f"{pod.metadata.namespace}/{each.claim}" for each in resource_claims.pod_claim_references(pod)
         }
@@ -139,9 +137,8 @@ class ResourceClaimPreparer:
         }
 
     async def _prepare_claim(self, pod: Pod, claim: ResourceClaim) -> None:
-        assert pod.metadata is not None and pod.metadata.uid is not None and claim.metadata is not None
         meta, key = claim.metadata, key_of(claim)
-        new = PreparedClaim(meta.namespace or "", meta.name or "", meta.uid or "", _claim_driver_names(claim))
+        new = PreparedClaim(meta.namespace or "", meta.name, meta.uid or "", _claim_driver_names(claim))
         prepared = self._claims.setdefault(key, new)
         if prepared.uid != new.uid:
             why = f"old ResourceClaim with same name {new.name} and different UID {prepared.uid} still exists"
@@ -206,12 +203,10 @@ async def reserved_claims(client: Client, pod: Pod) -> list[ResourceClaim]:
 
 async def _get_reserved_claim(client: Client, pod: Pod, reference: resource_claims.ClaimReference) -> ResourceClaim:
     """Returns a claim that the pod may use."""
-    assert pod.metadata is not None
-    claim = await client.get(RESOURCECLAIMS, reference.claim, namespace=pod.metadata.namespace or "")
+    claim = await client.get(RESOURCECLAIMS, reference.claim, namespace=pod.metadata.namespace)
     if reference.is_own and (why := resource_claims.ownership_error(pod, claim)):
         raise DraDriverError(why)
     if not resource_claims.is_reserved_for(pod, claim):
-        assert claim.metadata is not None
         user, wanted = (f"{meta.name} ({meta.uid})" for meta in (pod.metadata, claim.metadata))
         raise DraDriverError(f"pod {user} is not allowed to use ResourceClaim {wanted}")
     return claim

@@ -265,7 +265,6 @@ class DevicePluginManager:
 
     async def _allocate_resource(self, pod: Pod, container: Container, resource: str, count: int) -> DeviceAssignment:
         """Returns the devices of a container, with the plugin's response. The plugin is asked only once."""
-        assert pod.metadata is not None and pod.metadata.uid is not None and pod.spec is not None
         place = pod.metadata.uid, container.name, resource
         known = next((each for each in self._assignments if (each.pod, each.container, each.resource) == place), None)
         if known and known.response is not None:

@@ -79,11 +79,10 @@ class SimulatedDevicePublisher:
     async def _publish_slices(self) -> None:
         selector = f"spec.nodeName={self.node}"
         listed = (await self.client.list(RESOURCESLICES, field_selector=selector)).items
-        existing = {each.metadata.name or "": each for each in listed if each.metadata}
+        existing = {each.metadata.name: each for each in listed if each.metadata}
         if not self.specs and not existing:
             return
         node = await self.client.get(NODES, self.node)
-        assert node.metadata is not None and node.metadata.uid is not None
         wanted = {
             each["metadata"]["name"]: each for each in build_resource_slices(self.specs, self.node, node.metadata.uid)
         }

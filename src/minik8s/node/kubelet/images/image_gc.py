@@ -10,8 +10,8 @@ from collections.abc import Iterable
 import msgspec
 from msgspec.structs import replace
 
-from minik8s.api.core_v1 import Node
 from minik8s.client.events import WARNING, EventRecorder
+from minik8s.client.unstructured import PartialObject
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.node.kubelet.runtime.cri import CriClient, CriError
@@ -66,7 +66,7 @@ class ImageGarbageCollector:
     """Removes unused images of one container runtime. Its events are about `node`."""
 
     def __init__(
-        self, cri: CriClient, policy: ImageGcPolicy, *, events: EventRecorder, node: Node, clock: Clock
+        self, cri: CriClient, policy: ImageGcPolicy, *, events: EventRecorder, node: PartialObject, clock: Clock
     ) -> None:
         self._cri = cri
         self._policy = policy

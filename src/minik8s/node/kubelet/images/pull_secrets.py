@@ -42,7 +42,6 @@ class _DockerConfigJson(msgspec.Struct):
 
 
 def pull_secret_references(pod: Pod) -> list[ObjectReference]:
-    assert pod.spec is not None
     return [secret_reference(named.name) for named in pod.spec.imagePullSecrets or () if named.name]
 
 

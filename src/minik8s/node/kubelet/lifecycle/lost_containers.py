@@ -8,6 +8,7 @@ from collections.abc import Collection
 
 from msgspec.structs import replace
 
+from minik8s.api.conditions import is_condition_true
 from minik8s.api.core_v1 import ContainerStatus, Pod
 from minik8s.node.kubelet.lifecycle import restarts
 from minik8s.node.kubelet.lifecycle.pod_actions import FINAL_PHASES
@@ -38,8 +39,7 @@ def with_lost_containers(pod: Pod, view: PodView, *, removed: Collection[str] = 
 
 
 def _is_restarting_all(pod: Pod, view: PodView) -> bool:
-    conditions = (pod.status and pod.status.conditions) or ()
-    is_reported = any(each.type == "AllContainersRestarting" and each.status == "True" for each in conditions)
+    is_reported = is_condition_true(pod, "AllContainersRestarting")
     return is_reported or bool(restarts.exits_that_restart_all(pod, view))
 
 

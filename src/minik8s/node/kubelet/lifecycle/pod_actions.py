@@ -22,6 +22,7 @@ from collections.abc import Callable, Iterable
 from msgspec.structs import replace
 
 from minik8s.api.core_v1 import Container, ContainerStatus, Pod
+from minik8s.api.documents import FINAL_PHASES
 from minik8s.node.kubelet.lifecycle import resizing, restarts
 from minik8s.node.kubelet.lifecycle.crash_loop import restart_allowed_at_s
 from minik8s.node.kubelet.lifecycle.plan import (
@@ -42,7 +43,6 @@ from minik8s.node.kubelet.lifecycle.restarts import is_sidecar, will_restart
 from minik8s.node.kubelet.runtime.runtime_view import ContainerView, PodView
 from minik8s.node.kubelet.spec.pod_containers import ephemeral_containers
 
-FINAL_PHASES = ("Succeeded", "Failed")
 KEPT_ATTEMPTS = 2  # of each container: the newest, and the one before it for `kubectl logs --previous`
 
 
@@ -76,7 +76,7 @@ def is_stopping(pod: Pod | None, view: PodView, facts: PodSyncInputs) -> bool:
 
 def has_pod_finished(pod: Pod | None, view: PodView, facts: PodSyncInputs) -> bool:
     """Returns whether no container will run again: the pod succeeded or failed."""
-    assert pod is not None and pod.spec is not None
+    assert pod is not None
     if facts.verdict or (pod.status and pod.status.phase in FINAL_PHASES):
         return True
     if restarts_all_containers(pod, view, facts):
@@ -85,7 +85,6 @@ def has_pod_finished(pod: Pod | None, view: PodView, facts: PodSyncInputs) -> bo
 
 
 def _have_containers_ended(pod: Pod, view: PodView, facts: PodSyncInputs) -> bool:
-    assert pod.spec is not None
     latest = [view.latest_attempt(container.name) for container in pod.spec.containers]
     return all(
         attempt is not None and attempt.state == "exited" and not will_restart(pod, attempt, facts.replaced)
@@ -106,7 +105,7 @@ def lacks_sandbox(pod: Pod | None, view: PodView, facts: PodSyncInputs) -> bool:
 
 def is_initializing(pod: Pod | None, view: PodView, facts: PodSyncInputs) -> bool:
     """Returns whether the containers must still wait for the init containers."""
-    assert pod is not None and pod.spec is not None
+    assert pod is not None
     return bool(pod.spec.initContainers) and not is_initialized(pod, view, facts)
 
 
@@ -115,7 +114,6 @@ def is_initialized(pod: Pod, view: PodView, facts: PodSyncInputs) -> bool:
 
     Once a container of the pod was created, this stays true.
     """
-    assert pod.spec is not None
     if any(_latest_attempt_in_sandbox(view, container.name) for container in pod.spec.containers):
         return True
     if all(_is_init_container_satisfied(init, view, facts) for init in pod.spec.initContainers or ()):
@@ -125,7 +123,6 @@ def is_initialized(pod: Pod, view: PodView, facts: PodSyncInputs) -> bool:
 
 def failed_init_container(pod: Pod, view: PodView) -> ContainerView | None:
     """Returns the init container whose failure fails the pod, because it may not be restarted."""
-    assert pod.spec is not None
     for init in pod.spec.initContainers or ():
         attempt = view.latest_attempt(init.name)
         has_failed = not is_sidecar(init) and attempt and attempt.state == "exited" and attempt.exit_code != 0
@@ -198,7 +195,7 @@ def _plan_restart_all(stage: PodLifecycleStage, pod: Pod | None, view: PodView, 
 
     So a kubelet that is restarted meanwhile still sees the cause, and continues.
     """
-    assert pod is not None and pod.spec is not None
+    assert pod is not None
     members = [container for container in view.containers if not restarts.is_ephemeral(pod, container.name)]
     if running := [container for container in members if container.state in ("running", "unknown")]:
         why = "Stopping container"
@@ -213,7 +210,7 @@ def _plan_restart_all(stage: PodLifecycleStage, pod: Pod | None, view: PodView, 
 def _plan_init_containers(
     stage: PodLifecycleStage, pod: Pod | None, view: PodView, facts: PodSyncInputs
 ) -> PodActionPlan:
-    assert pod is not None and pod.spec is not None
+    assert pod is not None
     steps = []
     for init in pod.spec.initContainers or ():
         steps.append(_container_step(pod, init, view, facts, restarts=True))
@@ -225,7 +222,7 @@ def _plan_init_containers(
 def _plan_app_containers(
     stage: PodLifecycleStage, pod: Pod | None, view: PodView, facts: PodSyncInputs
 ) -> PodActionPlan:
-    assert pod is not None and pod.spec is not None
+    assert pod is not None
     sidecars = [init for init in pod.spec.initContainers or () if is_sidecar(init)]
     steps = [_container_step(pod, sidecar, view, facts, restarts=True) for sidecar in sidecars]
     for container in pod.spec.containers:
@@ -279,13 +276,12 @@ def _running_container_step(
     pod: Pod, container: Container, running: ContainerView, facts: PodSyncInputs
 ) -> _ContainerActionOrWait:
     """Returns what a running container needs."""
-    assert pod.spec is not None
     is_init = container in (pod.spec.initContainers or ())
-    who = f"{'Init container' if is_init else 'Container'} {container.name}"
+    description = f"{'Init container' if is_init else 'Container'} {container.name}"
     is_other = running.definition not in ("", restarts.container_hash(container))
     if is_other and (is_sidecar(container) or not is_init) and not restarts.is_ephemeral(pod, container.name):
         return _ContainerActionOrWait(
-            KillContainer(running.id, running.name, f"{who} definition changed, will be restarted", "afresh")
+            KillContainer(running.id, running.name, f"{description} definition changed, will be restarted", "afresh")
         )
     if message := facts.unhealthy.get(running.id):
         if message == FAILED_HOOK or not restarts.restarts_when_unhealthy(pod, container):
@@ -300,7 +296,7 @@ def _running_container_step(
         return _ContainerActionOrWait(at_s=facts.resize_at_s)
     if due == "restart":
         return _ContainerActionOrWait(
-            KillContainer(running.id, running.name, f"{who} resize requires restart", "afresh")
+            KillContainer(running.id, running.name, f"{description} resize requires restart", "afresh")
         )
     return _ContainerActionOrWait(ResizeContainer(running.id, running.name) if due else None)
 
@@ -327,7 +323,6 @@ def last_container_status(pod: Pod, name: str) -> ContainerStatus | None:
 
 def old_container_removal_actions(pod: Pod, view: PodView) -> list[Action]:
     """Returns the removal of old attempts whose logs cannot be requested any more."""
-    assert pod.spec is not None
     names = [container.name for container in [*(pod.spec.initContainers or ()), *pod.spec.containers]]
     return [
         RemoveContainer(old.id)
@@ -367,7 +362,6 @@ def _is_init_container_satisfied(init: Container, view: PodView, facts: PodSyncI
 
 def _has_init_succeeded(container: Container, current: ContainerView, pod: Pod) -> bool:
     """Returns whether an init container succeeded, and so is not run again in the same sandbox."""
-    assert pod.spec is not None
     is_init = container.name in {init.name for init in pod.spec.initContainers or ()}
     return is_init and not is_sidecar(container) and current.state == "exited" and current.exit_code == 0
 

@@ -19,6 +19,5 @@ DEADLINE_EXCEEDED = PodRejection("DeadlineExceeded", "Pod was active on the node
 
 def active_deadline_s(pod: Pod, began_at_s: float) -> float | None:
     """Returns when the pod's activeDeadlineSeconds are over; None if it has none."""
-    assert pod.spec is not None
     allowed_s = pod.spec.activeDeadlineSeconds
     return None if allowed_s is None else began_at_s + allowed_s

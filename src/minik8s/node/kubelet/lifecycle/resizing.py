@@ -49,13 +49,11 @@ class DeferredResize(msgspec.Struct, frozen=True):
     @property
     def sort_key(self) -> tuple[int, bool, float]:
         """The sort key of the order in which the node grants deferred resizes."""
-        assert self.pod.spec is not None
         return (-(self.pod.spec.priority or 0), qos_class(self.pod) != GUARANTEED, self.since_s)
 
 
 def requested_resources(pod: Pod) -> dict[str, ResourceRequirements | None]:
     """Returns the resources that a pod requests."""
-    assert pod.spec is not None
     everyone = (*(pod.spec.initContainers or ()), *pod.spec.containers)
     return {"": pod.spec.resources} | {container.name: container.resources for container in everyone}
 
@@ -77,7 +75,6 @@ def granted_resources_from_status(pod: Pod) -> dict[str, ResourceRequirements | 
 
 def with_granted_resources(pod: Pod, grant: Grant) -> Pod:
     """Returns the pod with the granted resources; the same object if they are what it requests."""
-    assert pod.spec is not None
     if requested_resources(pod) == grant:
         return pod
 
@@ -95,7 +92,6 @@ def with_granted_resources(pod: Pod, grant: Grant) -> Pod:
 
 def fully_actuated_resources(pod: Pod, container: Container) -> ActuatedResources:
     """Returns the resources of a container that has all that was granted."""
-    assert pod.spec is not None
     amounts = {}
     for name, count in (("cpu", quantity.milli_value), ("memory", quantity.integer_value)):
         request, limit = (

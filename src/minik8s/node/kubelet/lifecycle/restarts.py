@@ -20,13 +20,11 @@ def is_sidecar(init: Container) -> bool:
 
 def is_ephemeral(pod: Pod, name: str) -> bool:
     """Returns whether a container is ephemeral. Those are started once, whatever the restart policy."""
-    assert pod.spec is not None
     return any(name == each.name for each in pod.spec.ephemeralContainers or ())
 
 
 def restart_policy(pod: Pod, container: Container) -> str:
     """Returns the restart policy of one container, without its restartPolicyRules."""
-    assert pod.spec is not None
     if is_ephemeral(pod, container.name):
         return NEVER
     policy = container.restartPolicy or pod.spec.restartPolicy or ALWAYS
@@ -67,7 +65,6 @@ def quick_exit_window_end_s(pod: Pod, view: PodView, now_s: float, settling_s: f
     Clients attach to pods that are ready. A short command has exited by then, so it is better never reported as ready.
     The upstream kubelet checks once a second, so it misses such commands, too.
     """
-    assert pod.spec is not None
     young = [
         running.started_at_s + settling_s
         for container in pod.spec.containers
@@ -81,7 +78,6 @@ def quick_exit_window_end_s(pod: Pod, view: PodView, now_s: float, settling_s: f
 
 def exits_that_restart_all(pod: Pod, view: PodView) -> list[ContainerView]:
     """Returns exited containers whose rules restart all containers of the pod."""
-    assert pod.spec is not None
     causes = []
     for container in (*(pod.spec.initContainers or ()), *pod.spec.containers):
         if container.restartPolicyRules and (ended := view.latest_attempt(container.name)) and ended.state == "exited":
@@ -91,7 +87,6 @@ def exits_that_restart_all(pod: Pod, view: PodView) -> list[ContainerView]:
 
 def can_restart_all_containers(pod: Pod) -> bool:
     """Returns whether any rule can restart all containers of the pod."""
-    assert pod.spec is not None
     everyone = (*(pod.spec.initContainers or ()), *pod.spec.containers)
     return any(rule.action == ALL_CONTAINERS for each in everyone for rule in each.restartPolicyRules or ())
 
@@ -107,6 +102,5 @@ def _restart_rule_action(container: Container, exit_code: int) -> str:
 
 
 def _find_container(pod: Pod, name: str) -> Container | None:
-    assert pod.spec is not None
     everyone = (*(pod.spec.initContainers or ()), *pod.spec.containers)
     return next((container for container in everyone if container.name == name), None)

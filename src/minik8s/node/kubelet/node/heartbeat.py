@@ -12,6 +12,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
+from minik8s.api.conditions import condition_status
 from minik8s.api.coordination_v1 import LEASES
 from minik8s.api.core_v1 import NODES, Node
 from minik8s.api.errors import StatusError
@@ -399,7 +400,7 @@ def _has_copied_status(node: Node | None) -> bool:
     """Returns whether a Node still has the status of the one that it is a copy of. It loses that when it is lost."""
     if node is None or node.status is None or not copied_state(node):
         return False
-    return any(each.type == "Ready" and each.status != "Unknown" for each in node.status.conditions or ())
+    return condition_status(node, "Ready") not in (None, "Unknown")
 
 
 def _ready_condition_status(conditions: Sequence[Mapping[str, Any]]) -> str:

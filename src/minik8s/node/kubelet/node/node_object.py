@@ -7,6 +7,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.compute_resources.resource_lists import add, is_extended_resource, subtract, sum_lists
+from minik8s.api.conditions import transition_time
 from minik8s.api.core_v1 import Node, NodeStatus
 from minik8s.api.documents import Document
 from minik8s.node.kubelet.runtime.runtime_view import RuntimeStatusView
@@ -195,8 +196,7 @@ def node_conditions(
     before = {condition["type"]: condition for condition in former}
     conditions = []
     for type_, (status, reason, message) in desired.items():
-        old = before.get(type_)
-        changed = old["lastTransitionTime"] if old and old["status"] == status else now
+        changed = transition_time(before.get(type_), status, now)
         conditions.append(
             {
                 "type": type_,

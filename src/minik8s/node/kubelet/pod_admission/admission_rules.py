@@ -35,7 +35,6 @@ def pod_rejection(
 
     `has_group_policies` is whether the runtime supports supplementalGroupsPolicy.
     """
-    assert pod.spec is not None
     if pod.spec.os and pod.spec.os.name != "linux":
         return PodRejection("PodOSNotSupported", "Failed to admit pod as the OS field doesn't match node OS")
     security = pod.spec.securityContext
@@ -87,7 +86,6 @@ def requested_amount(pod: Pod, name: str) -> int:
 
 
 def _failed_predicate(pod: Pod, other_pods: Iterable[Pod], node: Node) -> str:
-    assert pod.spec is not None
     if not pod_matches_node(pod.spec, node):
         return "NodeAffinity"
     if ports := _host_ports(pod):
@@ -101,7 +99,6 @@ def _failed_predicate(pod: Pod, other_pods: Iterable[Pod], node: Node) -> str:
 
 
 def _pod_requests(pod: Pod) -> Amounts:
-    assert pod.spec is not None
     spec = pod.spec
     if len(spec.containers) == 1 and not (spec.initContainers or spec.overhead or spec.resources):
         resources = spec.containers[0].resources
@@ -115,7 +112,6 @@ def _amount_to_int(name: str, amount: str) -> int:
 
 
 def _host_ports(pod: Pod) -> list[tuple[str, str, int]]:
-    assert pod.spec is not None
     return [
         (port.hostIP or "", port.protocol or "TCP", port.hostPort)
         for container in pod.spec.containers

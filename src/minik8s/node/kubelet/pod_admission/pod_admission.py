@@ -64,7 +64,6 @@ class PodAdmission:
 
         Deferred resizes of other pods that come first and now fit count as granted, and their workers are woken.
         """
-        assert pod.metadata is not None
         own_uid = pod.metadata.uid or ""
         pods = {uid: worker.pod for uid, worker in self.workers.items() if worker.uses_node_resources and worker.pod}
         deferred = {uid: resize for uid, worker in self.workers.items() if (resize := worker.deferred_resize)}
@@ -96,7 +95,7 @@ class PodAdmission:
         """Evicts pods, and waits until all their containers have stopped."""
         workers = [self.workers[pod.metadata.uid or ""] for pod in pods if pod.metadata]
         for worker in workers:
-            assert worker.pod and worker.pod.spec
+            assert worker.pod
             worker.evict(preemption.PREEMPTED, worker.pod.spec.terminationGracePeriodSeconds or 0)
         for worker in workers:
             await worker.stopped.wait()

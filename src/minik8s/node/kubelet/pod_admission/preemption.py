@@ -73,5 +73,4 @@ def _distance_to_needs(needs: Mapping[str, int], pod: Pod) -> float:
 
 
 def _pod_priority(pod: Pod) -> int:
-    assert pod.spec is not None
     return pod.spec.priority or 0

@@ -40,7 +40,6 @@ def parse_patterns(text: str) -> tuple[str, ...]:
 
 def sysctl_rejection(pod: Pod, allowed: Iterable[str]) -> PodRejection | None:
     """Returns why the node rejects the pod; None if all its sysctls are safe or match one of the patterns `allowed`."""
-    assert pod.spec is not None
     security_context = pod.spec.securityContext
     allowed = (*SAFE, *allowed)
     for sysctl in (security_context and security_context.sysctls) or ():

@@ -12,8 +12,9 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.api.core_v1 import Node, Pod
+from minik8s.api.core_v1 import Pod
 from minik8s.client.events import NORMAL, WARNING, EventRecorder
+from minik8s.client.unstructured import PartialObject
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock
 from minik8s.node.kubelet.node.node_object import CONDITION_MESSAGES
@@ -62,7 +63,7 @@ class EvictionManager:
         workers: Callable[[], Iterable[PodWorker]],
         reclaim: Callable[[], Awaitable[None]],
         events: EventRecorder,
-        node: Node,
+        node: PartialObject,
         clock: Clock,
     ) -> None:
         self.conditions: list[str] = []
@@ -109,7 +110,6 @@ class EvictionManager:
 
     def _pod_storage_use(self, pod: Pod, written: Mapping[str, int]) -> PodStorageUsage:
         """Returns how much disk space a pod uses. Blocking."""
-        assert pod.spec is not None and pod.metadata is not None
         home = self._root / "pods" / (pod.metadata.uid or "")
         logs = log_directory(self._root / "logs", pod)
         volumes = {each.name: host_path(home, each) for each in pod.spec.volumes or () if each.emptyDir}

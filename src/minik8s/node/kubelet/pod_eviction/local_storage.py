@@ -29,7 +29,6 @@ class PodStorageUsage(msgspec.Struct, frozen=True):
 
 def has_storage_limit(pod: Pod) -> bool:
     """Returns whether the pod has any storage limit to enforce."""
-    assert pod.spec is not None
     sizes = (volume.emptyDir and volume.emptyDir.sizeLimit for volume in pod.spec.volumes or ())
     everyone = (*pod.spec.containers, *(pod.spec.initContainers or ()))
     return not is_critical(pod) and (
@@ -39,7 +38,6 @@ def has_storage_limit(pod: Pod) -> bool:
 
 def storage_limit_eviction_reason(pod: Pod, use: PodStorageUsage) -> PodRejection | None:
     """Returns why the pod has to be evicted; None if it is within its limits."""
-    assert pod.spec is not None
     for volume in pod.spec.volumes or ():
         size = str((volume.emptyDir and volume.emptyDir.sizeLimit) or "0")
         if 0 < quantity.integer_value(size) < use.volumes.get(volume.name, 0):

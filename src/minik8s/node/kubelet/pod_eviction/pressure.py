@@ -134,7 +134,6 @@ def rank_for_eviction(pods: Iterable[Pod], resource: str, used: Mapping[str, int
     """
 
     def place(pod: Pod) -> tuple[bool, int, int]:
-        assert pod.metadata is not None and pod.spec is not None
         request = quantity.integer_value(pod_requests_or_limits(document_of(pod.spec), "requests").get(resource, "0"))
         excess = used.get(pod.metadata.uid or "", 0) - request
         return excess <= 0, pod.spec.priority or 0, -excess
@@ -146,7 +145,6 @@ def pressure_eviction_reason(
     threshold: Threshold, amount: SignalObservation, pod: Pod, used: Mapping[str, int]
 ) -> PodRejection:
     """Returns the eviction of a pod with its message; `used` is by container, where it is known."""
-    assert pod.spec is not None
     resource = SIGNALS[threshold.signal].resource
     least = quantity.format_quantity(threshold.minimum_available(amount.capacity), "binary")
     available = quantity.format_quantity(amount.available, "binary")
@@ -168,7 +166,6 @@ def pressure_admission_rejection(pod: Pod, conditions: Collection[str]) -> PodRe
     if not conditions or is_critical(pod):
         return None
     if list(conditions) == ["MemoryPressure"]:
-        assert pod.spec is not None
         tolerated = any(tolerates(each, _MEMORY_TAINT) for each in pod.spec.tolerations or ())
         if tolerated or qos_class(pod) != BEST_EFFORT:
             return None

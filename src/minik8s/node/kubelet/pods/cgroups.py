@@ -45,7 +45,6 @@ _SYSTEMCTL_S = 10.0
 
 def pod_cgroup_names(pod: Pod) -> tuple[str, ...]:
     """Returns the names of a pod's cgroup and of those that contain it, from `kubepods` inwards."""
-    assert pod.metadata is not None
     return (TOP, *_CLASSES[qos_class(pod)], f"pod{pod.metadata.uid}")
 
 

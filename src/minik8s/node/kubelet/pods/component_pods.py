@@ -35,7 +35,6 @@ class ComponentStaticPods:
             gone = set(self.pods)
             for component in components:
                 pod = self._cached_pod(component) or static_pod(component.manifest, ManifestSource(self._node, ""))
-                assert pod.metadata is not None and pod.metadata.uid
                 uid = pod.metadata.uid
                 gone.discard(uid)
                 self.pods[uid], self.logs[uid], self._components[uid] = pod, component.log, component
@@ -58,11 +57,10 @@ class ComponentStaticPods:
         usages = []
         for uid, component in self._components.items():
             meta, spec = self.pods[uid].metadata, self.pods[uid].spec
-            assert meta is not None and spec is not None
             if used := component.usage():
                 cpu_s, memory_bytes = used
                 node_usage = NodeUsage(now_s, round(cpu_s * 1e9), *(memory_bytes,) * 3)
                 container = spec.containers[0]
-                place = meta.namespace or "", meta.name or "", uid, container.name
+                place = meta.namespace or "", meta.name, uid, container.name
                 usages.append(ContainerUsage(*place, component.started_at_s, node_usage, image=container.image or ""))
         return usages

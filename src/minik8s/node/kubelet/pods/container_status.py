@@ -115,7 +115,7 @@ def _container_state(
 ) -> tuple[Document, Document | None]:
     """Returns the state, and how this attempt ended if the container waits for the next one."""
     if latest.state == "running":
-        return {"running": {"startedAt": format_timestamp(latest.started_at_s)}}, None
+        return {"running": {"startedAt": rfc3339(latest.started_at_s)}}, None
     if latest.state != "exited":
         return {"waiting": {"reason": "ContainerCreating"}}, None
     end = _terminated_state(latest, runtime_name)
@@ -159,16 +159,12 @@ def _terminated_state(ended: ContainerView, runtime_name: str) -> Document:
         "exitCode": ended.exit_code,
         "reason": ended.reason or ("Completed" if ended.exit_code == 0 else "Error"),
         "containerID": f"{runtime_name}://{ended.id}",
-        "startedAt": format_timestamp(ended.started_at_s) if ended.started_at_s else None,
-        "finishedAt": format_timestamp(ended.finished_at_s) if ended.finished_at_s else None,
+        "startedAt": rfc3339(ended.started_at_s) if ended.started_at_s else None,
+        "finishedAt": rfc3339(ended.finished_at_s) if ended.finished_at_s else None,
     }
     if ended.message:
         document["message"] = ended.message
     return {key: value for key, value in document.items() if value is not None}
-
-
-def format_timestamp(at_s: float) -> str:
-    return rfc3339(int(at_s))
 
 
 def _previous_termination(pod: Pod, latest: ContainerView, facts: PodSyncInputs, runtime_name: str) -> Document | None:

@@ -9,6 +9,7 @@ import random
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+from minik8s.api.conditions import condition_status
 from minik8s.api.core_v1 import PODS, Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.nodes.simulation import CopiedState, copied_state
@@ -92,7 +93,8 @@ class CopiedPods:
     async def _end(self, pod: Pod) -> None:
         meta = pod.metadata
         if not _has_ended(pod):
-            deleted_s = meta.deletionTimestamp.timestamp() - meta.deletionGracePeriodSeconds
+            assert meta.deletionTimestamp is not None
+            deleted_s = meta.deletionTimestamp.timestamp() - (meta.deletionGracePeriodSeconds or 0)
             await cluster_timers.sleep(max(0, deleted_s + pod_ending_seconds(pod, self._delays) - self._clock.now_s()))
             if meta.finalizers:  # The pod stays in the API, where its Job may wait for this phase.
                 await self._report(pod, is_ready=False, phase="Failed")
@@ -122,4 +124,4 @@ def _has_ended(pod: Pod) -> bool:
 def _has_lost_readiness(pod: Pod) -> bool:
     if copied_state(pod) != CopiedState.READY or pod.metadata.deletionTimestamp or _has_ended(pod):
         return False
-    return any(each.type == "Ready" and each.status != "True" for each in (pod.status and pod.status.conditions) or ())
+    return condition_status(pod, "Ready") not in (None, "True")

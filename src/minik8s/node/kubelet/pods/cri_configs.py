@@ -21,7 +21,6 @@ _PROPAGATIONS = {
 
 def log_directory(root: Path, pod: Pod) -> Path:
     """Returns the log directory of a pod, named NAMESPACE_NAME_UID as upstream."""
-    assert pod.metadata is not None
     return root / f"{pod.metadata.namespace}_{pod.metadata.name}_{pod.metadata.uid}"
 
 
@@ -29,7 +28,6 @@ def sandbox_config(
     pod: Pod, attempt: int, logs: Path | None, *, hostname: str, dns_config: cri.DNSConfig
 ) -> cri.PodSandboxConfig:
     """Returns the PodSandboxConfig for RunPodSandbox. If `logs` is None, its containers have no log files."""
-    assert pod.metadata is not None and pod.spec is not None
     meta, spec = pod.metadata, pod.spec
     ports = [
         cri.PortMapping(
@@ -43,9 +41,7 @@ def sandbox_config(
         if port.hostPort
     ]
     return cri.PodSandboxConfig(
-        metadata=cri.PodSandboxMetadata(
-            name=meta.name or "", uid=meta.uid or "", namespace=meta.namespace or "", attempt=attempt
-        ),
+        metadata=cri.PodSandboxMetadata(name=meta.name, uid=meta.uid or "", namespace=meta.namespace, attempt=attempt),
         hostname=hostname,
         log_directory=str(log_directory(logs, pod)) if logs else "",
         dns_config=dns_config,
@@ -61,7 +57,6 @@ def _node_name_annotation(pod: Pod) -> dict[str, str]:
 
     Nodes may share a machine, so the machine's hostname is not theirs. CRI's `hostname` stays empty, as upstream.
     """
-    assert pod.spec is not None
     return {"minik8s.io/node-name": (pod.spec.nodeName or "")[:FQDN_MAX]} if pod.spec.hostNetwork else {}
 
 
@@ -117,9 +112,8 @@ def container_config(
 
 
 def _pod_identity_labels(pod: Pod) -> dict[str, str]:
-    assert pod.metadata is not None
     meta = pod.metadata
-    return {POD_NAME: meta.name or "", POD_NAMESPACE: meta.namespace or "", POD_UID: meta.uid or ""}
+    return {POD_NAME: meta.name, POD_NAMESPACE: meta.namespace or "", POD_UID: meta.uid or ""}
 
 
 def _cri_mount(mount: DirectoryMount) -> cri.Mount:

@@ -8,7 +8,6 @@ from asyncio import sleep
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
 
 from minik8s.api.core_v1 import Container, Pod, Service
 from minik8s.api.discovery_v1 import EndpointSlice
@@ -56,7 +55,7 @@ class EtcHostsWriter:
             await asyncio.to_thread(_write_in_place, path, text)
         return [DirectoryMount(hosts.PATH, str(path), readonly=False)]
 
-    def on_services_changed(self, type_: str, old: Any, new: Any) -> None:
+    def on_services_changed(self, type_: str, old: object, new: object) -> None:
         """Handles changes of Services from an informer."""
         self._changed.set()
 
@@ -68,7 +67,6 @@ class EtcHostsWriter:
             self._changed.clear()
             sections: dict[str, str] = {}
             for pod in pods():
-                assert pod.metadata is not None
                 if self._needs_service_entries(pod):
                     namespace = pod.metadata.namespace or ""
                     section = sections[namespace] = sections.get(namespace) or self._services_section(pod)
@@ -87,11 +85,9 @@ class EtcHostsWriter:
         return self.cluster.has_hosts_file and uses_cluster_dns(pod)
 
     def _services_section(self, pod: Pod) -> str:
-        assert pod.metadata is not None
         return hosts.services_section(pod.metadata.namespace or "", self.services(), self.slices(), self.cluster.domain)
 
     def _hosts_file_path(self, pod: Pod) -> Path:
-        assert pod.metadata is not None
         return self.home(pod.metadata.uid or "") / "etc-hosts"
 
 

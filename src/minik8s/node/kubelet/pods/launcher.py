@@ -105,7 +105,6 @@ class PodLauncher(msgspec.Struct, frozen=True):
 
     def device_statuses(self, pod: Pod) -> dict[str, list[dict[str, Any]]]:
         """Returns the health of the devices of each container that has any."""
-        assert pod.metadata is not None and pod.spec is not None
         uid, statuses = pod.metadata.uid or "", {}
         for container in pod.spec.containers:
             own = self.plugins.device_statuses(uid, container.name) if self.plugins else []
@@ -118,7 +117,6 @@ class PodLauncher(msgspec.Struct, frozen=True):
     async def set_up_volumes(self, pod: Pod, pod_ips: Sequence[str] = (), *, is_refresh: bool = False) -> None:
         """Sets up the pod's volumes, or updates those that are made of API objects. Raises LaunchError."""
         pod = without_unused_volumes(pod)
-        assert pod.metadata is not None and pod.spec is not None
         objects = await self.read_referenced_objects(pod, volumes.referenced_objects(pod))
         tokens = await self._request_volume_tokens(pod)
         behind = await self._read_claimed_volumes(pod)
@@ -168,7 +166,6 @@ class PodLauncher(msgspec.Struct, frozen=True):
 
     def _check_host_users(self, pod: Pod) -> None:
         """Raises LaunchError if a pod must not have the users of this machine, but would."""
-        assert pod.spec is not None
         if pod.spec.hostUsers is False and self.runs_as_root:
             message = "can't set `spec.hostUsers: false`, runtime does not support user namespaces"
             self.events.event(event_reference(pod), WARNING, "FailedCreatePodSandBox", f"Error: {message}")
@@ -193,7 +190,6 @@ class PodLauncher(msgspec.Struct, frozen=True):
 
         The container also sees the processes of the container `target_id`.
         """
-        assert pod.metadata is not None
         sandbox, _ = await self._sandbox_config(pod, 0)
         path = container_field_path(pod, container.name)
         image, policy, command = container.image or "", container.imagePullPolicy or "", _container_command(container)
@@ -283,7 +279,6 @@ class PodLauncher(msgspec.Struct, frozen=True):
 
     async def _container_environment(self, pod: Pod, container: Container, pod_ips: Sequence[str]) -> dict[str, str]:
         """Returns a container's environment. Raises LaunchError, ContainerConfigError and VolumeError."""
-        assert pod.metadata is not None
         home = self.pod_directory(pod.metadata.uid or "")
         has_files = any(each.valueFrom and each.valueFrom.fileKeyRef for each in container.env or ())
         return env.container_environment(
@@ -299,7 +294,6 @@ class PodLauncher(msgspec.Struct, frozen=True):
         self, pod: Pod, container: Container, variables: Mapping[str, str], images: Mapping[str, str]
     ) -> tuple[list[volumes.DirectoryMount], list[volumes.BlockDevice]]:
         """Returns a container's mounts and devices in its volumes. Raises LaunchError, VolumeError and OSError."""
-        assert pod.metadata is not None
         home = self.pod_directory(pod.metadata.uid or "")
         recursive = await self._has_recursive_readonly(pod, container)
         try:
@@ -327,7 +321,6 @@ class PodLauncher(msgspec.Struct, frozen=True):
         self, pod: Pod, container: Container, attempt: int, pod_ips: Sequence[str]
     ) -> list[volumes.DirectoryMount]:
         """Returns the mounts of a container's hosts file and termination message. Raises OSError."""
-        assert pod.metadata is not None
         home, mounts = (
             self.pod_directory(pod.metadata.uid or ""),
             await self.hosts.write_file_and_get_mounts(pod, container, pod_ips),
@@ -360,7 +353,6 @@ class PodLauncher(msgspec.Struct, frozen=True):
 
     async def clean_up(self, pod: Pod) -> None:
         """Deletes the pod's volumes, logs and cgroup."""
-        assert pod.metadata is not None
         self.tokens.forget_pod(pod.metadata.uid or "")
         if self.cgroups:
             await asyncio.to_thread(self.cgroups.remove, pod)
@@ -406,7 +398,6 @@ class PodLauncher(msgspec.Struct, frozen=True):
 
     async def _runtime_handler(self, pod: Pod) -> str:
         """Returns the runtime handler of the pod's RuntimeClass. Raises LaunchError."""
-        assert pod.spec is not None
         if not (name := pod.spec.runtimeClassName):
             return ""
         try:
@@ -428,7 +419,6 @@ class PodLauncher(msgspec.Struct, frozen=True):
 
     async def _pull_image_volumes(self, pod: Pod, container: Container, sandbox: PodSandboxConfig) -> dict[str, str]:
         """Returns the images that the container mounts as volumes, by the volume's name. Raises LaunchError."""
-        assert pod.spec is not None
         mounted = {mount.name for mount in container.volumeMounts or ()}
         return {
             volume.name: await self._image_puller.ensure_image(
@@ -454,12 +444,11 @@ class PodLauncher(msgspec.Struct, frozen=True):
 
         They are read each time, so that a restarted container gets the newest.
         """
-        assert pod.metadata is not None
         objects: dict[ObjectReference, ConfigMap | Secret] = {}
         for named in sorted(references):
             kind = CONFIGMAPS if named.kind == "ConfigMap" else SECRETS
             try:
-                objects[named] = await self.client.get(kind, named.name, namespace=pod.metadata.namespace or "")
+                objects[named] = await self.client.get(kind, named.name, namespace=pod.metadata.namespace)
             except StatusError as error:
                 if error.reason != "NotFound":
                     message = f"cannot read {named}: {error.message}"
@@ -499,13 +488,10 @@ class PodLauncher(msgspec.Struct, frozen=True):
 
     async def _read_claimed_volumes(self, pod: Pod) -> dict[str, ClaimWithVolume]:
         """Returns the claims of the pod with their volumes, by the name of the pod's volume. Raises LaunchError."""
-        assert pod.metadata is not None
         claimed = {}
         for name, claim_name, is_own in volume_matching.pod_volume_claims(pod):
             try:
-                claim = await self.client.get(
-                    PERSISTENTVOLUMECLAIMS, claim_name, namespace=pod.metadata.namespace or ""
-                )
+                claim = await self.client.get(PERSISTENTVOLUMECLAIMS, claim_name, namespace=pod.metadata.namespace)
                 if is_own and (why := volume_matching.ephemeral_claim_owner_error(pod, claim)):
                     raise ContainerConfigError(why)
                 # The controller that deletes claims checks only pods on nodes, so a later pod must not start to use
@@ -514,7 +500,6 @@ class PodLauncher(msgspec.Struct, frozen=True):
                     raise ContainerConfigError("PVC is being deleted")
                 if not volume_matching.is_bound(claim):
                     raise ContainerConfigError("PVC is not bound")
-                assert claim.spec is not None
                 volume = await self.client.get(PERSISTENTVOLUMES, claim.spec.volumeName or "")
                 claim_volumes.check_binding(claim, volume)
                 claim_volumes.check_volume_mode(pod, name, volume)
@@ -534,7 +519,6 @@ class PodLauncher(msgspec.Struct, frozen=True):
 
     def _was_volume_mounted(self, pod: Pod, name: str) -> bool:
         """Returns whether the volume of a claim was mounted before."""
-        assert pod.metadata is not None and pod.spec is not None
         volume = next(each for each in pod.spec.volumes or () if each.name == name)
         return volumes.host_path(self.pod_directory(pod.metadata.uid or ""), volume).is_symlink()
 

@@ -7,11 +7,11 @@ workers report their status. Everything is sent as soon as an API server respond
 import asyncio
 import random
 from collections.abc import Awaitable, Callable, Container, Mapping
-from typing import Any
 
 import msgspec
 
 from minik8s.api.core_v1 import PODS, Node, Pod
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import key_of
 from minik8s.client.client import Client
@@ -27,6 +27,14 @@ log = get_logger(__name__)
 
 _RESTORE_S = 1.0
 """How long a mirror pod that a user deletes stays away. If it returned at once, `kubectl delete` would never end."""
+
+
+class _SentStatus(msgspec.Struct, frozen=True):
+    """The status that a mirror pod was last given, and the revision of that write."""
+
+    mirror_uid: str
+    status: Document
+    revision: int
 
 
 class MirrorPodManager:
@@ -52,14 +60,13 @@ class MirrorPodManager:
         self._listed = listed
         self._node = node
         self._backoff = Backoff(rng, first_s=0.2, max_s=5.0)
-        self._statuses: dict[str, dict[str, Any]] = {}
-        # Static uid → uid of its mirror, status, and the mirror's revision with that status.
-        self._sent: dict[str, tuple[str, dict[str, Any], int]] = {}
+        self._statuses: dict[str, Document] = {}
+        self._sent: dict[str, _SentStatus] = {}  # by static uid
         self._seen_revisions: dict[str, int] = {}  # of the mirror pods, by static uid
         self._changed = LightweightAsyncEvent()
         self._has_deleted = False  # a mirror pod, on request of a user
 
-    def set_status(self, uid: str, status: dict[str, Any]) -> None:
+    def set_status(self, uid: str, status: Document) -> None:
         """Sets the current status of a static pod."""
         self._statuses[uid] = status
         self._changed.set()
@@ -109,7 +116,6 @@ class MirrorPodManager:
         return True
 
     async def _delete_if_stale(self, pod: Pod) -> None:
-        assert pod.metadata is not None
         meta, uid = pod.metadata, mirrored_pod_uid(pod)
         if uid is None or meta.uid in self._kept or (uid in self._statics and meta.deletionTimestamp is None):
             return
@@ -124,31 +130,29 @@ class MirrorPodManager:
     async def _sync_mirror_pod(self, uid: str, static: Pod) -> None:
         mirror_pod, node = self._listed.get(key_of(static)), self._node()
         if mirror_pod is None and node is not None:
-            assert static.metadata is not None
             try:
                 mirror_pod = await self._client.create(
-                    PODS, build_mirror_pod(static, node), namespace=static.metadata.namespace or ""
+                    PODS, build_mirror_pod(static, node), namespace=static.metadata.namespace
                 )
             except StatusError as error:
                 if error.reason != "AlreadyExists":  # The informer will list it soon.
                     raise
         if mirror_pod is None or mirrored_pod_uid(mirror_pod) != uid or (status := self._statuses.get(uid)) is None:
             return
-        assert mirror_pod.metadata is not None
-        mirror_uid, revision = mirror_pod.metadata.uid or "", int(mirror_pod.metadata.resourceVersion or 0)
+        revision = int(mirror_pod.metadata.resourceVersion or 0)
         if revision < self._seen_revisions.get(uid, 0):
             self._sent.pop(uid, None)  # A restore of the store may have undone it.
         self._seen_revisions[uid] = revision
-        sent = self._sent.get(uid)
-        # While the node was lost, a controller may have marked the mirror pod as not ready.
-        is_sent = (
-            sent
-            and sent[:2] == (mirror_uid, status)
-            and (revision < sent[2] or has_reported_status(mirror_pod, status))
-        )
-        if not is_sent:
-            shown = await send_status(self._client, mirror_pod.metadata, status)
-            self._sent[uid] = mirror_uid, status, int((shown.metadata and shown.metadata.resourceVersion) or 0)
+        if not _is_status_sent(self._sent.get(uid), mirror_pod, status):
+            updated: Pod = await send_status(self._client, mirror_pod.metadata, status)
+            self._sent[uid] = _SentStatus(mirror_pod.metadata.uid, status, int(updated.metadata.resourceVersion))
+
+
+def _is_status_sent(sent: _SentStatus | None, mirror_pod: Pod, status: Document) -> bool:
+    if sent is None or sent.mirror_uid != mirror_pod.metadata.uid or sent.status != status:
+        return False
+    # While the node was lost, a controller may have marked the mirror pod as not ready.
+    return int(mirror_pod.metadata.resourceVersion) < sent.revision or has_reported_status(mirror_pod, status)
 
 
 class MirrorPodStatusReporter(msgspec.Struct, frozen=True):
@@ -158,7 +162,7 @@ class MirrorPodStatusReporter(msgspec.Struct, frozen=True):
     uid: str
     _ended: LightweightAsyncEvent = msgspec.field(default_factory=LightweightAsyncEvent)
 
-    def set_status(self, status: dict[str, Any]) -> None:
+    def set_status(self, status: Document) -> None:
         """As `StatusReporter`."""
         self.mirrors.set_status(self.uid, status)
 

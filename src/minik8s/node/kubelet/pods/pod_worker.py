@@ -86,7 +86,7 @@ class PodWorker:
         self._cri = launcher.cri
         self._handlers = handlers
         self._policy = policy
-        self._reports = reports
+        self._report_policy = reports
         self._clock = clock
         self._network_is_ready = network_is_ready
         self._admit = admit
@@ -105,7 +105,7 @@ class PodWorker:
         )
         self._attempts = ContainerStartHistory(policy, clock)
         self._refresh_at_s = 0.0
-        self._met_at_s = clock.now_s()
+        self._first_seen_at_s = clock.now_s()
         self._verdict: PodRejection | None = None
         self._ending = PodTerminator(self._cri, handlers, self._health, clock, self._emit_event)
         self._resizer = PodResizer(
@@ -245,8 +245,8 @@ class PodWorker:
                     continue
             except CriError as error:
                 # A restart of the runtime is not worth a warning; the node's status reports a longer outage.
-                tell = log.debug if error.code == "UNAVAILABLE" else log.warning
-                tell("runtime call failed", pod=self._pod_key, code=error.code, error=error.message)
+                write_log = log.debug if error.code == "UNAVAILABLE" else log.warning
+                write_log("runtime call failed", pod=self._pod_key, code=error.code, error=error.message)
                 await sleep(RUNTIME_RETRY_S)
                 continue
             except LaunchError as error:
@@ -268,14 +268,14 @@ class PodWorker:
             False,
         )
         if plan.stage is PodLifecycleStage.RUNNING and (
-            settled_at_s := restarts.quick_exit_window_end_s(pod, view, facts.now_s, self._reports.settling_s)
+            settled_at_s := restarts.quick_exit_window_end_s(pod, view, facts.now_s, self._report_policy.settling_s)
         ):
             return settled_at_s
         is_blocked = plan.stage is PodLifecycleStage.STARTING and (
             self._is_start_blocked or not self._is_network_ready_for_pod()
         )
         if is_blocked or not (
-            is_replacing or self._reports.skips_report(pod, view, plan, facts, has_killed=has_killed)
+            is_replacing or self._report_policy.skips_report(pod, view, plan, facts, has_killed=has_killed)
         ):
             failures = self._attempts.failures
             self._status.report(
@@ -358,7 +358,7 @@ class PodWorker:
                 if error.awaits_wake:
                     # The short lifecycle has not reported the pod yet: the next plan does.
                     is_new, self._is_start_blocked = not self._is_start_blocked, True
-                    return is_new and self._reports.is_short
+                    return is_new and self._report_policy.is_short
                 if error.is_passing:
                     await sleep(RUNTIME_RETRY_S)
                     return True
@@ -386,10 +386,10 @@ class PodWorker:
         self._attempts.record_start(action)
         target_id = ""
         if target_name := target_container_name(pod, action.name):
-            looked_into = view.latest_attempt(target_name)
-            if looked_into is None:
+            target_container = view.latest_attempt(target_name)
+            if target_container is None:
                 raise LaunchError("CreateContainerConfigError", f"unable to find target container {target_name}")
-            target_id = looked_into.id
+            target_id = target_container.id
         container_id = await self._launcher.start_container(
             pod, container, action.attempt, view.sandbox.id, self._pod_ips(view), target_id=target_id
         )
@@ -410,17 +410,17 @@ class PodWorker:
 
     async def _await_unless_pod_terminates(self, work: Coroutine[None, None, None]) -> None:
         """Waits until the work is done, or until the pod is ending."""
-        working = asyncio.ensure_future(work)
+        work_task = asyncio.ensure_future(work)
         try:
-            while not working.done() and not self._is_deleted_or_ending:
+            while not work_task.done() and not self._is_deleted_or_ending:
                 self._wake.clear()
-                waking = asyncio.ensure_future(self._wake.wait())
-                await asyncio.wait({working, waking}, return_when=asyncio.FIRST_COMPLETED)
-                waking.cancel()
-            if working.done():
-                working.result()
+                wake_task = asyncio.ensure_future(self._wake.wait())
+                await asyncio.wait({work_task, wake_task}, return_when=asyncio.FIRST_COMPLETED)
+                wake_task.cancel()
+            if work_task.done():
+                work_task.result()
         finally:
-            working.cancel()
+            work_task.cancel()
 
     @property
     def _is_deleted_or_ending(self) -> bool:
@@ -463,7 +463,7 @@ class PodWorker:
         started_at = self.pod.status.startTime if self.pod and self.pod.status else None
         return PodSyncInputs(
             now_s=self._clock.now_s(),
-            began_at_s=started_at.timestamp() if started_at else self._met_at_s,
+            began_at_s=started_at.timestamp() if started_at else self._first_seen_at_s,
             verdict=self._verdict,
             pod_ips=self._last_ips,
             policy=self._policy,

@@ -108,7 +108,6 @@ class PodResizer:
             if self._pending:
                 self._pending, self.retry_at_s = None, 0.0
             return None
-        assert pod.metadata is not None
         generation = pod.metadata.generation or 0
         if why := await self._room(pod):
             is_news = self._pending is None or self._pending.generation != generation
@@ -197,7 +196,7 @@ class PodResizer:
         return _memory_limit_message("", limit, used) if used >= limit else ""
 
     def _record_resize_error(self, why: str) -> None:
-        assert self._pod is not None and self._pod.metadata is not None
+        assert self._pod is not None
         going = self._going or ResizeProgress(IN_PROGRESS, self._pod.metadata.generation or 0)
         self.retry_at_s = self._clock.now_s() + RETRY_S
         if going.message != why:
@@ -206,7 +205,7 @@ class PodResizer:
 
     def _emit_resize_event(self, type_: str, reason: str, what: str, generation: int, error: str = "") -> None:
         """Emits an event as upstream, with all requested resources."""
-        assert self._pod is not None and self._pod.spec is not None
+        assert self._pod is not None
         spec = self._pod.spec
         summary: dict[str, Any] = {}
         for kind, members in (("initContainers", spec.initContainers), ("containers", spec.containers)):

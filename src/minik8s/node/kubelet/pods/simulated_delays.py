@@ -29,7 +29,6 @@ class PodDelays(msgspec.Struct, frozen=True):
 
 def with_delays(simulated: Pod, original: Pod, delays: PodDelays) -> Pod:
     """Returns a pod of `simulated_pod` with the delays that the `original` and the node's settings demand."""
-    assert simulated.metadata and simulated.spec and original.spec
     annotations = _annotations_with_delays(simulated, delays)
     originals = {each.name: each for each in (*(original.spec.initContainers or ()), *original.spec.containers)}
     sidecars = {each.name for each in original.spec.initContainers or () if is_sidecar(each)}
@@ -60,14 +59,12 @@ def with_delays(simulated: Pod, original: Pod, delays: PodDelays) -> Pod:
 
 def pod_ending_seconds(pod: Pod, delays: PodDelays) -> int:
     """Returns how long a running pod takes to end after its deletion."""
-    assert pod.spec
     seconds = _ending_seconds(pod, _annotations_with_delays(pod, delays))
     sidecars_s = sum(seconds[each.name] for each in pod.spec.initContainers or () if is_sidecar(each))
     return max(seconds[each.name] for each in pod.spec.containers) + sidecars_s
 
 
 def _annotations_with_delays(pod: Pod, delays: PodDelays) -> dict[str, str]:
-    assert pod.metadata
     return {STARTUP: str(delays.startup_s), SHUTDOWN: str(delays.shutdown_s)} | (pod.metadata.annotations or {})
 
 
@@ -88,7 +85,6 @@ def _with_start_delay(container: Container, original: Container, annotations: Ma
 
 def _ending_seconds(pod: Pod, annotations: Mapping[str, str]) -> dict[str, int]:
     """Returns how long each container takes to end. Sidecars end last, in turn, within the same grace period."""
-    assert pod.metadata and pod.spec
     periods = (pod.metadata.deletionGracePeriodSeconds, pod.spec.terminationGracePeriodSeconds, GRACE_S)
     grace_s = next(period for period in periods if period is not None)
 

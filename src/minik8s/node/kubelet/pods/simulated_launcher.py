@@ -35,7 +35,6 @@ class SimulatedLauncher(PodLauncher, frozen=True):
     async def set_up_volumes(self, pod: Pod, pod_ips: Sequence[str] = (), *, is_refresh: bool = False) -> None:
         """Checks all that `PodLauncher` needs for the volumes. A ServiceAccount's token is only needed at the start."""
         pod = without_unused_volumes(without_api_access_volumes(pod) if is_refresh else pod)
-        assert pod.metadata is not None and pod.spec is not None
         objects = await self.read_referenced_objects(pod, volumes.referenced_objects(pod))
         tokens = await self._request_volume_tokens(pod)
         claimed = await self._read_claimed_volumes(pod)
@@ -73,7 +72,6 @@ class SimulatedLauncher(PodLauncher, frozen=True):
 
     async def clean_up(self, pod: Pod) -> None:
         """As `PodLauncher`. Only pods that an earlier release has started have files."""
-        assert pod.metadata is not None
         self.tokens.forget_pod(pod.metadata.uid or "")
         if (
             self.pod_directory(pod.metadata.uid or "").exists()

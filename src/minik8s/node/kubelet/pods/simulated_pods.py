@@ -44,7 +44,6 @@ def simulated_pod(pod: Pod, *, missing: str = "", completion: str = "", is_short
 
     `is_short`: also without the steps that only take time and requests: probes, pulls and tokens.
     """
-    assert pod.metadata is not None and pod.spec is not None
     annotations = ({MISSING: MISSING_BY_SETTING} if missing == "ignore" else {}) | (pod.metadata.annotations or {})
     if completion == "never" and all(owner.kind != "Job" for owner in pod.metadata.ownerReferences or ()):
         annotations = {COMPLETION: completion} | annotations
@@ -65,7 +64,6 @@ def simulated_pod(pod: Pod, *, missing: str = "", completion: str = "", is_short
 
 def without_machine_requirements(pod: Pod) -> Pod:
     """Returns the pod without what only the machines, images and controllers of a copied cluster could provide."""
-    assert pod.spec is not None
     spec = replace(
         pod.spec,
         os=None,
@@ -110,7 +108,6 @@ def _empty_dir_if_needs_driver(volume: Volume) -> Volume:
 
 def without_api_access_volumes(pod: Pod) -> Pod:
     """Returns the pod with an emptyDir in place of each volume that `is_api_access_volume`."""
-    assert pod.spec is not None
     volumes = [_as_empty_dir(volume) if is_api_access_volume(volume) else volume for volume in pod.spec.volumes or ()]
     return replace(pod, spec=replace(pod.spec, volumes=volumes))
 
@@ -130,13 +127,11 @@ def is_api_access_volume(volume: Volume) -> bool:
 
 def ignores_missing_references(pod: Pod) -> bool:
     """Returns whether a pod starts without ConfigMaps and Secrets that do not exist."""
-    assert pod.metadata is not None
     return (pod.metadata.annotations or {}).get(MISSING) in ("ignore", MISSING_BY_SETTING)
 
 
 def describe_ignore_missing_setting(pod: Pod) -> str:
     """Returns the setting or annotation that makes a pod start without them, for its events."""
-    assert pod.metadata is not None
     is_set = (pod.metadata.annotations or {}).get(MISSING) == MISSING_BY_SETTING
     return "the setting nodes.missing=ignore" if is_set else f"the annotation {MISSING}"
 

@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.core_v1 import Node, Pod, Toleration
-from minik8s.api.meta_v1 import document_of
+from minik8s.api.meta_v1 import ObjectMeta, document_of
 from minik8s.api.syntax import quantity
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors
 from minik8s.api.volumes import volume_matching
@@ -48,7 +48,8 @@ def static_pod(document: Any, place: ManifestSource) -> Pod:
         pod = msgspec.convert(document, Pod)
     except msgspec.ValidationError as error:
         raise ManifestError(str(error)) from None
-    meta, spec = pod.metadata, pod.spec
+    meta: ObjectMeta = pod.metadata  # No server has seen the pod, so any field may be missing.
+    spec = pod.spec
     if meta is None or spec is None or not spec.containers:
         raise ManifestError("it must have metadata, and a spec with containers")
     meta.namespace = meta.namespace or "default"
@@ -86,7 +87,6 @@ def mirrored_pod_uid(pod: Pod) -> str | None:
 
 def build_mirror_pod(static: Pod, node: Node) -> dict[str, Any]:
     """Returns the mirror pod to create in the API: the same pod, owned by its node."""
-    assert static.metadata is not None and node.metadata is not None
     meta = static.metadata
     owner = {"apiVersion": "v1", "kind": "Node", "name": node.metadata.name, "uid": node.metadata.uid}
     return {
@@ -102,11 +102,10 @@ def build_mirror_pod(static: Pod, node: Node) -> dict[str, Any]:
 
 def _stringify_quantities(pod: Pod) -> None:
     """Converts quantities to strings, as the API server does: `cpu: 1` is "1". Raises ValueError."""
-    assert pod.spec is not None
     for part in (pod.spec, *(pod.spec.initContainers or ()), *pod.spec.containers):
         for amounts in (part.resources.requests, part.resources.limits) if part.resources else ():
-            for name, amount in (amounts or {}).items():
-                amounts[name] = quantity.canonicalize_quantity(str(amount))
+            if amounts:
+                amounts.update({name: quantity.canonicalize_quantity(str(amount)) for name, amount in amounts.items()})
 
 
 def _check_pod_converts_to_cri(pod: Pod) -> None:
@@ -114,7 +113,6 @@ def _check_pod_converts_to_cri(pod: Pod) -> None:
 
     Raises ContainerConfigError or ValueError.
     """
-    assert pod.spec is not None
     nowhere = NodeFieldValues(pod_ip="", host_ip="", allocatable={})
     cri_configs.sandbox_config(pod, 0, Path(), hostname="", dns_config=DNSConfig())
     for container in all_containers(pod):
@@ -127,7 +125,6 @@ def _check_pod_converts_to_cri(pod: Pod) -> None:
 
 def _referenced_kinds(pod: Pod) -> list[str]:
     """Returns the kinds of API objects that a pod requires, which static pods must not have."""
-    assert pod.spec is not None
     references = {*volumes.referenced_objects(pod), *pull_secrets.pull_secret_references(pod)}
     for container in all_containers(pod):
         references |= env.referenced_objects(container)

@@ -91,7 +91,6 @@ class StaticPodSource:
             self._update_pod(msgspec.structs.replace(pod, status=mirror.status))
 
     def _update_pod(self, pod: Pod) -> None:
-        assert pod.metadata is not None and pod.metadata.uid
         self.pods[pod.metadata.uid] = pod
         self._on_change(pod)
 
@@ -109,7 +108,6 @@ class StaticPodSource:
 
     def _mark_deleted(self, pod: Pod) -> Pod:
         """Marks the pod as deleted, as the API server would."""
-        assert pod.metadata is not None and pod.spec is not None
         grace_s = pod.spec.terminationGracePeriodSeconds
         deleted_at = datetime.fromtimestamp(self._clock.now_s(), UTC)
         meta = msgspec.structs.replace(

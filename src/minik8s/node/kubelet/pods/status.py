@@ -9,11 +9,13 @@ from collections.abc import Sequence
 from datetime import datetime
 from functools import lru_cache
 
+from minik8s.api.conditions import conditions_of, find_condition
 from minik8s.api.core_v1 import Pod
 from minik8s.api.documents import Document
+from minik8s.kit.time.clock import rfc3339
 from minik8s.node.kubelet.lifecycle import pod_actions, resizing, restarts
 from minik8s.node.kubelet.lifecycle.plan import PodSyncInputs
-from minik8s.node.kubelet.pods.container_status import container_status, format_timestamp
+from minik8s.node.kubelet.pods.container_status import container_status
 from minik8s.node.kubelet.runtime.runtime_view import PodView
 from minik8s.node.kubelet.spec.pod_containers import ephemeral_containers
 
@@ -30,7 +32,6 @@ def pod_status(
     pod: Pod, view: PodView, facts: PodSyncInputs, *, node_ips: Sequence[str], runtime_name: str, is_final: bool = False
 ) -> Document:
     """Returns the part of the pod's status that the kubelet owns. `is_final`: everything has stopped for good."""
-    assert pod.spec is not None and pod.metadata is not None
     initialized = pod_actions.is_initialized(pod, view, facts)
     inits = [
         container_status(pod, init, view, facts, runtime_name, waiting="PodInitializing", is_init=True)
@@ -61,7 +62,7 @@ def pod_status(
         "phase": phase,
         "reason": reason,
         "message": message,
-        "startTime": format_timestamp(facts.began_at_s),
+        "startTime": rfc3339(facts.began_at_s),
         "hostIP": node_ips[0],
         "hostIPs": [{"ip": ip} for ip in node_ips],
         "podIP": pod_ips[0] if pod_ips else None,
@@ -89,7 +90,6 @@ def with_previous_transition_times(status: Document, former: Document) -> Docume
 def is_unchanged_for_kubelet(before: Pod, after: Pod) -> bool:
     """Returns whether two states of a pod in the API differ only in its status, or in what the kubelet ignores."""
     old, new = before.metadata, after.metadata
-    assert old is not None and new is not None and after.spec is not None
     return (
         before.spec == after.spec
         and not after.spec.readinessGates
@@ -115,9 +115,8 @@ def _failure_reason(pod: Pod, facts: PodSyncInputs, phase: str) -> tuple[str | N
 
 def _pod_ips(pod: Pod, view: PodView, facts: PodSyncInputs, node_ips: Sequence[str]) -> Sequence[str]:
     """Returns the pod's addresses. As upstream, they appear with its first container, and stay when it ends."""
-    assert pod.spec is not None
     status = pod.status
-    shown = [ip for ip in [each.ip for each in status.podIPs or ()] or [status.podIP] if ip] if status else []
+    shown = [ip for ip in [each.ip for each in status.podIPs or ()] or [status.podIP or ""] if ip] if status else []
     if pod.spec.hostNetwork and not facts.verdict:
         return node_ips
     if sandbox := view.ready_sandbox:
@@ -150,7 +149,6 @@ def _compute_phase(
     is_final: bool,
 ) -> str:
     """Returns the phase, as upstream's getPhase. Succeeded and Failed are final."""
-    assert pod.spec is not None
     if pod.status and pod.status.phase in pod_actions.FINAL_PHASES:
         return pod.status.phase
     if facts.verdict:
@@ -205,7 +203,6 @@ def _pod_conditions(
     *,
     initialized: bool,
 ) -> list[Document]:
-    assert pod.spec is not None
     unready = [status["name"] for status in containers if not status["ready"]]
     sidecars = {init.name for init in pod.spec.initContainers or () if restarts.is_sidecar(init)}
     unready = [status["name"] for status in inits if status["name"] in sidecars and not status["ready"]] + unready
@@ -262,14 +259,13 @@ def _resize_conditions(pod: Pod, facts: PodSyncInputs, phase: str) -> list[Docum
         | {"observedGeneration": each.generation}
         for each in holding.values()
     ]
-    current = {each.type for each in (pod.status and pod.status.conditions) or ()}
+    current = {each.type for each in conditions_of(pod)}
     gone = [each for each in (resizing.PENDING, resizing.IN_PROGRESS) if each in current and each not in holding]
     return conditions + [{"type": each, "$patch": "delete"} for each in gone]
 
 
 def _unmet_readiness_gates(pod: Pod) -> str:
-    assert pod.spec is not None
-    statuses = {condition.type: condition.status for condition in (pod.status and pod.status.conditions) or ()}
+    statuses = {condition.type: condition.status for condition in conditions_of(pod)}
     unmet = []
     for name in (gate.conditionType for gate in pod.spec.readinessGates or ()):
         if name not in statuses:
@@ -281,13 +277,11 @@ def _unmet_readiness_gates(pod: Pod) -> str:
 
 def _build_condition(pod: Pod, type_: str, is_true: bool, reason: str, message: str, *, now_s: float) -> Document:
     status = "True" if is_true else "False"
-    old = next(
-        (condition for condition in (pod.status and pod.status.conditions) or () if condition.type == type_), None
-    )
+    old = find_condition(pod, type_)
     if old and old.status == status and old.lastTransitionTime:
         changed = _format_time(old.lastTransitionTime)
     else:
-        changed = format_timestamp(now_s)
+        changed = rfc3339(now_s)
     return _condition_document(type_, status, changed, (pod.metadata and pod.metadata.generation) or 0, reason, message)
 
 
@@ -307,4 +301,4 @@ def _condition_document(type_: str, status: str, changed: str, generation: int, 
 
 
 def _format_time(at: datetime | str) -> str:
-    return at if isinstance(at, str) else format_timestamp(at.timestamp())
+    return at if isinstance(at, str) else rfc3339(at.timestamp())

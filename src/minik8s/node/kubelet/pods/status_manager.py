@@ -15,9 +15,10 @@ import msgspec
 from minik8s.api.core_v1 import PODS, Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.kind import Kind
-from minik8s.api.meta_v1 import ObjectMeta, document_of
+from minik8s.api.meta_v1 import NamespacedMeta, document_of
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.client import Client
+from minik8s.client.unstructured import PartialObject
 from minik8s.client.victims import Victim
 from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.data.lightweight_event import LightweightAsyncEvent
@@ -73,7 +74,6 @@ class StatusManager:
     """Sends the status of one pod to the API server: `run` sends what `set_status` and `request_deletion` ask for."""
 
     def __init__(self, client: Client, pod: Pod, *, rng: random.Random) -> None:
-        assert pod.metadata is not None
         self._client = client
         self._meta = pod.metadata
         self._backoff = Backoff(rng, first_s=0.2, max_s=5.0)
@@ -96,7 +96,6 @@ class StatusManager:
 
     def reconcile(self, pod: Pod) -> None:
         """As `StatusReporter`. The pod may arrive before the response to the status that was overwritten."""
-        assert pod.metadata is not None
         differs = self._desired is not None and not has_reported_status(pod, self._desired)
         self._differing_revision = int(pod.metadata.resourceVersion or 0) if differs else 0
         if self._is_overwritten():
@@ -104,7 +103,6 @@ class StatusManager:
 
     def is_status_in_api(self, pod: Pod) -> bool:
         """As `StatusReporter`. Then another client has made any difference from the last status."""
-        assert pod.metadata is not None
         return self._sent is self._desired and int(pod.metadata.resourceVersion or 0) >= self._revision
 
     def resend_status(self) -> None:
@@ -172,7 +170,7 @@ class StatusManager:
             self._waiting = [each for each in self._waiting if each is not status]
 
     async def _delete_pod(self) -> None:
-        await Victim.irrevocable(PODS, Pod(metadata=self._meta)).delete(self._client, grace_period_s=0)
+        await Victim.irrevocable(PODS, PartialObject(self._meta)).delete(self._client, grace_period_s=0)
 
     @property
     def _pod_key(self) -> str:
@@ -203,7 +201,7 @@ def _is_pod_gone(error: StatusError) -> bool:
     return error.reason in ("NotFound", "Conflict") or any(cause.field == "metadata.uid" for cause in error.causes)
 
 
-async def send_status(client: Client, meta: ObjectMeta, status: dict[str, Any], kind: Kind[Any] = PODS) -> Any:
+async def send_status(client: Client, meta: NamespacedMeta, status: dict[str, Any], kind: Kind[Any] = PODS) -> Any:
     """Updates the status of a pod in the API, with its uid as a precondition. Raises StatusError.
 
     Returns the pod in the model of `kind`.

@@ -56,7 +56,6 @@ class StatusUpdater:
 
     def resend_if_restored(self, before: Pod, after: Pod) -> None:
         """Sends the last status again if the pod's resourceVersion has fallen, as after a restore of the store."""
-        assert before.metadata is not None and after.metadata is not None
         if self._reporter and int(after.metadata.resourceVersion or 0) < int(before.metadata.resourceVersion or 0):
             self._reporter.resend_status()
 

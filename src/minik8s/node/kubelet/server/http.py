@@ -154,7 +154,6 @@ class KubeletHttpServer:
 
     async def _find_container_attempt(self, pod: Pod, container_name: str, *, previous: bool) -> ContainerView:
         """Returns the container attempt whose log is requested."""
-        assert pod.metadata is not None
         pod_name = pod.metadata.name
         try:
             attempts = (await self._cri.pod_view(pod.metadata.uid or "")).container_attempts(container_name)
@@ -206,7 +205,7 @@ def waiting_reason(pod: Pod, container_name: str) -> str:
     return _PULL_FAILURES.get(reason, reason)
 
 
-def _pod_list_response(pods: Sequence[Any]) -> web.Response:
+def _pod_list_response(pods: Sequence[object]) -> web.Response:
     body = msgspec.json.encode({"kind": "PodList", "apiVersion": "v1", "metadata": {}, "items": pods})
     return web.Response(body=body, content_type="application/json")
 

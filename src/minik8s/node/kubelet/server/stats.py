@@ -167,9 +167,8 @@ def probe_metric(pods: Iterable[ProbeChecks]) -> Metric:
     )
     for pod, checks in pods:
         meta = pod.metadata
-        assert meta is not None
         for labels, count in checks.items():
-            total.add_metric((*labels, meta.namespace or "", meta.name or "", meta.uid or ""), count)
+            total.add_metric((*labels, meta.namespace or "", meta.name, meta.uid or ""), count)
     return total
 
 

@@ -71,7 +71,6 @@ class KubeletStreamHandler:
 
     async def _port_forward_url(self, request: web.Request) -> str:
         pod = self._find_pod(request)
-        assert pod.metadata is not None
         sandbox = (await self._cri.pod_view(pod.metadata.uid or "")).ready_sandbox
         if sandbox is None:
             raise CriError("FAILED_PRECONDITION", f'pod not found ("{pod.metadata.name}_{pod.metadata.namespace}")')
@@ -79,7 +78,6 @@ class KubeletStreamHandler:
 
     async def _find_running_container(self, request: web.Request) -> ContainerView:
         pod, name = self._find_pod(request), request.match_info["container"]
-        assert pod.metadata is not None
         container = (await self._cri.pod_view(pod.metadata.uid or "")).latest_attempt(name)
         if container is None or container.state != "running":
             raise CriError("FAILED_PRECONDITION", f'container not found ("{name}")')
@@ -89,7 +87,6 @@ class KubeletStreamHandler:
         pod = self._find(request.match_info["namespace"], request.match_info["pod"])
         if pod is None:
             raise web.HTTPNotFound(text="pod does not exist")
-        assert pod.metadata is not None
         if pod.metadata.uid in self._component_pods:
             # Without a colon and a space: kubectl would read the text as YAML, and print nothing.
             why = f"{pod.metadata.name} is a process of this machine and not a container, so it has no streams"

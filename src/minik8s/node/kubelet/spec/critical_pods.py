@@ -9,17 +9,14 @@ CRITICAL_PRIORITY = 2_000_000_000
 
 def is_static(pod: Pod) -> bool:
     """Returns whether the pod is static. Only there the uid is the hash: users cannot choose a uid."""
-    assert pod.metadata is not None
     return (pod.metadata.annotations or {}).get(HASH) == pod.metadata.uid
 
 
 def is_critical(pod: Pod) -> bool:
     """Returns whether the pod is static, or has a system priority."""
-    assert pod.spec is not None
     return is_static(pod) or (pod.spec.priority or 0) >= CRITICAL_PRIORITY
 
 
 def is_node_critical(pod: Pod) -> bool:
     """Returns whether the node cannot work without the pod."""
-    assert pod.spec is not None
     return pod.spec.priorityClassName == "system-node-critical" and is_critical(pod)

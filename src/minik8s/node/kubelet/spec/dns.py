@@ -31,7 +31,6 @@ class DnsWarning(msgspec.Struct, frozen=True):
 
 def uses_cluster_dns(pod: Pod) -> bool:
     """Returns whether the pod resolves the names of Services."""
-    assert pod.spec is not None
     if pod.spec.dnsPolicy in (None, "", "ClusterFirst"):
         return not pod.spec.hostNetwork
     return pod.spec.dnsPolicy == "ClusterFirstWithHostNet"
@@ -39,7 +38,6 @@ def uses_cluster_dns(pod: Pod) -> bool:
 
 def dns_config(pod: Pod, cluster: ClusterDns, host: ResolvConf) -> tuple[DNSConfig, list[DnsWarning]]:
     """Returns the DNS settings of the sandbox, and warnings about those left out. `host` is the node's resolv.conf."""
-    assert pod.metadata is not None and pod.spec is not None
     servers, searches, options = list(host.nameservers), list(host.searches), list(host.options)
     warned: list[DnsWarning] = []
     if pod.spec.dnsPolicy == "None":

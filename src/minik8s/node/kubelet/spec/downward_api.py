@@ -63,7 +63,6 @@ def resource_field_ref_value(
     Raises ContainerConfigError.
     """
     kind, _, resource = selector.resource.partition(".")
-    assert pod.spec is not None
     name = selector.containerName or container_name
     everyone = [*pod.spec.containers, *(pod.spec.initContainers or ())]
     container = next((candidate for candidate in everyone if candidate.name == name), None)

@@ -75,7 +75,6 @@ def service_variables(pod: Pod, services: Iterable[Service]) -> dict[str, str]:
 
     They are those of the pod's namespace, unless enableServiceLinks is false, and always that of `kubernetes`.
     """
-    assert pod.spec is not None and pod.metadata is not None
     links = pod.spec.enableServiceLinks is not False
     env: dict[str, str] = {}
     for service in sorted(services, key=_namespace_and_name):
@@ -91,7 +90,7 @@ def service_variables(pod: Pod, services: Iterable[Service]) -> dict[str, str]:
 
 
 def _docker_link_variables(prefix: str, ip: str, service: Service) -> dict[str, str]:
-    assert service.spec and service.spec.ports
+    assert service.spec.ports
     first = service.spec.ports[0]
     host = f"[{ip}]" if ":" in ip else ip  # as in a URL
     env = {f"{prefix}_SERVICE_HOST": ip, f"{prefix}_SERVICE_PORT": str(first.port)}
@@ -126,8 +125,8 @@ def _variable_value(
         return resource_field_ref_value(pod, source.resourceFieldRef, container.name, addresses)
     if key := source.configMapKeyRef:
         return _value_from_key_ref(pod, objects, configmap_reference(key.name), key.key, is_optional=bool(key.optional))
-    if key := source.secretKeyRef:
-        return _value_from_key_ref(pod, objects, secret_reference(key.name), key.key, is_optional=bool(key.optional))
+    if ref := source.secretKeyRef:
+        return _value_from_key_ref(pod, objects, secret_reference(ref.name), ref.key, is_optional=bool(ref.optional))
     if source.fileKeyRef:
         return _value_from_file(source.fileKeyRef, files)
     raise ContainerConfigError(f"variable {variable.name}: a source of this kind is not supported yet")
@@ -160,8 +159,7 @@ def _value_from_key_ref(
 
 
 def _namespace_and_name(service: Service) -> tuple[str, str]:
-    assert service.metadata is not None
-    return service.metadata.namespace or "", service.metadata.name or ""
+    return service.metadata.namespace or "", service.metadata.name
 
 
 def env_file_value(text: str, name: str) -> str:

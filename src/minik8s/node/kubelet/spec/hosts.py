@@ -31,7 +31,6 @@ _SERVICES = "\n# Services of the cluster.\n"
 
 def hostname_and_domain(pod: Pod, domain: str) -> tuple[str, str]:
     """Returns a pod's hostname, and its domain, which is empty unless the pod has a subdomain."""
-    assert pod.metadata is not None and pod.spec is not None
     spec = pod.spec
     name = (spec.hostnameOverride or spec.hostname or pod.metadata.name or "")[:HOSTNAME_MAX].rstrip("-.")
     if not spec.subdomain or spec.hostnameOverride:
@@ -41,7 +40,6 @@ def hostname_and_domain(pod: Pod, domain: str) -> tuple[str, str]:
 
 def kernel_hostname(pod: Pod, domain: str) -> str:
     """Returns the kernel's hostname in the pod; "" for the node's. Raises ContainerConfigError if it is too long."""
-    assert pod.spec is not None
     if pod.spec.hostNetwork:
         return ""
     name, within = hostname_and_domain(pod, domain)
@@ -56,7 +54,6 @@ def kernel_hostname(pod: Pod, domain: str) -> str:
 
 def hosts_file(pod: Pod, pod_ips: Iterable[str], domain: str, host_file: str) -> str:
     """Returns the hosts file without Services. For pods on the node's network it contains `host_file`, the node's."""
-    assert pod.spec is not None
     if pod.spec.hostNetwork:
         text = _HOST_HEADER + host_file
     else:
@@ -83,8 +80,7 @@ def services_section(namespace: str, services: Iterable[Service], slices: Iterab
             headless[meta.namespace or "", owner] += endpoint_slice.endpoints or ()
     entries = []
     for service in services:
-        assert service.metadata is not None
-        name, place = service.metadata.name or "", service.metadata.namespace or ""
+        name, place = service.metadata.name, service.metadata.namespace or ""
         for ip, host in _service_addresses(service, headless[place, name]):
             names = _resolvable_names(f"{host}.{name}", place, namespace, domain) if host else []
             entries.append(

@@ -1,17 +1,16 @@
 """Lists and finds the containers of a pod: containers, init containers and ephemeral ones, as one model. Pure."""
 
 from minik8s.api.core_v1 import Container, Pod
+from minik8s.client.unstructured import PartialObject
 
 
 def all_containers(pod: Pod) -> list[Container]:
     """Returns init containers, containers and ephemeral containers. Names are unique among them."""
-    assert pod.spec is not None
     return [*(pod.spec.initContainers or ()), *pod.spec.containers, *ephemeral_containers(pod)]
 
 
 def ephemeral_containers(pod: Pod) -> list[Container]:
     """Returns the containers that `kubectl debug` has added. They are started once, whatever the restart policy."""
-    assert pod.spec is not None
     # Their model has all fields of a container, and the name of their target.
     names = Container.__struct_fields__  # structs.fields() takes 3 ms, and this is called ten times for a new pod.
     return [Container(**{name: getattr(each, name) for name in names}) for each in pod.spec.ephemeralContainers or ()]
@@ -24,19 +23,17 @@ def find_container(pod: Pod | None, name: str) -> Container | None:
 
 def target_container_name(pod: Pod, name: str) -> str:
     """Returns the container whose processes the ephemeral container `name` can see; "" if it has no target."""
-    assert pod.spec is not None
     targets = {each.name: each.targetContainerName for each in pod.spec.ephemeralContainers or ()}
     return targets.get(name) or ""
 
 
-def event_reference(pod: Pod) -> Pod:
+def event_reference(pod: Pod) -> PartialObject:
     """Returns what an event refers to: items of a list do not contain their kind."""
-    return Pod(apiVersion="v1", kind="Pod", metadata=pod.metadata)
+    return PartialObject(apiVersion="v1", kind="Pod", metadata=pod.metadata)
 
 
 def container_field_path(pod: Pod, name: str) -> str:
     """Returns the path of a container in its pod, as events contain it; "" if there is none of that name."""
-    assert pod.spec is not None
     for kind in ("containers", "initContainers", "ephemeralContainers"):
         if any(each.name == name for each in getattr(pod.spec, kind) or ()):
             return f"spec.{kind}{{{name}}}"

@@ -43,7 +43,6 @@ def cpu_quota_us(milli: int) -> int:
 
 def container_resources(pod: Pod, container: Container, host: HostResources) -> cri.LinuxContainerResources:
     """Returns the resources of a container, for CreateContainer and UpdateContainerResources."""
-    assert pod.spec is not None
     requests, own = declared_requests_or_limits(container, "requests"), declared_requests_or_limits(container, "limits")
     # A limit of zero counts as none.
     limits = declared_requests_or_limits(pod.spec, "limits") | {
@@ -72,7 +71,6 @@ def pod_cgroup_resources(pod: Pod) -> cri.LinuxContainerResources:
     """Returns the resources of a pod's cgroup. It has a limit if all its containers have one, or if the pod itself has
     one.
     """
-    assert pod.spec is not None
     resources = cri.LinuxContainerResources(cpu_shares=cpu_shares(requested_milli_cpu(pod)), cpu_period=CPU_PERIOD_US)
     if qos_class(pod) == BEST_EFFORT:
         return resources
@@ -103,13 +101,11 @@ def max_resources(one: cri.LinuxContainerResources, other: cri.LinuxContainerRes
 
 def requested_milli_cpu(pod: Pod) -> int:
     """Returns the cpu request of a pod in thousandths."""
-    assert pod.spec is not None
     return quantity.milli_value(pod_total_requests_or_limits(pod, "requests").get("cpu", "0"))
 
 
 def qos_class(pod: Pod) -> str:
     """Returns Guaranteed, Burstable or BestEffort, also for static pods, which have no class from the API server."""
-    assert pod.spec is not None
     if pod.status and pod.status.qosClass:
         return pod.status.qosClass
     parts = [pod.spec] if pod.spec.resources else [*pod.spec.containers, *(pod.spec.initContainers or ())]
@@ -126,7 +122,6 @@ def oom_score_adj(pod: Pod, container: Container, memory_bytes: int) -> int:
 
     `memory_bytes` is the memory of the machine.
     """
-    assert pod.spec is not None
     qos = qos_class(pod)
     if critical_pods.is_node_critical(pod) or qos == GUARANTEED:
         return OOM_GUARANTEED
@@ -143,7 +138,6 @@ def oom_score_adj(pod: Pod, container: Container, memory_bytes: int) -> int:
 
 def pod_total_requests_or_limits(pod: Pod, kind: str) -> Amounts:
     """Returns `requests` or `limits` of a pod as a whole."""
-    assert pod.spec is not None
 
     def part(container: Container) -> dict[str, object]:
         return {
@@ -201,7 +195,6 @@ def _memory_request_bytes(container: Container) -> int:
 
 def _spare_memory_share_bytes(pod: Pod) -> int:
     """Returns each container's share of the memory that the pod requests beyond its containers' requests."""
-    assert pod.spec is not None
     requests = declared_requests_or_limits(pod.spec, "requests")
     if not requests:
         return 0

@@ -33,7 +33,6 @@ READONLY_PATHS = ("/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysr
 
 def sandbox_security_config(pod: Pod) -> cri.LinuxPodSandboxConfig:
     """Returns the security settings of the sandbox, for RunPodSandbox."""
-    assert pod.spec is not None
     containers = (*(pod.spec.initContainers or ()), *pod.spec.containers)
     pods = pod.spec.securityContext
     sysctls = (pods and pods.sysctls) or ()
@@ -116,7 +115,6 @@ def check_run_as_non_root(pod: Pod, container: Container, uid: int | None, usern
 
     `uid` and `username` are those of its image.
     """
-    assert pod.metadata is not None
     place = f'(pod: "{pod.metadata.name}_{pod.metadata.namespace}({pod.metadata.uid})", container: {container.name})'
     user = _run_as_user(pod, container)
     if user == 0:
@@ -148,7 +146,6 @@ def _seccomp_profile(profile: SeccompProfile, profiles: Path) -> cri.SecurityPro
 
 
 def _namespace_options(pod: Pod) -> cri.NamespaceOption:
-    assert pod.spec is not None
     mode = cri.NamespaceMode
     return cri.NamespaceOption(
         network=mode.NODE if pod.spec.hostNetwork else mode.POD,

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import msgspec
 
-from minik8s.api.core_v1 import HostPathVolumeSource, PersistentVolume, PersistentVolumeClaim, Pod
+from minik8s.api.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.volumes import volume_matching
 from minik8s.node.kubelet.spec.downward_api import ContainerConfigError
@@ -29,7 +29,6 @@ def check_binding(claim: PersistentVolumeClaim, volume: PersistentVolume) -> Non
 
     Raises ContainerConfigError.
     """
-    assert volume.spec is not None and volume.metadata is not None
     if (
         volume.spec.claimRef is None
         or not volume.spec.claimRef.uid
@@ -40,7 +39,6 @@ def check_binding(claim: PersistentVolumeClaim, volume: PersistentVolume) -> Non
 
 def check_volume_mode(pod: Pod, name: str, volume: PersistentVolume) -> None:
     """Checks that containers use the pod's volume `name` according to its volumeMode. Raises ContainerConfigError."""
-    assert volume.spec is not None
     mode = volume.spec.volumeMode or "Filesystem"
     for container in all_containers(pod):
         wrong = (container.volumeDevices if mode == "Filesystem" else container.volumeMounts) or ()
@@ -55,7 +53,6 @@ def volume_rebased_to_data_dir(volume: PersistentVolume, local_volumes: Path | N
     The data directory may have been moved or copied since the volume was created: the old path is then that of another
     cluster.
     """
-    assert volume.metadata is not None and volume.metadata.name is not None and volume.spec is not None
     made_of = volume.spec.local
     is_own = volume_matching.get_annotation(volume, volume_matching.PROVISIONED_BY) == volume_matching.LOCAL_DIRECTORY
     if local_volumes is None or made_of is None or not is_own:
@@ -64,27 +61,13 @@ def volume_rebased_to_data_dir(volume: PersistentVolume, local_volumes: Path | N
     return msgspec.structs.replace(volume, spec=msgspec.structs.replace(volume.spec, local=here))
 
 
-def simulated_volume(volume: PersistentVolume, home: Path) -> PersistentVolume:
-    """Returns an empty directory in place of a volume, for pods of a fake runtime, which run no programs.
-
-    So no driver is needed, and no directory of a local volume, which a simulated node does not have.
-    It is part of a release, but simulated nodes do not need it: they set up no volumes.
-    """
-    assert volume.metadata is not None and volume.spec is not None
-    folder = HostPathVolumeSource(path=str(home / "pretended" / (volume.metadata.name or "")), type="DirectoryOrCreate")
-    others = {"csi": None, "iscsi": None, "local": None}
-    spec = msgspec.structs.replace(volume.spec, hostPath=folder, volumeMode="Filesystem", **others)
-    return msgspec.structs.replace(volume, spec=spec)
-
-
 def volume_source_path(volume: PersistentVolume, home: Path, network: Path | None = None) -> Path:
     """Returns the directory or device of a PersistentVolume, for the pod with the directory `home`.
 
     Creates the directory if the volume has type DirectoryOrCreate. Storage servers are reached from the namespace
     `network`; None: from this process's. Blocking. Raises ContainerConfigError or OSError.
     """
-    assert volume.spec is not None and volume.metadata is not None
-    spec, name = volume.spec, volume.metadata.name or ""
+    spec, name = volume.spec, volume.metadata.name
     is_block = spec.volumeMode == "Block"
     if spec.csi is not None or spec.iscsi is not None:
         path = csi_paths.device_path(home, name) if is_block else csi_paths.mount_path(home, name)
@@ -139,7 +122,6 @@ def apply_fs_group(target: Path, volume: PersistentVolume, pod: Pod, home: Path)
     Volumes of other kinds keep their files as they are, or a driver's rules apply. So do those of the cluster's own
     provisioner, which every user may write to. Without root nothing changes, as all containers run as the same user.
     """
-    assert volume.spec is not None and pod.spec is not None
     security = pod.spec.securityContext
     is_own = volume_matching.get_annotation(volume, volume_matching.PROVISIONED_BY) == volume_matching.LOCAL_DIRECTORY
     is_kept = volume.spec.local is None or volume.spec.volumeMode == "Block" or is_own

@@ -55,7 +55,6 @@ class TokenManager:
 
     async def issue(self, pod: Pod, source: ServiceAccountTokenProjection) -> ServiceAccountToken:
         """Returns a valid token for the pod, from the cache or the API server. Raises StatusError if there is none."""
-        assert pod.metadata is not None and pod.spec is not None
         key = (pod.metadata.uid or "", source.audience or "", source.expirationSeconds or _EXPIRATION_S)
         kept, now_s = self._tokens.get(key), self.clock.now_s()
         if kept and kept.issued_at_s <= now_s < kept.renew_at_s:
@@ -69,7 +68,7 @@ class TokenManager:
             pod.spec.serviceAccountName or "default",
             "token",
             {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": spec},
-            namespace=pod.metadata.namespace or "",
+            namespace=pod.metadata.namespace,
         )
         status = msgspec.json.decode(response.body, type=_TokenRequestResponse).status
         life_s = datetime.fromisoformat(status.expirationTimestamp).timestamp() - now_s

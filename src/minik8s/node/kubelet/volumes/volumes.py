@@ -89,7 +89,6 @@ class BlockDevice(msgspec.Struct, frozen=True):
 
 def referenced_objects(pod: Pod) -> set[ObjectReference]:
     """Returns the ConfigMaps and Secrets that `set_up` needs."""
-    assert pod.spec is not None
     objects: set[ObjectReference] = set()
     for volume in pod.spec.volumes or ():
         objects |= {configmap_reference(volume.configMap.name)} if volume.configMap else set()
@@ -102,7 +101,6 @@ def referenced_objects(pod: Pod) -> set[ObjectReference]:
 
 def token_sources(pod: Pod) -> dict[tuple[str, str], ServiceAccountTokenProjection]:
     """Returns the tokens that `set_up` needs, by volume and path."""
-    assert pod.spec is not None
     return {
         (volume.name, part.serviceAccountToken.path): part.serviceAccountToken
         for volume in pod.spec.volumes or ()
@@ -126,7 +124,6 @@ def set_up(
     With `memory` volumes that must not reach a disk are kept in tmpfs. Storage servers are reached from the namespace
     `network`; None: from this process's.
     """
-    assert pod.spec is not None
     group = pod.spec.securityContext.fsGroup if pod.spec.securityContext else None
     for volume in pod.spec.volumes or ():
         try:
@@ -162,7 +159,6 @@ def check_sources(home: Path, pod: Pod, container: Container) -> None:
 
     A disk can vanish after `set_up`, and runtimes create an empty directory in place of a missing one.
     """
-    assert pod.spec is not None
     mounted = {mount.name for mount in container.volumeMounts or ()}
     for volume in pod.spec.volumes or ():
         if volume.name not in mounted:
@@ -191,7 +187,6 @@ def host_path(home: Path, volume: Volume) -> Path:
 
 def container_block_devices(home: Path, pod: Pod, container: Container) -> list[BlockDevice]:
     """Returns a container's block devices. Blocking. Raises VolumeError."""
-    assert pod.spec is not None
     volumes = {volume.name: volume for volume in pod.spec.volumes or ()}
     block_devices = []
     for device in container.volumeDevices or ():
@@ -219,7 +214,6 @@ def container_mounts(
     `images` are the images of image volumes, by volume name. `has_recursive_readonly` is whether the runtime supports
     recursive read-only mounts. With `may_mount`, sub-paths are bound to places in `home`.
     """
-    assert pod.spec is not None
     volumes = {volume.name: volume for volume in pod.spec.volumes or ()}
     directory_mounts = []
     if may_mount:
@@ -293,7 +287,6 @@ def is_recursive_readonly(mount: VolumeMount, is_possible: bool) -> bool:
 
 def read_env_files(home: Path, pod: Pod, container: Container) -> dict[tuple[str, str], str]:
     """Returns the contents of a container's env files, by volume and path, if they can be read. Blocking."""
-    assert pod.spec is not None
     volumes = {volume.name: volume for volume in pod.spec.volumes or ()}
     contents = {}
     for variable in container.env or ():
@@ -363,7 +356,6 @@ def _token_file(pod: Pod, token: str, mode: int) -> VolumeFile:
 
     Only root can change the owner of files.
     """
-    assert pod.spec is not None
     user, security_context = security.uid_shared_by_all_containers(pod), pod.spec.securityContext
     has_group = security_context is not None and security_context.fsGroup is not None
     if os.geteuid() != 0 or (user is None and not has_group):

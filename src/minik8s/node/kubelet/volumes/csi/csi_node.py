@@ -52,7 +52,6 @@ def node_patch(node: Node, name: str, info: DriverInfo | None) -> Document:
 
     Raises ContainerConfigError.
     """
-    assert node.metadata is not None
     labels, annotation = node.metadata.labels or {}, (node.metadata.annotations or {}).get(NODE_IDS, "{}")
     try:
         ids = dict(json.loads(annotation))
@@ -187,7 +186,6 @@ class CsiNodeWriter:
             change = node_patch(node, name, info)
             if not change:
                 return
-            assert node.metadata is not None
             change["metadata"]["resourceVersion"] = node.metadata.resourceVersion
             try:
                 await self.client.patch(NODES, self.name, change)

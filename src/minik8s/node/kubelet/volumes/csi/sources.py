@@ -50,7 +50,6 @@ class CsiVolumeSource(msgspec.Struct, frozen=True, kw_only=True):
 
 def csi_volume_source(pod: Pod, volume: Volume, persistent: PersistentVolume | None) -> CsiVolumeSource | None:
     """Returns the CSI volume of a pod's volume; None if no driver is needed."""
-    assert pod.metadata is not None
     uid = pod.metadata.uid or ""
     if volume.iscsi or (persistent and persistent.spec and persistent.spec.iscsi):
         return _iscsi_volume_source(pod, volume, persistent)
@@ -66,13 +65,12 @@ def csi_volume_source(pod: Pod, volume: Volume, persistent: PersistentVolume | N
         )
     if persistent is None or persistent.spec is None or persistent.spec.csi is None:
         return None
-    assert persistent.metadata is not None
     spec, csi_source = persistent.spec, persistent.spec.csi
     claim = volume.persistentVolumeClaim
     return CsiVolumeSource(
         use=PodVolumeUseRecord(
             uid,
-            persistent.metadata.name or "",
+            persistent.metadata.name,
             csi_source.driver,
             csi_source.volumeHandle,
             is_block=spec.volumeMode == "Block",
@@ -91,7 +89,6 @@ def csi_volume_source(pod: Pod, volume: Volume, persistent: PersistentVolume | N
 
 def _iscsi_volume_source(pod: Pod, volume: Volume, persistent: PersistentVolume | None) -> CsiVolumeSource:
     """Returns an iSCSI disk, which is staged and published like a volume of a CSI driver."""
-    assert pod.metadata is not None
     uid, space = pod.metadata.uid or "", pod.metadata.namespace
     if inline := volume.iscsi:
         disk = target_from_source(volume.name, inline, is_readonly=bool(inline.readOnly))
@@ -104,9 +101,9 @@ def _iscsi_volume_source(pod: Pod, volume: Volume, persistent: PersistentVolume 
             attributes=disk.volume_context,
             stage_secret=secret,
         )
-    assert persistent and persistent.metadata and persistent.spec and persistent.spec.iscsi
+    assert persistent and persistent.spec.iscsi
     spec, kept, claim = persistent.spec, persistent.spec.iscsi, volume.persistentVolumeClaim
-    disk = target_from_source(persistent.metadata.name or "", kept, is_readonly=False)
+    disk = target_from_source(persistent.metadata.name, kept, is_readonly=False)
     named = kept.secretRef
     return CsiVolumeSource(
         use=PodVolumeUseRecord(uid, disk.name, TARGETS, disk.volume_handle, is_block=spec.volumeMode == "Block"),
@@ -146,7 +143,6 @@ def selinux_label(pod: Pod, volume: str, source: CsiVolumeSource, about: CSIDriv
 
     As upstream, it is used for volumes with ReadWriteOncePod whose driver supports it. Raises ContainerConfigError.
     """
-    assert pod.spec is not None
     is_wanted = is_read_write_once_pod(source) and about is not None and about.spec.seLinuxMount
     security = pod.spec.securityContext
     if not is_wanted or (security and security.seLinuxChangePolicy == "Recursive"):
@@ -171,9 +167,8 @@ def _selinux_file_label(options: SELinuxOptions | None) -> str:
 
 def pod_info_on_mount(pod: Pod, use: PodVolumeUseRecord) -> dict[str, str]:
     """Returns the data about the pod for drivers with podInfoOnMount."""
-    assert pod.metadata is not None and pod.spec is not None
     return {
-        "csi.storage.k8s.io/pod.name": pod.metadata.name or "",
+        "csi.storage.k8s.io/pod.name": pod.metadata.name,
         "csi.storage.k8s.io/pod.namespace": pod.metadata.namespace or "",
         "csi.storage.k8s.io/pod.uid": pod.metadata.uid or "",
         "csi.storage.k8s.io/serviceAccount.name": pod.spec.serviceAccountName or "",

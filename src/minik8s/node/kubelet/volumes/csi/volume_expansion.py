@@ -9,6 +9,7 @@ there the PersistentVolume's capacity is the size to expand to.
 
 from collections.abc import Iterable
 
+from minik8s.api.conditions import conditions_of
 from minik8s.api.core_v1 import PersistentVolumeClaim
 from minik8s.api.documents import Document
 from minik8s.api.meta_v1 import document_of
@@ -60,8 +61,4 @@ def _resize_state(claim: PersistentVolumeClaim) -> str:
 
 
 def _conditions_without(claim: PersistentVolumeClaim, *, without: Iterable[str]) -> list[Document]:
-    return [
-        document_of(condition)
-        for condition in (claim.status and claim.status.conditions) or ()
-        if condition.type not in without
-    ]
+    return [document_of(condition) for condition in conditions_of(claim) if condition.type not in without]

@@ -149,7 +149,6 @@ class CsiVolumeMounter:
         With `is_refresh` they are mounted already: volumes that have grown are expanded, and drivers with
         requiresRepublish are called again.
         """
-        assert pod.spec is not None
         for volume in pod.spec.volumes or ():
             behind = claimed.get(volume.name)
             source = sources.csi_volume_source(pod, volume, behind.volume if behind else None)
@@ -415,12 +414,11 @@ class CsiVolumeMounter:
         await self._patch_claim_status(claim, change)
 
     async def _patch_claim_status(self, claim: PersistentVolumeClaim, status: dict[str, Any]) -> None:
-        assert claim.metadata is not None
         await self._client.patch(
             PERSISTENTVOLUMECLAIMS,
-            claim.metadata.name or "",
+            claim.metadata.name,
             {"metadata": {"uid": claim.metadata.uid}, "status": status},
-            namespace=claim.metadata.namespace or "",
+            namespace=claim.metadata.namespace,
             subresource="status",
         )
 

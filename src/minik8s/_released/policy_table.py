@@ -39,7 +39,6 @@ def _render_direction(
     prefix = direction.lower()
     followed: dict[str, list[str]] = {}  # pod's address → chains
     for number, policy in enumerate(policies):
-        assert policy.metadata and policy.spec
         if direction not in (policy.spec.policyTypes or ("Ingress",)):
             continue
         pods = [pod for pod in cluster.selected_pods(policy) if _is_on_node(pod, node)]

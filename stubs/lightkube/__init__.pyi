@@ -1,0 +1,1 @@
+# Written by scripts/gen-stubs. Do not edit.
