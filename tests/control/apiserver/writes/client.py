@@ -26,6 +26,7 @@ GROUPS = {
     "endpointslices": "discovery.k8s.io",
     "resourceslices": "resource.k8s.io",
     "validatingadmissionpolicies": "admissionregistration.k8s.io",
+    "validatingadmissionpolicybindings": "admissionregistration.k8s.io",
 }
 CLUSTER_SCOPED = (
     "namespaces",
@@ -34,6 +35,7 @@ CLUSTER_SCOPED = (
     "customresourcedefinitions",
     "resourceslices",
     "validatingadmissionpolicies",
+    "validatingadmissionpolicybindings",
 )
 
 

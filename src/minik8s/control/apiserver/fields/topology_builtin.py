@@ -45,7 +45,19 @@ def zero_value_of(model: type[msgspec.Struct]) -> Document:
     """Returns the object before its first write: Go's zero value of the kind. Do not change it."""
     document: Document = {"metadata": {}} | _objects_held_by_value(model)
     canonicalize(document, model)
+    _drop_omitted_lists(document, model)
     return document
+
+
+def _drop_omitted_lists(document: Document, model: type[msgspec.Struct]) -> None:
+    """Drops the required lists that Go omits while they are empty. The first manager to fill one owns it."""
+    for name, field in fields_of_model(model).items():
+        if name not in document:
+            continue
+        if field.shape.form == "list" and not field.facts.kept_when_empty:
+            del document[name]
+        elif field.shape.model:
+            _drop_omitted_lists(document[name], field.shape.model)
 
 
 def _objects_held_by_value(model: type[msgspec.Struct]) -> Document:

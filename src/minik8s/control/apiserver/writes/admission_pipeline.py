@@ -53,7 +53,7 @@ def _complete_after_admission(resource: Resource, document: Document) -> Sequenc
 def _undo_forbidden_mutations(
     call: WriteCall, document: Document, unmutated: Document, old: Document | None, view: SubresourceView
 ) -> list[str]:
-    """Holds the result of webhooks and policies to the rules for a client. `before` is the document that they got.
+    """Holds the result of webhooks and policies to the rules for a client. `unmutated` is what they got.
 
     As upstream's BeforeCreate and BeforeUpdate, which run after mutation. Returns warnings. Raises StatusError.
     """

@@ -1,0 +1,37 @@
+"""Who owns a field that Go omits when it is empty, and what becomes of a zero in it."""
+
+import pytest
+
+from minik8s.api.request import APPLY_PATCH, MERGE_PATCH
+from tests.control.apiserver.harness import local_api, scenario
+from tests.control.apiserver.writes.client import DEPLOYMENT, POD, Client
+
+
+def fields_of_spec(document):
+    return document["metadata"]["managedFields"][0]["fieldsV1"]["f:spec"]
+
+
+@scenario
+async def test_the_creator_owns_a_required_list_only_if_an_empty_object_lacks_it():
+    binding = {"metadata": {"name": "a"}, "spec": {"policyName": "a", "validationActions": ["Deny"]}}
+    async with local_api() as api:
+        client = Client(api)
+        created = await client.create("validatingadmissionpolicybindings", binding)
+        assert fields_of_spec(created)["f:validationActions"] == {".": {}, 'v:"Deny"': {}}
+        pod = await client.create("pods", POD)
+        assert list(fields_of_spec(pod)["f:containers"]) == ['k:{"name":"c"}']
+
+
+@pytest.mark.parametrize("patch_type", [None, MERGE_PATCH, APPLY_PATCH])
+@scenario
+async def test_a_scale_with_zero_replicas_scales_to_zero(patch_type):
+    scale = {"apiVersion": "autoscaling/v1", "kind": "Scale", "metadata": {"name": "a"}, "spec": {"replicas": 0}}
+    options = {"fieldManager": "m", "force": "true"} if patch_type == APPLY_PATCH else {}
+    async with local_api() as api:
+        client = Client(api)
+        await client.create("deployments", DEPLOYMENT)
+        if patch_type:
+            await client.patch("deployments", "a", scale, patch_type, sub="scale", **options)
+        else:
+            await client.call("update", "deployments", "a", scale, sub="scale")
+        assert (await client.call("get", "deployments", "a"))["spec"]["replicas"] == 0
