@@ -13,6 +13,7 @@ import click
 from click.core import ParameterSource
 
 from minik8s.api.documents import Document
+from minik8s.cli.options.installation import InstallFlags
 from minik8s.cli.sweep_programs import ProjectUnderTest, with_programs
 from minik8s.cli.sweep_progress import print_once
 from minik8s.cli.sweep_trials import (
@@ -24,9 +25,7 @@ from minik8s.cli.sweep_trials import (
 )
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.install import manifest_discovery
-from minik8s.install.container_replacement import (
-    all_containers,
-)
+from minik8s.install.container_replacement import WorkloadContainer, all_containers
 from minik8s.install.errors import InstallError
 from minik8s.install.helm_charts import api_versions_of
 from minik8s.install.inferred_definitions import infer_definitions
@@ -40,6 +39,8 @@ from minik8s.install.sample_candidates import SampleCandidate, sample_candidates
 from minik8s.install.stand_ins import operator_deployment
 from minik8s.sweep.setup.scenario import Scenario
 
+_WATCHED_NAMESPACE = re.compile("(?i)watch.{0,2}namespace|--namespace")
+
 
 def infer_missing_flags(
     given: ProjectUnderTest, namespace: str, *, has_crds: bool, base: Scenario | None = None, has_changes: bool = False
@@ -48,43 +49,64 @@ def infer_missing_flags(
 
     `base` has the other flags for the cluster in which samples are tried.
     """
-    install, steps, program, *_ = given
     base = base or Scenario((), (), namespace=namespace)
-    if program and not install.paths and not _needs_discovery(given, base, has_crds=has_crds):
+    if given.program and not given.install.paths and not _needs_discovery(given, base, has_crds=has_crds):
         return given
-    if has_crds and not install.paths:
-        if not base.crds:
-            raise click.UsageError("Missing argument 'PROGRAM...': name the operator's command after `--`")
-        install = replace(install, paths=base.crds)
-    documents: Sequence[Document] = []
+    install, documents = _installation(given.install, namespace, base, has_crds=has_crds)
+    samples = [] if given.steps else sample_candidates(Path(), documents, kinds_defined_by_crds(documents))
+    projects = _projects_with_programs(given, install, documents, samples)
+    if given.steps or (given.install.paths and _is_certain(samples, documents)):
+        project = projects[0]._replace(steps=given.steps or [sample_path(samples[0])])
+        if has_changes:
+            project = with_provided_kinds(project, base)
+    else:
+        discovered = () if given.install.paths else documents
+        project, sample = try_installations(projects, base, discovered, has_changes)
+        project = with_chosen_sample(project, sample)
+    if project._replace(provided=()) != given:
+        click.echo(f"{_command_line(given, project)} -- {shlex.join(project.program)}", err=True)
+    _offer_for_saving(given, project)
+    return project
+
+
+def _installation(
+    install: InstallFlags, namespace: str, base: Scenario, *, has_crds: bool
+) -> tuple[InstallFlags, Sequence[Document]]:
+    """Return what is installed, with its objects: the paths of --install, or of --crds, or those of the repository."""
+    if install.paths:
+        return install, _render_paths(install, namespace)
+    if not has_crds:
+        paths, documents = _find_manifests()
+        return replace(install, paths=paths), documents
+    if not base.crds:
+        raise click.UsageError("Missing argument 'PROGRAM...': name the operator's command after `--`")
+    install = replace(install, paths=base.crds)
+    return install, _render_paths(install, namespace)
+
+
+def _render_paths(install: InstallFlags, namespace: str) -> Sequence[Document]:
+    """Return the objects of all paths. A chart learns the kinds that the paths before it define."""
+    documents: list[Document] = []
     for path in install.paths:
         served = api_versions_of(documents)
         objects = render_installation(
             path, namespace=namespace, values=install.values, api_versions=served, may_omit_downloads=True
         )
-        documents = [*documents, *manifest_discovery.require_complete_objects(path, objects)]
-    documents = with_installed_objects(documents, namespace)
-    if not install.paths:
-        paths, documents = _find_manifests()
-        install = replace(install, paths=paths)
-    candidates = [] if steps else sample_candidates(Path(), documents, kinds_defined_by_crds(documents))
+        documents += manifest_discovery.require_complete_objects(path, objects)
+    return with_installed_objects(documents, namespace)
+
+
+def _projects_with_programs(
+    given: ProjectUnderTest, install: InstallFlags, documents: Sequence[Document], samples: Sequence[SampleCandidate]
+) -> list[ProjectUnderTest]:
+    """Return the ways to run the operator, the likeliest first. Raises InstallError with the command so far."""
+    project = ProjectUnderTest(install, given.steps, given.program)
     try:
-        project, *others = with_programs(ProjectUnderTest(install, steps, program), documents)
+        return list(with_programs(project, documents))
     except InstallError as error:
-        likeliest = [each.source.path for each in candidates[:1] if each.is_unchanged]
-        line = _command_line(given, ProjectUnderTest(install, steps or likeliest, program))
-        raise InstallError(f"{error}\nThe command so far: {line}") from None
-    if steps or (given.install.paths and _is_certain(candidates, documents)):
-        project = project._replace(steps=steps or [sample_path(candidates[0])])
-        project = with_provided_kinds(project, base) if has_changes else project
-    else:
-        found = () if given.install.paths else documents
-        project, chosen = try_installations([project, *others], base, found, has_changes)
-        project = with_chosen_sample(project, chosen)
-    if project._replace(provided=()) != given:
-        click.echo(f"{_command_line(given, project)} -- {shlex.join(project.program)}", err=True)
-    _offer_for_saving(given, project)
-    return project
+        if samples and samples[0].is_unchanged:
+            project = project._replace(steps=[samples[0].source.path])
+        raise InstallError(f"{error}\nThe command so far: {_command_line(given, project)}") from None
 
 
 def _offer_for_saving(given: ProjectUnderTest, project: ProjectUnderTest) -> None:
@@ -98,8 +120,13 @@ def _offer_for_saving(given: ProjectUnderTest, project: ProjectUnderTest) -> Non
         if context.params.get("save") or context.params.get("accept"):
             print_once("only your own flags are saved: the next sweep must search again, to get what is invented")
         return
-    flags = {"install": project.install.paths, "deployment": project.install.deployments, "program": project.program}
-    for name, value in (flags | {"applied": not given.steps and project.steps[0]}).items():
+    parameters = {
+        "install": project.install.paths,
+        "deployment": project.install.deployments,
+        "program": project.program,
+        "applied": None if given.steps else project.steps[0],
+    }
+    for name, value in parameters.items():
         if value and not context.params[name]:
             context.params[name] = value
             context.set_parameter_source(name, ParameterSource.COMMANDLINE)
@@ -118,20 +145,39 @@ def _needs_discovery(given: ProjectUnderTest, base: Scenario, *, has_crds: bool)
     """
     if base.given or "--" in given.program or (has_crds and given.steps):
         return False
-    applied = [each for path in given.steps for each in render(path, namespace=base.namespace)]
-    if applied and (all(map(is_built_in, applied)) or kinds_defined_by_crds(applied)):
+    applied: list[Document] = []
+    for path in given.steps:
+        applied += render(path, namespace=base.namespace)
+    if applied and not _needs_definitions(applied):
         return False
+    documents = _repository_documents()
+    if kinds_defined_by_crds(documents):
+        if applied and _may_create_definitions(documents):
+            return False
+        return is_operator_program(Path(), documents, given.program)
+    if given.steps or has_crds:
+        return False
+    return is_operator_program(Path(), documents, given.program) and bool(infer_definitions(Path()))
+
+
+def _needs_definitions(applied: Sequence[Document]) -> bool:
+    """Whether some manifests have custom objects, and bring no definition."""
+    return not all(map(is_built_in, applied)) and not kinds_defined_by_crds(applied)
+
+
+def _repository_documents() -> Sequence[Document]:
     try:
-        documents = manifest_discovery.find_manifests(Path()).documents
+        return manifest_discovery.find_manifests(Path()).documents
     except InstallError:
-        documents = []
-    if not kinds_defined_by_crds(documents):
-        is_alone = not (given.steps or has_crds)
-        return is_alone and is_operator_program(Path(), documents, given.program) and bool(infer_definitions(Path()))
-    rules = [rule for each in documents if each["kind"] == "ClusterRole" for rule in each.get("rules") or ()]
-    return not (
-        applied and allows(rules, "create", "apiextensions.k8s.io", "customresourcedefinitions")
-    ) and is_operator_program(Path(), documents, given.program)
+        return []
+
+
+def _may_create_definitions(documents: Sequence[Document]) -> bool:
+    rules: list[Document] = []
+    for document in documents:
+        if document["kind"] == "ClusterRole":
+            rules += document.get("rules") or ()
+    return allows(rules, "create", "apiextensions.k8s.io", "customresourcedefinitions")
 
 
 def _find_manifests() -> FoundManifests:
@@ -151,24 +197,28 @@ def _find_manifests() -> FoundManifests:
 
 def _command_line(given: ProjectUnderTest, found: ProjectUnderTest) -> str:
     """Return the user's command without its program, and with the flags that were found."""
-    words = ["minik8s", *takewhile(lambda word: word not in ("--", *given.program[:1]), sys.argv[1:])]
-    for flag, old, new in (
-        ("--install", given.install.paths, found.install.paths),
-        ("--deployment", given.install.deployments, found.install.deployments),
-        ("--apply", given.steps, found.steps),
-    ):
-        added = [each for each in new if not old or (flag == "--install" and each not in old)]
-        words += [word for value in added for word in (flag, str(value))]
-    return " ".join([*(f"{name}={shlex.quote(value)}" for name, value in found.variables.items()), shlex.join(words)])
+    program_starts = ("--", *given.program[:1])
+    words = ["minik8s", *takewhile(lambda word: word not in program_starts, sys.argv[1:])]
+    for path in found.install.paths:
+        if path not in given.install.paths:
+            words += ["--install", str(path)]
+    if not given.install.deployments:
+        for deployment in found.install.deployments:
+            words += ["--deployment", deployment]
+    if not given.steps:
+        for step in found.steps:
+            words += ["--apply", str(step)]
+    assignments = [f"{name}={shlex.quote(value)}" for name, value in found.variables.items()]
+    return " ".join([*assignments, shlex.join(words)])
 
 
-def _is_certain(candidates: Sequence[SampleCandidate], documents: Sequence[Document]) -> bool:
+def _is_certain(samples: Sequence[SampleCandidate], documents: Sequence[Document]) -> bool:
     """Whether the only sample is an example, and nothing suggests that the operator watches another namespace."""
-    settings = [(each.container.get("args"), each.container.get("env")) for each in all_containers(documents)]
-    is_cluster_wide = any(each["kind"] == "ClusterRoleBinding" for each in documents)
-    return (
-        len(candidates) == 1
-        and candidates[0].is_example
-        and is_cluster_wide
-        and not re.search("(?i)watch.{0,2}namespace|--namespace", str(settings))
-    )
+    has_one_example = len(samples) == 1 and samples[0].is_example
+    is_cluster_wide = any(document["kind"] == "ClusterRoleBinding" for document in documents)
+    return has_one_example and is_cluster_wide and not any(map(_names_namespace, all_containers(documents)))
+
+
+def _names_namespace(container: WorkloadContainer) -> bool:
+    settings = [container.container.get("args"), container.container.get("env")]
+    return bool(_WATCHED_NAMESPACE.search(str(settings)))

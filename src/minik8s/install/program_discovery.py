@@ -44,45 +44,29 @@ _MAINS = (
     "cmd/*operator",
     "controller/main.go",
 )
+_USUAL_NAMES = ("manager", "operator", "controller")
+_INTERPRETERS = re.compile(r"kopf|python[\d.]*")
 _GO_FILES = ("go.mod", "Gopkg.toml")
 _WRAPPERS = re.compile(r"(ba|da|a)?sh|tini|dumb-init|env|java")
 _TOOLS = re.compile(r"kustomize|controller-gen|envtest|lint|kubectl|helm|kind|ginkgo|operator-sdk|opm|-gen\b|^yq")
 
 
 def find_program(root: Path, documents: Sequence[Document], container: WorkloadContainer | None = None) -> list[str]:
-    """Return the command of a container, by default the operator's. Raises InstallError, which says how to build it."""
-    main = container or (operator_containers(documents) or all_containers(operator_deployment("default")))[0]
-    executable = main.program[1]
-    image = main.program[0].rpartition("/")[2].partition(":")[0]
-    commands = [
-        [*each.entry_point, *(() if main.container.get("args") else each.arguments)] for each in project_images(root)
-    ]
-    of_image = {Path(words[0]).name: words[1:] for words in reversed(commands) if words and not executable}
-    built = [
-        path
-        for path in matching_paths(root, _PROGRAMS)
-        if path.is_file() and os.access(path, os.X_OK) and not path.suffix
-    ]
-    compiled = [path for path in built if not _TOOLS.search(path.name) and _is_compiled(path)]
-    names = [executable, *reversed(of_image), image, "manager", "operator", "controller", root.resolve().name]
-    # A script of this name is only the operator where a build puts it. The Operator SDK's `entrypoint` never is.
-    scripts = [path for path in built if len(path.parts) > 1 and path.name != "entrypoint"]
-    named = (path for name in names for path in built if path.name == name and (path in compiled or path in scripts))
-    go_project = _go_project(root)
-    is_only = len({path.name for path in compiled}) == 1 and bool(go_project or _has_go_files(root))
-    if found := next(named, compiled[0] if is_only else None):
-        return [str(found) if len(found.parts) > 1 else f"./{found}", *of_image.get(found.name, ())]
-    command = [] if go_project == root else interpreted_command(root, main.container)
-    if not command and executable and not _WRAPPERS.fullmatch(executable) and shutil.which(executable):
-        command = [executable]
+    """Return the command of a container, by default the operator's. Raises InstallError, which says how to build it.
+
+    A built program is preferred to a script with its interpreter, and that to a program in $PATH.
+    """
+    container = container or _operator_container(documents)
+    if command := _built_command(root, container):
+        return command
+    command = _installed_command(root, container)
     if command and shutil.which(command[0]):
         return command
-    hint = (
-        f"install the project, so that `{shlex.join(command)}` runs"
-        if command
-        else _build_instructions_hint(root, executable)
-    )
-    raise InstallError(f"found no built program for the container {main}: {hint}")
+    if command:
+        hint = f"install the project, so that `{shlex.join(command)}` runs"
+    else:
+        hint = _build_instructions_hint(root, _executable_name(container))
+    raise InstallError(f"found no built program for the container {container}: {hint}")
 
 
 def is_operator_program(root: Path, documents: Sequence[Document], program: Sequence[str]) -> bool:
@@ -94,11 +78,101 @@ def is_operator_program(root: Path, documents: Sequence[Document], program: Sequ
     return False
 
 
+def _operator_container(documents: Sequence[Document]) -> WorkloadContainer:
+    containers = operator_containers(documents) or all_containers(operator_deployment("default"))
+    return containers[0]
+
+
+def _executable_name(container: WorkloadContainer) -> str:
+    """Return "" if the container leaves its command to the image."""
+    return container.program[1]
+
+
+def _image_name(container: WorkloadContainer) -> str:
+    """Return the name of the image without its registry, path and tag."""
+    return container.program[0].rpartition("/")[2].partition(":")[0]
+
+
+def _built_command(root: Path, container: WorkloadContainer) -> list[str]:
+    """Return the built program of a container with the arguments that its image gives it; nothing if there is none."""
+    entry_points = _entry_points(root, container)
+    preferred_names = [
+        _executable_name(container),
+        *reversed(entry_points),
+        _image_name(container),
+        *_USUAL_NAMES,
+        root.resolve().name,
+    ]
+    executables = [path for path in matching_paths(root, _PROGRAMS) if _is_executable(path)]
+    compiled = [path for path in executables if not _TOOLS.search(path.name) and _is_compiled(path)]
+    candidates = [path for path in executables if path in compiled or _may_be_built_script(path)]
+    program = _first_with_name(candidates, preferred_names) or _only_go_program(compiled, root)
+    if not program:
+        return []
+    program_path = str(program) if len(program.parts) > 1 else f"./{program}"
+    return [program_path, *entry_points.get(program.name, ())]
+
+
+def _entry_points(root: Path, container: WorkloadContainer) -> dict[str, list[str]]:
+    """Return the arguments of the programs that the repository's images start, by the names of these programs.
+
+    The likeliest image comes last, so that it prevails. A container with a command of its own uses none of them.
+    """
+    if _executable_name(container):
+        return {}
+    entry_points = {}
+    for image in reversed(list(project_images(root))):
+        command = list(image.entry_point)
+        if not container.container.get("args"):
+            command += image.arguments
+        if command:
+            entry_points[Path(command[0]).name] = command[1:]
+    return entry_points
+
+
+def _is_executable(path: Path) -> bool:
+    return path.is_file() and os.access(path, os.X_OK) and not path.suffix
+
+
+def _may_be_built_script(path: Path) -> bool:
+    """A script is only the operator in a folder where a build puts it. The Operator SDK's `entrypoint` never is."""
+    return len(path.parts) > 1 and path.name != "entrypoint"
+
+
+def _first_with_name(programs: Sequence[Path], preferred_names: Sequence[str]) -> Path | None:
+    for name in preferred_names:
+        for program in programs:
+            if program.name == name:
+                return program
+    return None
+
+
+def _only_go_program(compiled: Sequence[Path], root: Path) -> Path | None:
+    """Return the program of a project in Go, whatever its name is, if all compiled ones have the same name."""
+    names = {program.name for program in compiled}
+    if len(names) == 1 and (_go_project(root) or _has_go_files(root)):
+        return compiled[0]
+    return None
+
+
+def _installed_command(root: Path, container: WorkloadContainer) -> list[str]:
+    """Return a command that needs no build: a script with its interpreter, or else the container's program in $PATH."""
+    if _go_project(root) != root and (command := interpreted_command(root, container.container)):
+        return command
+    executable = _executable_name(container)
+    if executable and not _WRAPPERS.fullmatch(executable) and shutil.which(executable):
+        return [executable]
+    return []
+
+
 def _started_code(command: Sequence[str]) -> str:
     """Return the name of the script or module that a command gives to Python or kopf, or else that of its program."""
-    is_interpreter = re.fullmatch(r"kopf|python[\d.]*", Path(command[0]).name)
-    arguments = [word for word in command[1:] if is_interpreter and word != "run" and not word.startswith("-")]
-    return Path((arguments or command)[0]).name
+    program = Path(command[0]).name
+    if _INTERPRETERS.fullmatch(program):
+        for word in command[1:]:
+            if word != "run" and not word.startswith("-"):
+                return Path(word).name
+    return program
 
 
 def _is_compiled(file: Path) -> bool:
@@ -109,8 +183,11 @@ def _is_compiled(file: Path) -> bool:
 
 def _go_project(root: Path) -> Path | None:
     """Return the repository, or else the folder in it, that has the source of an operator in Go."""
-    folders = (root, *(path for path in matching_paths(root, ("*",)) if is_for_installation(root, path / "go.mod")))
-    return next((each for each in folders if _has_go_files(each) and any(matching_paths(each, _MAINS))), None)
+    subfolders = [path for path in matching_paths(root, ("*",)) if is_for_installation(root, path / "go.mod")]
+    for folder in (root, *subfolders):
+        if _has_go_files(folder) and any(matching_paths(folder, _MAINS)):
+            return folder
+    return None
 
 
 def _has_go_files(folder: Path) -> bool:
@@ -119,10 +196,15 @@ def _has_go_files(folder: Path) -> bool:
 
 def _build_instructions_hint(root: Path, executable: str) -> str:
     if project := _go_project(root):
-        main = next(matching_paths(project, _MAINS))
-        package = (main.parent if main.is_file() else main).relative_to(project)
-        place, folder = "." if package == Path() else f"./{package}", "" if project == root else f"-C {project} "
-        return f"build it with `go build {folder}-o bin/{executable or 'manager'} {place}`, or name it after `--`"
+        return f"build it with `{_go_build_command(root, project, executable or 'manager')}`, or name it after `--`"
     if (root / "Cargo.toml").is_file():
         return "build it with `cargo build`, or name it after `--`"
     return "name its command after `--`, such as `-- kopf run handlers`"
+
+
+def _go_build_command(root: Path, project: Path, executable: str) -> str:
+    main = next(matching_paths(project, _MAINS))
+    main_folder = main.parent if main.is_file() else main
+    package = "." if main_folder == project else f"./{main_folder.relative_to(project)}"
+    folder_flag = "" if project == root else f"-C {project} "
+    return f"go build {folder_flag}-o bin/{executable} {package}"
