@@ -107,7 +107,7 @@ def test_secret_values_are_redacted_in_text_json_and_junit_output(flags: list[st
         assert "correct-horse" not in text
 
 
-@pytest.mark.parametrize(("text", "version"), [(None, 2), ("apply: web.yaml", 1), ("checks: 2", 2)])
+@pytest.mark.parametrize(("text", "version"), [(None, 2), ("apply: web.yaml", 1), ("checks: 2", 2), ("checks: 3", 3)])
 def test_the_file_keeps_the_version_of_its_checks(text: str | None, version: int, sweeps: list[Sweep]) -> None:
     if text:
         Path(NAME).write_text(text)

@@ -5,6 +5,7 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from dataclasses import replace
 from pathlib import Path
+from time import monotonic
 from typing import Any
 
 import pytest
@@ -13,13 +14,16 @@ from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.harness.changes import StoreChange
 from minik8s.harness.program import ProgramEvent
 from minik8s.harness.secret_redaction import SharedSecretRedactor
-from minik8s.sweep import baseline_cache
+from minik8s.harness.stack_traces import StackTrace
+from minik8s.sweep import baseline_cache, disturbance_runner
 from minik8s.sweep.baseline_learning import SweepError, describe_usual_writes
 from minik8s.sweep.disturbances.catalog import parse_disturbance
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.observation.comparable_objects import ObjectId
 from minik8s.sweep.observation.differences import Difference, Exemptions
 from minik8s.sweep.observation.outcomes import RunOutcome
+from minik8s.sweep.reports.json_document import result_as_json
+from minik8s.sweep.reports.junit import render_junit
 from minik8s.sweep.reports.text import format_report
 from minik8s.sweep.runs.settling import GoalMatch, RunTimeouts
 from minik8s.sweep.setup.scenario import Scenario
@@ -82,6 +86,7 @@ def test_correct_program_has_no_findings_and_the_report_shows_its_final_state() 
         "  after the deletion: nothing is left",
         "",
         f"{PLANNED} disturbances in 0 s: no findings",
+        f"tried {PLANNED} of {PLANNED} disturbances",
     ]
 
 
@@ -555,3 +560,69 @@ def test_one_crash_after_different_disturbances_is_one_finding() -> None:
         return replace(outcome(), judged={phase: [crash]} if disturbance in (SLOW, LOST) else {})
 
     assert [(each.disturbance, each.alike) for each in swept(program).findings] == [(SLOW, [LOST])]
+
+
+@pytest.mark.parametrize(
+    ("settings", "fails"),
+    [({}, False), ({"is_strict": True}, False), ({"checks_version": 1}, False), ({"checks_version": 3}, True)],
+)
+def test_an_exception_of_every_run_is_named_and_fails_only_the_newest_checks(settings: Any, fails: bool) -> None:
+    traces = [StackTrace("TypeError: no number", "notes.py:7"), StackTrace("ApiError: 409", "notes.py:9")]
+    result = swept(lambda *_: replace(outcome(), stack_traces=traces), **settings)
+    assert sentences(result) == ["Without any disturbance, the program crashes at notes.py:7: TypeError: no number."]
+    assert (bool(result.findings), result.is_complete) == (fails, True)
+
+
+@pytest.mark.parametrize("settings", [{}, {"budget_s": 3600}])
+def test_each_disturbance_is_tried_once_before_a_repetition_waits(settings: Any) -> None:
+    pool = InstantPool(lambda disturbance, _: outcome("Publishing" if disturbance in (SLOW, LOST) else "Running"))
+    assert swept(pool, clusters=2, **settings).findings
+    disturbed = [disturbance for disturbance in pool.runs if disturbance]
+    assert len(set(disturbed[:PLANNED])) == PLANNED
+
+
+def swept_until_the_budget_ends(
+    monkeypatch: pytest.MonkeyPatch, runs: int, pending_retry_s: float = 0.0, **settings: Any
+) -> tuple[SweepResult, list[Disturbance]]:
+    """Sweep a program that a lost response breaks, with a budget that ends after this many disturbed runs."""
+    disturbed: list[Disturbance] = []
+
+    def program(disturbance: Disturbance | None, _: RunTimeouts) -> RunOutcome:
+        disturbed.extend([disturbance] if disturbance else [])
+        run = outcome()
+        run.requests = [CREATE] * 3
+        return replace(run, phases=[[], []], pending_retry_s=pending_retry_s) if disturbance == LOST else run
+
+    monkeypatch.setattr(disturbance_runner, "monotonic", lambda: monotonic() + 1000 * (len(disturbed) >= runs))
+    return swept(program, clusters=1, budget_s=200, **settings), disturbed
+
+
+def test_the_end_of_a_budget_confirms_a_finding_although_disturbances_are_left(monkeypatch: pytest.MonkeyPatch) -> None:
+    result, _ = swept_until_the_budget_ends(monkeypatch, 6)
+    assert [finding.id for finding in result.findings] == ["missing:Website:web"]
+    assert result.over_budget
+
+
+def test_an_announced_retry_is_not_waited_for_and_its_suspicion_says_so(monkeypatch: pytest.MonkeyPatch) -> None:
+    result, disturbed = swept_until_the_budget_ends(monkeypatch, 6, pending_retry_s=60)
+    assert len(set(disturbed)) == 6
+    assert [suspicion.cause_and_effect_sentence for suspicion in result.suspicions] == [
+        "If the response to `create services web` is lost, Website web was not as usual yet, and the program was "
+        "waiting for its retry when the time ran out."
+    ]
+
+
+@pytest.mark.parametrize(
+    ("runs", "settings", "is_complete"),
+    [(1, {}, True), (1, {"checks_version": 3}, False), (2, {"checks_version": 3}, True)],
+)
+def test_all_reports_give_the_share_and_the_newest_checks_need_a_tenth(
+    monkeypatch: pytest.MonkeyPatch, runs: int, settings: Any, is_complete: bool
+) -> None:
+    result, _ = swept_until_the_budget_ends(monkeypatch, runs, pending_retry_s=60, **settings)
+    share = f"{runs} of {result.planned}"
+    assert 10 < result.planned <= 20
+    assert result.is_complete == is_complete
+    assert format_report(result).splitlines()[-1].startswith(f"tried {share} disturbances; skipped some of the kinds")
+    assert f"tried {share} disturbances" in render_junit(result, [], str)
+    assert result_as_json(result, [])["share"] == share

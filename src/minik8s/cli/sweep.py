@@ -2,6 +2,7 @@
 
 import re
 import sys
+import tempfile
 from collections.abc import Sequence
 from dataclasses import replace
 from math import inf
@@ -17,7 +18,8 @@ from minik8s.cli.sweep_progress import current_progress, wrapped_errors
 from minik8s.cli.verdict_command import INTERRUPTED, check_verdict_flags, exit_code, verdict_flags
 from minik8s.cluster.directory.cluster import ClusterError
 from minik8s.install.manifest_repair import ANY_VALUE
-from minik8s.sweep.observation.check import CHECKS_VERSION
+from minik8s.install.stream_copies import StreamCopies, is_stream
+from minik8s.sweep.observation.check import CHECKS_VERSION, DEFAULT_CHECKS_VERSION
 
 _CLUSTERS, _CLUSTERS_MAX = 8, 32
 _SEARCH_SHARE = 0.2
@@ -37,8 +39,16 @@ def _choose_checks(file: SweepConfigFile, given: int | None) -> int:
     if not given and file.path.exists():
         click.echo(f"it has no version of the checks: add `checks: {CHECKS_VERSION}` to fail only on proof", err=True)
         given = 1
-    file.values["checks"] = version = given or CHECKS_VERSION
+    file.values["checks"] = version = given or DEFAULT_CHECKS_VERSION
     return version
+
+
+def _with_copied_streams(install: InstallFlags) -> InstallFlags:
+    """Return the flags with files in place of the pipes in --values. They last until the command ends."""
+    if not any(map(is_stream, install.values)):
+        return install
+    directory = click.get_current_context().with_resource(tempfile.TemporaryDirectory(prefix="minik8s-values-"))
+    return replace(install, values=StreamCopies(Path(directory)).files(install.values))
 
 
 @click.command()
@@ -204,7 +214,9 @@ def _choose_checks(file: SweepConfigFile, given: int | None) -> int:
     type=click.IntRange(1, CHECKS_VERSION),
     metavar="VERSION",
     help="Version of the checks that can fail the sweep. Newer checks only ask. Version 1 has the checks of release "
-    "0.2.0, and also fails on their questions. --save records it.  [default: the newest; 1 with a file that has none]",
+    "0.2.0, and also fails on their questions. Version 3 also fails on an exception that the undisturbed runs survive, "
+    "and is incomplete if less than a tenth of the disturbances is tried. --save records it.  "
+    f"[default: {DEFAULT_CHECKS_VERSION}; 1 with a file that has none]",
 )
 @verdict_flags("sweep", noun="sweep", test_case="disturbance")
 @click.argument("program", nargs=-1, type=click.UNPROCESSED)
@@ -281,6 +293,7 @@ def command(
         sweep_disturbance_flags.check_disturbance_flags(
             kinds, only, has_changes=has_changes, has_upgrade=upgrade_from is not None
         )
+        install = _with_copied_streams(install)
         project = sweep_programs.ProjectUnderTest(install, [*filter(None, [applied]), *then], program)
         scenario = Scenario(
             (), (), (), crds, given, namespace=namespace, engine=engine, extra_config=extra_config or {}

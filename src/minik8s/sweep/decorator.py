@@ -12,6 +12,7 @@ from minik8s.api.syntax.duration import parse_duration_s
 from minik8s.harness.secret_redaction import secrets_in
 from minik8s.install.errors import InstallError
 from minik8s.sweep import known_findings
+from minik8s.sweep.observation.check import CHECKS_VERSION, DEFAULT_CHECKS_VERSION
 from minik8s.sweep.observation.differences import Exemptions
 from minik8s.sweep.reports.text import format_report
 from minik8s.sweep.setup.scenario import Scenario
@@ -35,6 +36,7 @@ def sweep(
     ignore: str | Sequence[str] = (),
     accepted: Mapping[str, str] | None = None,
     strict: bool = False,
+    checks: int = DEFAULT_CHECKS_VERSION,
 ) -> Callable[[Test], Test]:
     """Repeat a test with one disturbance of `program` at a time. The test fails if one of them breaks the program.
 
@@ -46,8 +48,10 @@ def sweep(
     The test gets a small cluster in which the program runs. Its assertions count, and so do the objects at the end:
     they must be as in undisturbed runs. `only` repeats single disturbances, as a report names them. `ignore`
     is as `--ignore` of the command. `accepted` has the ID of each finding that does not fail the test, with the reason.
-    With `strict`, questions fail the test, too.
+    With `strict`, questions fail the test, too. `checks` is the version of the checks, as `--checks` of the command.
     """
+    if not 1 <= checks <= CHECKS_VERSION:
+        raise ValueError(f"checks must be from 1 to {CHECKS_VERSION}, and not {checks}")
     exemptions = Exemptions([ignore] if isinstance(ignore, str) else ignore, accepted or {})
 
     def decorate(test: Test) -> Test:
@@ -77,6 +81,7 @@ def sweep(
                 report=print,
                 exemptions=exemptions,
                 is_strict=strict,
+                checks_version=checks,
                 runs_file=known_findings.baseline_cache_path(file),
                 secrets=secrets_in(scenario.given),
             )

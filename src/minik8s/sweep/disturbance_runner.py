@@ -30,7 +30,14 @@ from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 from minik8s.sweep.verdict.aged_runs import AgedRuns
 from minik8s.sweep.verdict.common_causes import without_duplicates
 from minik8s.sweep.verdict.field_coverage import coverage_lines
-from minik8s.sweep.verdict.findings import Finding, build_finding, describe_effect, requests_of, shorten_line
+from minik8s.sweep.verdict.findings import (
+    Finding,
+    build_finding,
+    describe_effect,
+    describe_effect_before_retry,
+    requests_of,
+    shorten_line,
+)
 from minik8s.sweep.verdict.missing_permissions import MissingPermissions
 from minik8s.sweep.verdict.permissions import Permissions
 from minik8s.sweep.verdict.proof import Doubt, FailurePolicy, doubt_about
@@ -57,6 +64,8 @@ _NEAR_RETRY_S = 15.0
 """Even a first run waits for a retry that comes this soon. That is cheaper than a repetition."""
 _LAST_REPETITIONS_S = 45.0
 """In this last part of a budget, no further disturbance begins while a repetition runs. It gets the CPUs."""
+_RESERVED_CONFIRMATIONS = 2
+"""Repetitions begin when a budget has time for this many in turn. The program may recover in the first one."""
 
 
 @dataclass
@@ -146,7 +155,7 @@ class DisturbanceRunner:
             if is_hurried := monotonic() > self.deadline_s - self._confirmation_s:
                 # A large spec is better than no finding.
                 self._add_spec_suspicions(self._shrinker.unfinished_suspicions())
-            for trial, count in self._trials.next_repetitions(is_hurried=is_hurried):
+            for trial, count in self._trials.next_repetitions(is_hurried=is_hurried, may_begin=self._may_repeat):
                 schedule.queue_attempts(PlannedRun(trial.disturbance, trial) for _ in range(count))
                 if age := self._aged.plan_for(trial):
                     schedule.queue_attempts([PlannedRun(None, age=age)])
@@ -192,6 +201,20 @@ class DisturbanceRunner:
             result.field_coverage = coverage_lines(self.undisturbed, self._shrinker.working_specs)
         if not result.has_ended_early:
             self._record_unfinished_disturbances()
+
+    def _may_repeat(self, trial: ReproductionTrial) -> bool:
+        """Whether a trial may begin to wait for the program. Each disturbance is tried once before that.
+
+        The end of a budget is the exception, or a short sweep could confirm no finding. Even then, a program that has
+        announced its retry will probably recover. It is only waited for if a suspicion leaves the sweep incomplete.
+        """
+        if not self._schedule.has_untried_disturbances:
+            return True
+        if monotonic() < self.deadline_s - _RESERVED_CONFIRMATIONS * self._confirmation_s:
+            return False
+        if not trial.outcome.pending_retry_s:
+            return True
+        return self.policy.fails_on(trial.disturbance, main_difference(trial.differences).check, Doubt.SLOW_RETRY)
 
     def _own_differences(self, trial: ReproductionTrial, by_chance: int) -> list[Difference] | None:
         """What the runs of the baseline have shown, too, is a race. One more run says nothing about that."""
@@ -366,7 +389,8 @@ class DisturbanceRunner:
         result, moment = self.result, (disturbance.then or disturbance).moment
         result.tried += 1
         if differences := self._trials.add_first_run(disturbance, outcome):
-            self.report(f"Suspicious: if {describe_cause(disturbance)}, {describe_effect(differences)}")
+            effect = describe_effect_before_retry(differences) if outcome.pending_retry_s else ""
+            self.report(f"Suspicious: if {describe_cause(disturbance)}, {effect or describe_effect(differences)}")
             self._postpone_similar(disturbance)
         if outcome.hits:
             result.disturbances += 1

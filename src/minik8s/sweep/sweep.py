@@ -31,7 +31,7 @@ from minik8s.sweep.disturbances.catalog import (
 from minik8s.sweep.disturbances.disturbance import CHANGED, KINDS, Disturbance, writes_as_disturbance_targets
 from minik8s.sweep.disturbances.faults_during_recovery import SECOND_FAULT, RecoveryFaultPlanner
 from minik8s.sweep.disturbances.spec_plan import SPEC_KINDS
-from minik8s.sweep.observation.check import CHECKS_VERSION
+from minik8s.sweep.observation.check import DEFAULT_CHECKS_VERSION
 from minik8s.sweep.observation.differences import Exemptions
 from minik8s.sweep.observation.end_state_problems import UNFINISHED
 from minik8s.sweep.obstacles import ObstacleRemover, record_remaining_obstacle
@@ -53,7 +53,7 @@ from minik8s.sweep.verdict.common_causes import group_by_cause
 from minik8s.sweep.verdict.findings import Finding, describe_effect
 from minik8s.sweep.verdict.lasting_mistakes import lasting_mistakes
 from minik8s.sweep.verdict.proof import FailurePolicy
-from minik8s.sweep.verdict.results import SweepResult
+from minik8s.sweep.verdict.results import MINIMUM_SHARE_SINCE, SweepResult
 from minik8s.sweep.verdict.schedule import Shard
 from minik8s.testing.exit_guard import kill_at_exit
 
@@ -95,7 +95,7 @@ class Sweep:
     """With a budget, the disturbances begin after this time although a run still waits for a problem to pass."""
     is_strict: bool = False
     """Whether questions fail the sweep, too."""
-    checks_version: int = CHECKS_VERSION
+    checks_version: int = DEFAULT_CHECKS_VERSION
     """Newer checks only ask."""
     begun_s: float = field(default_factory=monotonic)
     """When the budget has begun."""
@@ -248,6 +248,9 @@ class Sweep:
             result.not_tried.append(
                 SkippedCheck("all disturbances", "the program makes no request that can be disturbed")
             )
+        if self.checks_version >= MINIMUM_SHARE_SINCE and result.is_barely_tried and result.is_complete:
+            why = "less than a tenth was tried: raise --budget, or divide the sweep with --shard"
+            result.not_tried.append(SkippedCheck("most disturbances", why))
         if self._is_full_sweep and result.is_complete and not result.over_budget:
             ids = [found.id for found, _ in result.accepted]
             result.obsolete = sorted(

@@ -11,7 +11,7 @@ from minik8s.api.documents import Document
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.harness.changes import resource_of
 from minik8s.install.sample_references import has_name_within_value
-from minik8s.sweep.observation.check import CHECKS_VERSION
+from minik8s.sweep.observation.check import DEFAULT_CHECKS_VERSION
 from minik8s.sweep.observation.comparable_objects import NamePatterns, ObjectId, object_id, values_in_most_runs
 from minik8s.sweep.observation.end_state_problems import custom_resources, is_custom_resource, is_ready
 from minik8s.sweep.observation.outcomes import RunOutcome
@@ -35,7 +35,7 @@ class UndisturbedRuns:
     has_simulated_pods: bool = True
     samples: Sequence[Document] = ()
     """Further custom resources of the repository. They need not be valid."""
-    checks_version: int = CHECKS_VERSION
+    checks_version: int = DEFAULT_CHECKS_VERSION
 
     @cached_property
     def manifest_objects(self) -> list[Document]:

@@ -67,7 +67,7 @@ def test_an_incomplete_role_is_one_finding_of_the_report_with_an_id_for_each_per
     lines = [line.strip() for line in format_report(swept_with_role("get", "update")).splitlines()]
     assert [line[:2] for line in lines if line[1:3] == ". "] == ["1.", "2."]
     assert {"ID: forbidden:deployments:get", "ID: forbidden:deployments:update"} < {*lines}
-    assert lines[-1].endswith(": 2 findings")
+    assert lines[-2].endswith(": 2 findings")
 
 
 def test_the_other_verbs_of_a_granted_resource_are_judged_by_the_roles() -> None:

@@ -87,7 +87,7 @@ def test_a_program_that_is_slow_to_retry_has_one_question_in_each_report() -> No
         [STUCK_PHASE],
         True,
     )
-    assert format_report(result).endswith("no findings, 1 question")
+    assert format_report(result).splitlines()[-2].endswith("no findings, 1 question")
     assert STUCK_PHASE in str(result_as_json(result, [])["questions"])
     assert 'failures="0" errors="0" skipped="7"' in render_junit(result, [], str)
     assert [found.id for found in swept(slow_to_retry, is_strict=True).findings] == [STUCK_PHASE]

@@ -4,8 +4,10 @@ from collections.abc import Callable
 from enum import Enum, Flag, auto
 from typing import NamedTuple, Self
 
-CHECKS_VERSION = 2
+CHECKS_VERSION = 3
 """The version of the newest checks. Release 0.2.0 has version 1. A release that adds a check takes the next number."""
+DEFAULT_CHECKS_VERSION = 2
+"""The version of a sweep that names none. It stays, so that an upgrade of minik8s changes no exit code."""
 
 
 class Basis(Enum):

@@ -174,3 +174,5 @@ class DifferenceKind:
 CHECKS: dict[str, Check] = {check: check for check in vars(DifferenceKind).values() if isinstance(check, Check)}
 SURVIVED_PANIC = Check("panicked", _panic, Basis.FAILURE, DifferenceKind.PANICKED.traits, since=2)
 """A crash after which the objects end as usual."""
+USUAL_EXCEPTION = Check("panicked", _panic, Basis.FAILURE, DifferenceKind.PANICKED.traits, since=3)
+"""An exception such as `TypeError` that the undisturbed runs have, and recover from."""

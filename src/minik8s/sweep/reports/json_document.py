@@ -13,7 +13,9 @@ def result_as_json(result: SweepResult, command: Sequence[str]) -> dict[str, obj
     """Return the whole result. `command` is the command line of the sweep."""
     return {
         "disturbances": result.disturbances,
+        "tried": result.tried,
         "planned": result.planned,
+        "share": f"{result.tried} of {result.planned}",
         "interrupted": result.is_interrupted,
         "error": result.error,
         "undisturbed": result.undisturbed,

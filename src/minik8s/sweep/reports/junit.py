@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Sequence
 
 from minik8s.harness.junit import JUnitCase, render_test_suite
-from minik8s.sweep.reports.text import format_finding
+from minik8s.sweep.reports.text import format_finding, share_lines
 from minik8s.sweep.verdict.common_causes import numbered
 from minik8s.sweep.verdict.results import SweepResult
 
@@ -16,7 +16,7 @@ def render_junit(result: SweepResult, command: Sequence[str], hide: Callable[[st
     cases = [*_failed_or_skipped_cases(result, command)]
     others = {each.id for each in result.judged} | ({_UNDISTURBED} if result.undisturbed else set())
     cases += map(JUnitCase, sorted(others - {each.name.partition(" ")[0] for each in cases}))
-    return render_test_suite(_SUITE, cases, result.lasted_s, result.undisturbed, hide)
+    return render_test_suite(_SUITE, cases, result.lasted_s, [*result.undisturbed, *share_lines(result)], hide)
 
 
 def _failed_or_skipped_cases(result: SweepResult, command: Sequence[str]) -> Iterator[JUnitCase]:

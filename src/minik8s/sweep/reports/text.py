@@ -15,9 +15,11 @@ from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import REMARKS, Difference, main_difference, root_cause_sort_key
 from minik8s.sweep.verdict.common_causes import group_by_cause, group_questions, is_missing_permission, numbered
 from minik8s.sweep.verdict.findings import Finding, describe_difference, shorten_line, step_text
-from minik8s.sweep.verdict.results import SweepResult
+from minik8s.sweep.verdict.results import MINIMUM_SHARE_SINCE, SweepResult
 
 _ERRORS_MAX = 3
+_SKIPPED_KINDS_MAX = 2
+"""With more, the last line could be wrapped. An earlier one names them all."""
 _AFTER_RETRY_S = 30
 _NOT_REPEATED = ("--only", "--shard", "--accept")
 """Flags with a value that the command for one disturbance lacks. It needs the budget to get past other findings."""
@@ -51,7 +53,7 @@ def format_report(result: SweepResult, command: Sequence[str] = ()) -> str:
             "Accepted:", [f"{_finding_headline(each)} Reason: {reason}" for each, reason in result.accepted]
         ),
         list_with_heading("Accepted, but not found any more, so that you can remove them:", result.obsolete),
-        summary_lines(result),
+        [*summary_lines(result), *share_lines(result)],
     ]
     return "\n\n".join("\n".join(lines) for lines in sections if lines)
 
@@ -121,6 +123,20 @@ def summary_lines(result: SweepResult) -> list[str]:
         counts = ", ".join(f"{kinds.count(kind)} {kind}" for kind in dict.fromkeys(kinds))
         lines.append(f"the budget did not suffice for {len(kinds)} more: {counts}")
     return lines + list_with_heading("not tried:", _reason_lines(result.not_tried))
+
+
+def share_lines(result: SweepResult) -> list[str]:
+    """Return the end of a report, whose last line says how much of the plan was tried; nothing without a plan."""
+    if not result.planned:
+        return []
+    share = f"tried {result.tried} of {format_count(result.planned, 'disturbance')}"
+    if result.over_budget:
+        kinds = list(dict.fromkeys(disturbance.kind for disturbance in result.over_budget))
+        more = f" and {len(kinds) - _SKIPPED_KINDS_MAX} more" if len(kinds) > _SKIPPED_KINDS_MAX else ""
+        share += f"; skipped some of the kinds {', '.join(kinds[:_SKIPPED_KINDS_MAX])}{more}"
+    if result.is_barely_tried and result.is_complete:
+        return [f"with --checks {MINIMUM_SHARE_SINCE}, a sweep that tries less than a tenth is incomplete", share]
+    return [share]
 
 
 def reproduction_command_line(

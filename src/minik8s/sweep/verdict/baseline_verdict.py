@@ -8,8 +8,9 @@ from collections.abc import Iterator, Sequence
 
 from minik8s.api.documents import Document
 from minik8s.harness.failures import is_refused
+from minik8s.harness.stack_traces import StackTrace
 from minik8s.sweep.observation.comparable_objects import qualified_name, values_in_most_runs
-from minik8s.sweep.observation.difference_kinds import SURVIVED_PANIC, DifferenceKind
+from minik8s.sweep.observation.difference_kinds import SURVIVED_PANIC, USUAL_EXCEPTION, DifferenceKind
 from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import (
     custom_resources,
@@ -48,19 +49,24 @@ def _problems_of_run(baseline: Baseline, run: RunOutcome) -> list[Difference]:
 
 
 def survived_panics(runs: Sequence[RunOutcome], problems: Sequence[Finding]) -> list[Finding]:
-    """Return the panics that most undisturbed runs have and recover from, unless one of their problems shows them."""
+    """Return the crashes that most undisturbed runs have and recover from, unless one of their problems shows them."""
     shown = {problem.crash_place for problem in problems}
-    of_runs = [
-        {each.place: each for each in run.stack_traces if each.is_panic and not run.has_simulated_exec} for run in runs
-    ]
+    of_runs = [_crashes_by_place(run) for run in runs]
     findings = []
     for place in values_in_most_runs(of_runs):
-        seen = [(traces[place].message, run) for traces, run in zip(of_runs, runs, strict=True) if place in traces]
-        message, run = seen[-1]
+        seen = [(traces[place], run) for traces, run in zip(of_runs, runs, strict=True) if place in traces]
+        trace, run = seen[-1]
         if place not in shown:
-            panic = Difference(SURVIVED_PANIC, path=place, actual=message, error=message)
-            findings.append(Finding(None, [panic], last_requests(run), len(seen), len(runs), outcome=run))
+            check = SURVIVED_PANIC if trace.is_panic else USUAL_EXCEPTION
+            crash = Difference(check, path=place, actual=trace.message, error=trace.message)
+            findings.append(Finding(None, [crash], last_requests(run), len(seen), len(runs), outcome=run))
     return findings
+
+
+def _crashes_by_place(run: RunOutcome) -> dict[str, StackTrace]:
+    if run.has_simulated_exec:  # No program expects that a command prints nothing.
+        return {}
+    return {trace.place: trace for trace in run.stack_traces if trace.is_panic or trace.is_mistake}
 
 
 def no_writes_finding(run: RunOutcome, *, has_webhooks: bool, writes_at_start: bool, awaited: str = "") -> Finding:

@@ -61,6 +61,8 @@ class Finding(msgspec.Struct):
     def cause_and_effect_sentence(self) -> str:
         """The cause and the effect in one sentence."""
         result = describe_effect(self.differences, self.outcome.steps).removesuffix(".")
+        if self.pending_retry_s and (effect := describe_effect_before_retry(self.differences)):
+            result = f"{effect} when the time ran out"
         if self.disturbance:
             return f"If {describe_cause(self.disturbance)}, {result}."
         share = f"in {self.seen} of {self.runs} runs " if self.seen < self.runs else ""
@@ -83,6 +85,14 @@ def describe_effect(differences: Sequence[Difference], steps: Sequence[str] = ()
     main = main_difference(differences)
     has_step = steps and main.phase and not main.has(Trait.AT_DELETION)
     return f"{step_text(main.phase, steps)}, {describe_difference(main)}" if has_step else describe_difference(main)
+
+
+def describe_effect_before_retry(differences: Sequence[Difference]) -> str:
+    """Return a clause for a run that has ended before a retry of the program; "" if no retry could mend its effect."""
+    main = main_difference(differences)
+    if not main.has(Trait.RETRY_MENDS):
+        return ""
+    return f"{main.object} was not as usual yet, and the program was waiting for its retry"
 
 
 def step_text(phase: int, steps: Sequence[str]) -> str:

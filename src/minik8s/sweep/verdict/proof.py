@@ -10,7 +10,7 @@ from minik8s.sweep.disturbances.catalog import FIRST_VERSIONS, INJECTIONS, expan
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.faults_during_recovery import SECOND_FAULT
 from minik8s.sweep.disturbances.injection import Nature
-from minik8s.sweep.observation.check import CHECKS_VERSION, Basis, Check, Trait
+from minik8s.sweep.observation.check import DEFAULT_CHECKS_VERSION, Basis, Check, Trait
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, is_harmful, main_difference
 from minik8s.sweep.observation.outcomes import RunOutcome
@@ -31,7 +31,7 @@ class Doubt(Enum):
     GENERATED_SPEC = "The generated spec may make no sense."
     TEST_CLUSTER = "The test cluster may lack something that a real one has."
     AGE = "An undisturbed run of the same age changes, too."
-    NEWER_CHECK = "Its check is newer than `checks` in the file of the sweep."
+    NEWER_CHECK = "Its check is newer than the version of the checks that this sweep has: see --checks."
 
 
 def doubt_about(disturbance: Disturbance | None, differences: Sequence[Difference], run: RunOutcome) -> Doubt | None:
@@ -57,10 +57,12 @@ class FailurePolicy(NamedTuple):
     is_strict: bool = False
     kinds: Collection[str] = ()
     """The kinds and groups that the user has asked for."""
-    version: int = CHECKS_VERSION
+    version: int = DEFAULT_CHECKS_VERSION
 
     def fails_on(self, disturbance: Disturbance | None, check: Check, doubt: Doubt | None) -> bool:
         """Whether a problem fails the sweep."""
+        if check.since > max(self.version, DEFAULT_CHECKS_VERSION):  # Not even a strict sweep has asked for it.
+            return False
         own = {disturbance.kind, *([SECOND_FAULT] if disturbance.then else [])} if disturbance else set()
         # To narrow a sweep to a group says nothing about how soon the program tries again.
         named = self.kinds if doubt is Doubt.SLOW_RETRY else expand_disturbance_kinds(self.kinds)

@@ -4,7 +4,7 @@ A result counts as caused by a disturbance if it would hardly occur as often wit
 """
 
 from collections import Counter
-from collections.abc import Hashable, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from dataclasses import dataclass, field
 from math import comb
 
@@ -212,12 +212,17 @@ class ReproductionTracker:
             group.current = None
         return group.cause is trial
 
-    def next_repetitions(self, *, is_hurried: bool = False) -> list[tuple[ReproductionTrial, int]]:
-        """Return which runs to repeat now, and how often. `is_hurried`: whether there is only time for one round."""
+    def next_repetitions(
+        self, *, is_hurried: bool = False, may_begin: Callable[[ReproductionTrial], bool] = lambda trial: True
+    ) -> list[tuple[ReproductionTrial, int]]:
+        """Return which runs to repeat now, and how often.
+
+        `is_hurried`: whether there is only time for one round. `may_begin`: whether a trial gets its first repetition.
+        """
         found = []
         earliest = min(map(self._order.__getitem__, self._missing), default=len(self._order))
         for group in (group for group in self._groups.values() if not group.cause):
-            first = min(group.trials, key=lambda trial: self._order[trial.disturbance], default=None)
+            first = min(filter(may_begin, group.trials), key=lambda trial: self._order[trial.disturbance], default=None)
             # Until the earlier disturbances are tried, one that explains the effect better may follow.
             if group.current is None and first and self._order[first.disturbance] <= earliest:
                 group.current = first
@@ -226,7 +231,8 @@ class ReproductionTracker:
                 found.append((group.current, self._repetitions_needed(group, group.current, is_hurried)))
             if (group.unconfirmed or group.mended) and not group.by_chance:
                 # The programs recover from this effect after a pause. The other disturbances need not wait in turn.
-                found += [(each, 1) for each in group.trials if not (each.runs or each.waiting or each.error)]
+                unrepeated = [trial for trial in group.trials if not (trial.runs or trial.waiting or trial.error)]
+                found += [(trial, 1) for trial in unrepeated if may_begin(trial)]
         for trial, count in found:
             trial.waiting = count
             group = self._groups[trial.group_key]
@@ -293,7 +299,9 @@ class ReproductionTracker:
         effects = {each[0].group_key: each for each in (*self.pending_effects, *retried) if each}
         for first, *others in effects.values():
             found = build_finding(first.disturbance, first.differences, first.outcome, 1 + first.seen, 1 + first.runs)
-            found.alike, found.pending_retry_s = [each.disturbance for each in others], first.pending_retry_s
+            found.alike = [trial.disturbance for trial in others]
+            if not first.seen:  # Otherwise, a repetition has waited for the retry in vain.
+                found.pending_retry_s = first.pending_retry_s or first.outcome.pending_retry_s
             findings.append(found)
         return findings
 

@@ -9,6 +9,9 @@ from minik8s.sweep.observation.outcomes import RunOutcome
 from minik8s.sweep.verdict.findings import Finding
 from minik8s.sweep.verdict.proof import Doubt, FailurePolicy, doubt_about
 
+MINIMUM_SHARE_SINCE = 3
+"""From this version of the checks on, a sweep that `is_barely_tried` is incomplete."""
+
 
 @dataclass
 class SweepResult:
@@ -76,6 +79,11 @@ class SweepResult:
     def has_ended_early(self) -> bool:
         """Whether the user or an error has ended the sweep."""
         return self.is_interrupted or bool(self.error)
+
+    @property
+    def is_barely_tried(self) -> bool:
+        """Whether less than a tenth of the planned disturbances was tried."""
+        return self.tried * 10 < self.planned
 
     @property
     def is_complete(self) -> bool:

@@ -136,6 +136,11 @@ class RunSchedule:
             self._durations_s[attempt.disturbance.kind].append(now_s - begun_s)
 
     @property
+    def has_untried_disturbances(self) -> bool:
+        """Whether the first run with some disturbance has yet to begin."""
+        return bool(self._first_runs or self._specs)
+
+    @property
     def unfinished_attempts(self) -> list[PlannedRun]:
         """The runs that have not ended."""
         return [*self._running, *self._waiting]
