@@ -114,7 +114,8 @@ ORDER = {
         node_fit_explanations scheduling_attempts scheduler
     """,
     "install": """
-        errors manifest_lookup render_programs helm_charts chart_dependencies olm_bundles manifest_rendering
+        errors stream_copies lookup_server manifest_lookup render_programs helm_charts
+        chart_dependencies olm_bundles manifest_rendering
         certificate_issuing cert_manager repository_files samples dockerfile container_replacement
         installation_plan stand_ins project manifest_repair inferred_definitions foreign_kinds makefile image_command
         usual_places manifest_discovery program_discovery sample_discovery
@@ -141,7 +142,7 @@ ORDER = {
         * fake oci program_privileges mount_namespace namespace process rootless_images process_or_image
     """,
     "node/runtime/engines/oci": "cni plugins *",
-    "rehearsal": "errors observation setup verdict runs events reports rehearsal",
+    "rehearsal": "errors observation setup verdict runs events reports production_runs rehearsal",
     "store": """
         errors steps protobuf_encoding initial_cluster state raft cluster_record consensus backups services
         in_process_store servers member

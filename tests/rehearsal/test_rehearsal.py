@@ -160,6 +160,53 @@ def test_all_finds_the_faults_of_values_and_of_the_next_version(
     assert 'href="page.html"' in (tmp_path / "page-overview.html").read_text()
 
 
+IN_PRODUCTION = """
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: web}
+spec:
+  replicas: {{ .Values.replicas }}
+  selector: {matchLabels: {app: web}}
+  template: {metadata: {labels: {app: web}}, spec: {containers: [{name: web, image: web}]}}
+{{ if .Values.pdb.enabled }}
+---
+{apiVersion: policy/v1, kind: PodDisruptionBudget, metadata: {name: web}, spec: {minAvailable: 3, selector: {}}}
+{{ end }}
+{{ if .Values.monitor.enabled }}
+---
+{apiVersion: monitoring.example.com/v1, kind: Monitor, metadata: {name: web}}
+{{ end }}
+{{ if .Values.tls.enabled }}{{ fail "name a certificate" }}{{ end }}
+{{ if .Values.auth }}
+---
+{apiVersion: v1, kind: Secret, metadata: {name: auth}, stringData: {pin: {{ .Values.pin }} } }
+{{ end }}
+"""
+
+
+def test_all_remarks_on_production_names_what_it_skips_and_hides_the_secret_of_a_switch(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    use_helm(monkeypatch)
+    values = {"replicas": 1, "auth": False, "pin": "739184620551"}
+    values |= {"pdb": {"enabled": False}, "monitor": {"enabled": False}, "tls": {"enabled": False, "isStrict": False}}
+    chart = write_chart(tmp_path / "chart", "# YAML" + IN_PRODUCTION, values=values)
+    (chart / "ci").mkdir()
+    write(chart / "ci/tls-values.yaml", {"tls": {"enabled": True}})
+    done = rehearse(tmp_path, chart, "--all", "--json")
+    assert [*findings(done)] == ["values:refused:value/auth"]
+    assert "739184620551" not in done.stdout
+    result = json.loads(done.stdout)
+    details = {remark["kind"]: remark["detail"] for remark in result["remarks"]}
+    assert "name a certificate" in details["refused-ci-file"]
+    assert "a drain never ends" in details["in-production"]
+    assert [*result["production_flags"].values()] == ["--set replicas=3,pdb.enabled=true,monitor.enabled=true"]
+    switches = result["values"]["switches"]
+    assert switches["share"] == "3 of 5"
+    assert [skipped["name"] for skipped in switches["skipped"]] == ["tls.enabled", "tls.isStrict"]
+    assert result["helm"].startswith("v")
+
+
 OFFERING = """
 apiVersion: v1
 kind: Service

@@ -19,6 +19,7 @@ from minik8s.cli.verdict_command import INTERRUPTED, check_verdict_flags, exit_c
 
 _EXISTING = click.Path(exists=True, path_type=Path)
 _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
+_VALUES = click.Path(exists=True, dir_okay=False, allow_dash=True, path_type=Path)
 _FURTHER_VALUE_FLAGS = {"--set-string": "VALUE", "--set-json": "JSON", "--set-file": "FILE", "--set-literal": "VALUE"}
 _NODES_MAX = 250
 
@@ -71,13 +72,22 @@ def _event_names() -> Collection[str]:
     "--all",
     "has_all",
     is_flag=True,
-    help="Also try the values that the chart offers, upgrades to itself, and with --from an upgrade with "
-    "--reuse-values.  [default: only if you name these events]",
+    help="Also try the values that the chart offers, values for production, upgrades to itself, and with --from an "
+    "upgrade with --reuse-values.  [default: only if you name these events]",
 )
 @click.option(
     "--version",
     default="",
     help="Version of a chart that comes from a repository or a registry.  [default: the newest]",
+)
+@click.option(
+    "--devel", is_flag=True, help="As for helm: the newest version may be a prerelease.  [default: it is none]"
+)
+@click.option("--plain-http", is_flag=True, help="As for helm: pull from a registry without TLS.  [default: use TLS]")
+@click.option(
+    "--kube-version",
+    metavar="VERSION",
+    help="Version of Kubernetes that the chart sees. The cluster stays the same.  [default: that of the cluster]",
 )
 @click.option(
     "--context",
@@ -95,8 +105,8 @@ def _event_names() -> Collection[str]:
     "-f",
     "--values",
     multiple=True,
-    type=_FILE,
-    help="File with values for the chart. May be repeated.  [default: those of the chart]",
+    type=_VALUES,
+    help="File with values for the chart, or - for the standard input. May be repeated.  [default: those of the chart]",
 )
 @click.option(
     "--set",
@@ -137,7 +147,7 @@ def _event_names() -> Collection[str]:
     "--from-values",
     "previous_values",
     multiple=True,
-    type=_FILE,
+    type=_VALUES,
     help="File with values for the chart in --from. May be repeated.  [default: those of --values and --set]",
 )
 @click.option(
@@ -256,6 +266,7 @@ def command(
                 rehearsal = RehearsalFlags(scratch=Path(scratch), **flags).rehearsal(
                     only, file.accepted, has_pages=report is not None
                 )
+                file.hide_secrets = rehearsal.secrets.mask_text
                 if save:
                     file.save(click.get_current_context())
                     click.echo(f"wrote {file.path}", err=True)
@@ -268,6 +279,8 @@ def command(
     output.print_result(is_json=is_json)
     with exit_with_message_on_error():  # At last: if a file cannot be written, the findings are printed nevertheless.
         output.write_report_files(junit, report)
+        if save:  # The events may have met further Secrets.
+            file.save(click.get_current_context())
         output.accept_findings(file, accept)
     sys.exit(exit_code(result))
 

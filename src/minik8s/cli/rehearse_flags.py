@@ -19,6 +19,7 @@ from minik8s.harness.cluster_setup import ClusterSetup
 from minik8s.harness.secret_redaction import SharedSecretRedactor, secrets_in
 from minik8s.install.helm_charts import HelmRelease, RenderedSource, api_versions_of
 from minik8s.install.manifest_rendering import render
+from minik8s.install.stream_copies import StreamCopies, is_stream
 from minik8s.rehearsal.events.apply_chart import APPLY
 from minik8s.rehearsal.events.catalog import check_event_kind
 from minik8s.rehearsal.rehearsal import Rehearsal
@@ -29,6 +30,7 @@ from minik8s.rehearsal.setup.source_locations import locate_previous, locate_sou
 from minik8s.rehearsal.verdict.findings import EventName
 
 _RUNS = 3
+_KUBERNETES_VERSION = re.compile(r"v?1\.\d+(\.\d+[\w.+-]*)?")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -38,6 +40,9 @@ class RehearsalFlags:
     scratch: Path  # for sources that are not local files
     source: str | None
     version: str
+    devel: bool
+    plain_http: bool
+    kube_version: str | None
     has_all: bool
     wait: bool
     context: str | None
@@ -66,10 +71,28 @@ class RehearsalFlags:
 
     def rehearsal(self, only: EventName | None, accepted: Mapping[str, str], *, has_pages: bool) -> Rehearsal:
         """Read all files, and return the rehearsal. Raises InstallError, RehearsalError, ValueError."""
+        if self.kube_version and not _KUBERNETES_VERSION.fullmatch(self.kube_version):
+            raise click.UsageError(f"--kube-version: {self.kube_version} is no version of Kubernetes, such as 1.33.2")
+        copies = StreamCopies(self.scratch)
+        flags = replace(
+            self,
+            source=_name_of_file(self.source, copies),
+            previous=_name_of_file(self.previous, copies),
+            values=copies.files(self.values),
+            previous_values=copies.files(self.previous_values),
+            set_file=[copies.file_assignments(text) for text in self.set_file],
+            given=copies.files(self.given),
+            install=copies.files(self.install),
+        )
+        return flags._rehearsal_from_files(only, accepted, copies, has_pages=has_pages)
+
+    def _rehearsal_from_files(
+        self, only: EventName | None, accepted: Mapping[str, str], copies: StreamCopies, *, has_pages: bool
+    ) -> Rehearsal:
         is_applying = bool(only and only.kind == APPLY.name)
-        path = locate_source(self.source, "" if is_applying else self.version, self.scratch) if self.source else None
+        path = self._locate(self.source, "" if is_applying else self.version) if self.source else None
         if path is None or is_dump(path, parse_source_limits(self.source_limits)):
-            return self._rehearsal_on_copy(path, only, accepted, has_pages=has_pages)
+            return self._rehearsal_on_copy(path, only, accepted, copies, has_pages=has_pages)
         if self.previous_values and not self.previous:
             raise click.UsageError("--from-values needs --from")
         nodes, operator = self._nodes(), self._operator()
@@ -77,8 +100,19 @@ class RehearsalFlags:
         present = [*given, *(operator.installation.documents if operator.installation else ())]
         secrets = secrets_in(self.given)
         secrets.add(present)
-        previous = locate_previous(self.previous, str(self.source), self.scratch) if self.previous else None
-        source = render_versions(path, self._release(present), previous, self.previous_values, waits=self.wait)
+        previous = None
+        if self.previous:
+            previous = locate_previous(self.previous, str(self.source), self.scratch, self._pull_flags)
+        namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": self.namespace}}
+        source = render_versions(
+            path,
+            self._release(present),
+            previous,
+            self.previous_values,
+            scratch=self.scratch,
+            waits=self.wait,
+            existing=[*present, *nodes, namespace],
+        )
         others = [*present, *(each for version, _ in source.sources for each in version.objects)]
         refuse_outside_servers(given, others, self.namespace, has_programs=bool(operator.programs))
         return Rehearsal(
@@ -97,21 +131,27 @@ class RehearsalFlags:
         )
 
     def _rehearsal_on_copy(
-        self, dump: Path | None, only: EventName | None, accepted: Mapping[str, str], *, has_pages: bool
+        self,
+        dump: Path | None,
+        only: EventName | None,
+        accepted: Mapping[str, str],
+        copies: StreamCopies,
+        *,
+        has_pages: bool,
     ) -> Rehearsal:
         """Read a dump or a live cluster, and return the rehearsal on its copy. Raises CopyError, too."""
         applied = only.target if only and only.kind == APPLY.name else ""
         self._refuse_flags_for_charts(has_chart=bool(applied))
-        chart = locate_source(applied, self.version, self.scratch) if applied else None
+        chart = self._locate(_name_of_file(applied, copies) or applied, self.version) if applied else None
         _print_to_stderr(f"reading {self.source or 'the cluster'}")
         limits = parse_source_limits(self.source_limits)
         plan = plan_copy(read_dump(dump, limits) if dump else read_live_cluster(self.kubeconfig, self.context, limits))
         versions = RenderedVersions([(RenderedSource([], []), None)], "default")
         if chart:
             release = self._release(plan.objects)
-            if re.fullmatch(r"v?1\.\d+(\.\d+[\w.+-]*)?", version := plan.source.kubernetes_version or ""):
+            if _KUBERNETES_VERSION.fullmatch(version := self.kube_version or plan.source.kubernetes_version or ""):
                 release = replace(release, kubernetes_version=version)
-            versions = render_versions(chart, release, waits=self.wait)
+            versions = render_versions(chart, release, scratch=self.scratch, waits=self.wait, existing=plan.objects)
         secrets = SharedSecretRedactor()
         return Rehearsal(
             versions,
@@ -125,6 +165,14 @@ class RehearsalFlags:
             report=lambda line: _print_to_stderr(secrets.redact_text(line)),
             secrets=secrets,
         )
+
+    def _locate(self, name: str, version: str) -> Path:
+        return locate_source(name, version, self.scratch, self._pull_flags)
+
+    @property
+    def _pull_flags(self) -> list[str]:
+        flags = {"--devel": self.devel, "--plain-http": self.plain_http}
+        return [flag for flag, is_set in flags.items() if is_set]
 
     def _refuse_flags_for_charts(self, *, has_chart: bool) -> None:
         of_clusters = {
@@ -155,6 +203,7 @@ class RehearsalFlags:
             set_values=self.set_values,
             flags=[f"--set-{kind}={value}" for kind, values in typed.items() for value in values],
             api_versions=api_versions_of(present),
+            kubernetes_version=self.kube_version or HelmRelease.kubernetes_version,
         )
 
     def _nodes(self) -> list[Document]:
@@ -191,6 +240,11 @@ def parse_event(words: Sequence[str]) -> EventName | None:
     if len(words) > len(EventName._fields):
         raise click.UsageError(f"name one event with at most one target, and not `{' '.join(words)}`")
     return EventName(*words)
+
+
+def _name_of_file(name: str | None, copies: StreamCopies) -> str | None:
+    """Return the path of a stream's copy. Any other name stays as it is written, as it may be a URL."""
+    return str(copies.file(Path(name))) if name and is_stream(Path(name)) else name
 
 
 def _parse_capacity(text: str) -> dict[str, str]:

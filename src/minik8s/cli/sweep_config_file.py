@@ -3,6 +3,7 @@
 Each key is a long flag of the command, and gives its default. So a new flag needs no line here.
 """
 
+from collections.abc import Callable
 from difflib import get_close_matches
 from pathlib import Path
 from typing import Any
@@ -24,6 +25,7 @@ _OF_ONE_RUN = (
     *("only", "kinds", "shard", "budget", "event"),
 )
 """Flags that select a part of a sweep or its output. They are not saved, and are not allowed in the file."""
+_WITH_VALUES = ("set", "set-string", "set-json", "set-literal")
 _HEADER = "# The scenario of `minik8s {}`. Each key but `program` and `accepted` is one of its flags.\n"
 
 
@@ -34,6 +36,9 @@ class SweepConfigFile:
         """Read the file. `name` is that of the command. Raises click.ClickException."""
         self.path, self.is_named = path or Path(f"minik8s-{name}.yaml"), path is not None
         self._header = _HEADER.format(name)
+        self.hide_secrets: Callable[[str], str] = str
+        """Returns a text without the values of Secrets. The file is meant for a repository."""
+        self._hidden_keys: set[str] = set()
         self._parameters = {key: each for each in command.params if (key := _flag_name(each)) not in _OF_ONE_RUN}
         self.values = self._read_document() if self.path.exists() else {}
         self.accepted = self._parse_accepted_findings(self.values.pop(_ACCEPTED, None) or [])
@@ -55,10 +60,21 @@ class SweepConfigFile:
             name = str(parameter.name)
             if context.get_parameter_source(name) is ParameterSource.COMMANDLINE and context.params[name]:
                 self.values[key] = to_command_line_value(context.params[name])
+                if key in _WITH_VALUES:
+                    self.values[key] = [self._without_secrets(key, text) for text in self.values[key]]
         accepted = [{"id": name, "reason": reason} for name, reason in self.accepted.items()]
         document = self.values | ({_ACCEPTED: accepted} if accepted else {})
         text = dump_yaml(msgspec.to_builtins(document), sort_keys=False)
         self.path.write_text(self._header + text, encoding="utf-8")
+
+    def _without_secrets(self, flag: str, assignment: str) -> str:
+        """Return `KEY=VALUE` with a stand-in for the value of a Secret, and say so once."""
+        key, separator, value = assignment.partition("=")
+        hidden = self.hide_secrets(value)
+        if hidden != value and key not in self._hidden_keys:
+            self._hidden_keys.add(key)
+            click.echo(f"--{flag} {key}: {self.path} gets a stand-in, because a Secret has this value", err=True)
+        return f"{key}{separator}{hidden}"
 
     def _read_document(self) -> dict[str, Any]:
         try:

@@ -22,6 +22,15 @@ def downloaded_dependencies(chart: Path) -> list[str]:
     return [str(each["name"]) for each in _missing_dependencies(chart) if not _local_folder(chart, each)]
 
 
+def missing_local_dependencies(chart: Path) -> list[tuple[str, Path]]:
+    """Return the name and the folder of each `file://` dependency that `helm dependency build` would add to a chart."""
+    local = []
+    for dependency in _missing_dependencies(chart):
+        if folder := _local_folder(chart, dependency):
+            local.append((str(dependency["name"]), folder))
+    return local
+
+
 @contextmanager
 def without_downloads(path: Path) -> Iterator[Path]:
     """Provide a copy of a chart that lacks dependencies, and any other path as it is. Raises InstallError.

@@ -1,6 +1,7 @@
 """Renders a Helm chart with the installed helm, as `helm install` or `helm upgrade` would in a cluster."""
 
 import io
+import json
 import re
 import shutil
 import tarfile
@@ -29,6 +30,9 @@ _SOURCE = re.compile(rb"(?m)^---\n# Source: (.*)$")
 _CRDS_FOLDER = re.compile(rb"[^/]+(/charts/[^/]+)*/crds/")
 _RELEASE_NAME_MAX = 53
 _REMOTE_SCHEMA = re.compile(rb'"\$ref"\s*:\s*"https?:')
+_CONNECTION_SETTINGS = ("APISERVER", "CONTEXT", "TOKEN", "ASUSER", "ASGROUPS", "CAFILE", "TLS_SERVER_NAME")
+HELM_VARIABLES = ("HELM_DRIVER=secret", *(f"HELM_KUBE{name}=" for name in _CONNECTION_SETTINGS))
+"""Every call of helm gets these. The user's own can name their cluster, or a database that each command would open."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -47,12 +51,25 @@ class HelmRelease:
     is_upgrade: bool = False
     flags: Sequence[str] = ()
     """Further flags that `helm template`, `helm install` and `helm upgrade` share, such as `--set-string=a=1`."""
+    existing: Sequence[Document] = ()
+    """The objects that `lookup` finds in a rendering. Without any, Helm renders without a cluster."""
 
     @property
     def value_flags(self) -> list[str]:
         """The flags that give Helm the values."""
         files = [f"--values={file}" for file in self.values]
         return [*files, *(f"--set={value}" for value in self.set_values), *self.flags]
+
+
+class HelmVersion(NamedTuple):
+    """What an installed helm says about itself."""
+
+    text: str
+
+    def is_before(self, major: int, minor: int = 0) -> bool:
+        """Whether it is older than a release. One that names no version counts as new."""
+        numbers = re.match(r"v(\d+)\.(\d+)", self.text)
+        return numbers is not None and (int(numbers[1]), int(numbers[2])) < (major, minor)
 
 
 class RenderedSource(NamedTuple):
@@ -66,18 +83,14 @@ class RenderedSource(NamedTuple):
 
 def render_chart(path: Path, release: HelmRelease) -> RenderedSource:
     """Return the objects of a chart's directory or archive. Raises InstallError, CommandError."""
-    helm, chart = find_helm(path), str(path.absolute())
-    line = [*_template_command(path, release), "--include-crds"]
-    served = {*_built_in_api_versions(), *release.api_versions}
 
     def render_with(own: set[str]) -> RenderedSource:
-        flags = [f"--api-versions={each}" for each in sorted(served | own)]
-        return _split_by_folder(run_renderer(path, [*line, *flags]), path)
+        return _split_by_folder(_run_template(path, release, {*release.api_versions, *own}, "--include-crds"), path)
 
     # Helm creates the definitions before it renders the templates. Those of subcharts depend on the values.
     expected = set[str]()
     with suppress(InstallError, CommandError):
-        expected = api_versions_of(manifests.parse(run_renderer(path, [helm, "show", "crds", chart]), str(path)))
+        expected = api_versions_of(manifests.parse(run_helm(path, "show", "crds", str(path.absolute())), str(path)))
     rendered = render_with(expected)
     created = api_versions_of(rendered.crds)
     return rendered if created == expected else render_with(created)
@@ -85,8 +98,7 @@ def render_chart(path: Path, release: HelmRelease) -> RenderedSource:
 
 def render_templates(path: Path, release: HelmRelease) -> list[tuple[str, Document]]:
     """Return the objects of a chart's templates, each after the name of its file. Raises InstallError."""
-    served = ",".join(sorted({*_built_in_api_versions(), *release.api_versions}))
-    output = run_renderer(path, [*_template_command(path, release), f"--api-versions={served}"])
+    output = _run_template(path, release, release.api_versions)
     parts, objects = _SOURCE.split(output), []
     for source, text in zip(parts[1::2], parts[2::2], strict=True):
         template = source.decode(errors="replace")
@@ -127,6 +139,47 @@ def _names_remote_schema(name: str, content: IO[bytes]) -> bool:
     return False
 
 
+def copy_without_remote_schemas(path: Path, directory: Path) -> Path:
+    """Write a chart into a directory without the schemas that Helm would complete by a download. Raises OSError."""
+    copy = directory / (path.resolve().name or "chart")
+    if path.is_file():
+        copy.write_bytes(_archive_without_remote_schemas(path.read_bytes()))
+        return copy
+    copy_chart(path, copy)
+    for folder in (copy, *filter(Path.is_dir, copy.rglob("*"))):
+        folder.chmod(0o700)  # The original may be read-only.
+    for file in filter(has_remote_schema, [*copy.rglob("values.schema.json"), *copy.rglob("*.tgz")]):
+        if file.suffix == ".tgz":
+            file.write_bytes(_archive_without_remote_schemas(file.read_bytes()))
+        else:
+            file.unlink()
+    return copy
+
+
+def _archive_without_remote_schemas(archive: bytes) -> bytes:
+    output = io.BytesIO()
+    with tarfile.open(fileobj=output, mode="w:gz", compresslevel=1) as target:
+        for name, content in archived_files(archive):
+            if _names_remote_schema(name, io.BytesIO(content)):
+                if not name.endswith(".tgz"):
+                    continue
+                content = _archive_without_remote_schemas(content)
+            member = tarfile.TarInfo(name)
+            member.size = len(content)
+            target.addfile(member, io.BytesIO(content))
+    return output.getvalue()
+
+
+def archived_files(archive: bytes) -> Iterator[tuple[str, bytes]]:
+    """Yield the path and the contents of each file in the archive of a chart. Raises InstallError."""
+    try:
+        with tarfile.open(fileobj=io.BytesIO(archive)) as source:
+            for member in filter(tarfile.TarInfo.isfile, source):
+                yield member.name, (source.extractfile(member) or io.BytesIO()).read()
+    except (tarfile.TarError, EOFError) as error:
+        raise InstallError("the chart is no archive of Helm, or it is damaged") from error
+
+
 def lacks_version(path: Path) -> bool:
     """Whether a path is the directory of a chart whose version is empty or a placeholder, which Helm refuses."""
     with suppress(OSError):
@@ -159,11 +212,11 @@ def copy_chart(source: Path, target: Path) -> None:
     shutil.copytree(source, target, ignore=ignored, copy_function=shutil.copyfile, ignore_dangling_symlinks=True)
 
 
-def is_helm_3(path: Path) -> bool:
-    """Whether the helm that renders a chart is older than Helm 4."""
+def helm_version(path: Path) -> HelmVersion:
+    """Return the version of the helm that renders a chart."""
     with suppress(InstallError):
-        return run_renderer(path, [find_helm(path), "version", "--short"]).startswith(b"v3.")
-    return False
+        return HelmVersion(run_helm(path, "version", "--short").decode(errors="replace").strip())
+    return HelmVersion("of an unknown version")
 
 
 def helm_hooks(document: Document) -> set[str]:
@@ -193,11 +246,41 @@ def find_helm(path: Path) -> str:
     )
 
 
-def _template_command(path: Path, release: HelmRelease) -> list[str]:
-    line = [find_helm(path), "template", release.name or default_release_name(path), str(path.absolute())]
-    line += [f"--namespace={release.namespace}", f"--kube-version={release.kubernetes_version}"]
-    line += release.value_flags
-    return [*line, "--is-upgrade"] if release.is_upgrade else line
+def run_helm(path: Path, *arguments: str) -> bytes:
+    """Return what helm prints about a chart. Raises InstallError."""
+    return run_renderer(path, [find_helm(path), *arguments], HELM_VARIABLES)
+
+
+def write_helm_kubeconfig(directory: Path, url: str) -> Path:
+    """Write the kubeconfig for a server that needs no credentials, and return its path."""
+    kubeconfig = {
+        "clusters": [{"name": "minik8s", "cluster": {"server": url}}],
+        "contexts": [{"name": "minik8s", "context": {"cluster": "minik8s"}}],
+        "current-context": "minik8s",
+    }
+    file = directory / "kubeconfig"
+    file.touch(0o600)
+    file.write_text(json.dumps(kubeconfig))
+    return file
+
+
+def _run_template(path: Path, release: HelmRelease, api_versions: Collection[str], *flags: str) -> bytes:
+    arguments = ["template", release.name or default_release_name(path), str(path.absolute())]
+    arguments += [f"--namespace={release.namespace}", f"--kube-version={release.kubernetes_version}"]
+    arguments += [*release.value_flags, *flags]
+    arguments += [f"--api-versions={name}" for name in sorted({*_built_in_api_versions(), *api_versions})]
+    if release.is_upgrade:
+        arguments.append("--is-upgrade")
+    if not release.existing:
+        return run_helm(path, *arguments)
+    from minik8s.install.lookup_server import LookupAnswers, serving_lookups  # It loads all models.
+
+    answers = LookupAnswers(release.existing, release.namespace, api_versions, release.kubernetes_version)
+    with serving_lookups(answers) as url, tempfile.TemporaryDirectory(prefix="minik8s-helm-") as directory:
+        kubeconfig = write_helm_kubeconfig(Path(directory), url)
+        arguments += ["--dry-run=server", "--disable-openapi-validation", f"--kubeconfig={kubeconfig}"]
+        variables = [*HELM_VARIABLES, "HELM_QPS=1000", f"KUBECACHEDIR={directory}"]
+        return run_renderer(path, [find_helm(path), *arguments], variables)
 
 
 def _built_in_api_versions() -> set[str]:

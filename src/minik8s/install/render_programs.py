@@ -38,9 +38,11 @@ def find_kustomize() -> KustomizeProgram | None:
     return outdated
 
 
-def run_renderer(path: Path, line: Sequence[str]) -> bytes:
-    """Return what a program prints for a path. Raises InstallError with its message."""
+def run_renderer(path: Path, line: Sequence[str], variables: Sequence[str] = ()) -> bytes:
+    """Return what a program prints for a path. `variables` are `NAME=VALUE`. Raises InstallError with its message."""
     tool = Path(line[0]).name
+    if variables:
+        line = ["/usr/bin/env", *variables, *line]
     try:
         done = subprocess.run(line, stdin=subprocess.DEVNULL, capture_output=True, timeout=_TIMEOUT_S, check=False)
     except subprocess.TimeoutExpired:

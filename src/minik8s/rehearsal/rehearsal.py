@@ -7,6 +7,7 @@ from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
+from functools import partial
 from http.client import HTTPException
 from pathlib import Path
 from time import monotonic
@@ -27,12 +28,14 @@ from minik8s.harness.report_text import progress_line
 from minik8s.harness.secret_redaction import SharedSecretRedactor
 from minik8s.harness.skipped_checks import SkippedCheck, describe_error
 from minik8s.install.errors import InstallError
+from minik8s.install.helm_charts import find_helm
 from minik8s.rehearsal.errors import RehearsalError
 from minik8s.rehearsal.events.apply_chart import APPLY
-from minik8s.rehearsal.events.catalog import describe_omitted_events, plan_events
+from minik8s.rehearsal.events.catalog import describe_omitted_events, omitted_events, plan_events
 from minik8s.rehearsal.events.event import InstalledSource, PlannedEvent
 from minik8s.rehearsal.observation.cluster_state import ClusterState, ObjectName
 from minik8s.rehearsal.observation.recording import StepKind
+from minik8s.rehearsal.production_runs import ProductionRuns
 from minik8s.rehearsal.reports.environment_redaction import hide_environment_in_problem
 from minik8s.rehearsal.reports.pages import record_timeline
 from minik8s.rehearsal.reports.text import describe_installation
@@ -91,14 +94,16 @@ class Rehearsal:
     secrets: SharedSecretRedactor = field(default_factory=SharedSecretRedactor)
     """Pass each text about the result through this before you show it."""
 
+    def __post_init__(self) -> None:
+        for source, _ in self.source.sources:
+            self.secrets.add(secrets_to_hide(source.objects, self.source))
+
     def run(self) -> RehearsalResult:
         """Run the rehearsal. Raises RehearsalError or InstallError if the source does not get ready.
 
         When the events have begun, Ctrl-C only ends the rehearsal, and the result says so.
         """
         begun_s = monotonic()
-        for source, _ in self.source.sources:
-            self.secrets.add(secrets_to_hide(source.objects, self.source))
         if self.copy:  # A wrong name of an event must not cost the start of a large copy.
             plan_events(self.copied_source(SourceVersions(SourceVersion(()))), self.only)
         self.report("starting the copy" if self.copy else "starting the cluster")
@@ -143,6 +148,7 @@ class _RehearsalRuns:
         self._added_nodes: list[Document] = []
         self._schemas: dict[str, Document] = {}
         self._events: dict[EventName, PlannedEvent] = {}
+        self._performed: list[EventName] = []  # an item for each fork of an event
         pods = sum(each["kind"] == "Pod" for each in settings.copy.objects) if settings.copy else 0
         forks = min(settings.clusters, max(2, _PODS_AT_ONCE // (pods + 1)))
         self._forks = ThreadPoolExecutor(forks, "minik8s-rehearsal-event")
@@ -165,6 +171,9 @@ class _RehearsalRuns:
             if installed.versions.current.chart and not (settings.has_all or settings.only):
                 result.not_modelled.append("Other values and the chart's next version were not tried. Add --all.")
         self._events = plan_events(installed, settings.only, has_all=settings.has_all)
+        result.planned = list(self._events)
+        if chart := installed.versions.current.chart:
+            result.helm = f"{chart.helm.text} ({find_helm(chart.path)})"
         settings.report(result.installed)
         with self._forks, ThreadPoolExecutor(min(settings.runs, settings.clusters), "minik8s-rehearsal-run") as threads:
             runs = [
@@ -172,6 +181,7 @@ class _RehearsalRuns:
             ]
             try:
                 self._report_progress(runs)
+                threads.submit(self._perform_in_production, installed).result()
             except KeyboardInterrupt:
                 result.is_interrupted = True
                 settings.report("interrupted: stopping the clusters")
@@ -191,8 +201,18 @@ class _RehearsalRuns:
         self._result.installed = summary[0]
         self._result.copy = CopiedSource(plan.node_autoscaler, plan.already_broken, summary, lacks_budgets, unread)
         self._result.not_modelled += describe_copy_limits(plan, self._base.versions.current)
-        self._result.not_modelled += () if self._settings.only else describe_omitted_events(installed)
+        if not self._settings.only:
+            self._result.not_modelled += describe_omitted_events(installed)
+            self._result.omitted = omitted_events(installed)
         return installed
+
+    def _perform_in_production(self, installed: InstalledSource) -> None:
+        """With `--all`, perform events on the chart with values for production."""
+        settings, chart = self._settings, installed.versions.current.chart
+        if chart and settings.has_all and not (settings.only or settings.copy):
+            settings.report("trying values for production")
+            runs = ProductionRuns(self, self._forks, self._base.snapshot, installed, chart)
+            self._result.production = runs.perform_all(self._result.outcomes, settings.runs + len(self._performed))
 
     def _install_on_enough_nodes(self, stack: ExitStack) -> _Installation:
         """Try the installation, until the cluster has the nodes that it needs. Raises RehearsalError."""
@@ -229,7 +249,7 @@ class _RehearsalRuns:
                 installed, saved = made or self._install(stack)
                 return installed, stack.enter_context(saved)
 
-            if own and (started := self._attempt(f"run {run + 1}", start_snapshot)):
+            if own and (started := self.attempt(f"run {run + 1}", start_snapshot, self._result.not_tried)):
                 (installed, snapshot), equal = started, dict[Hashable, list[EventName]]()
                 for name in own:
                     signature = events[name].signature
@@ -242,7 +262,7 @@ class _RehearsalRuns:
     def _install(self, stack: ExitStack) -> _Installation:
         """Install the source in a new fork, and save its state until the end of `stack`."""
         with self._base.snapshot.fork() as fork:
-            with self._rehearsed(fork, is_empty=True) as cluster:
+            with self.rehearsed(fork, is_empty=True) as cluster:
                 install_until_ready(cluster, self._base.versions.current, "the source")
             installed = InstalledSource(self._base.versions, cluster.state, self._ignored, self._settings.adds_nodes)
             return installed, stack.enter_context(fork.snapshot().saved())
@@ -250,19 +270,22 @@ class _RehearsalRuns:
     def _try_event(self, names: Sequence[EventName], run: int, snapshot: ClusterSnapshot[Fork]) -> None:
         """Perform the first of some equal events. Its outcome counts for all."""
         name = names[0]
-        event, is_copy = self._events[name], bool(self._settings.copy)
-
-        def perform() -> EventOutcome:
-            with snapshot.fork() as fork, self._rehearsed(fork, is_empty=not event.is_source_installed) as cluster:
-                event.perform(cluster)
-                problems, remarks = self._judge(cluster)
-                has_page = problems and self._settings.has_pages and cluster.recording.steps
-                timeline = record_timeline(fork, is_copy=is_copy) if has_page else b""
-            return EventOutcome(name, event.condition, run, problems, frozenset(remarks), timeline)
-
+        self._performed.append(name)
+        perform = partial(self.perform_event, name, self._events[name], run, snapshot)
         # Ctrl-C also ends a helm that renders, which is no fault of the chart.
-        if (outcome := self._attempt(str(name), perform)) and not self._cancelled.is_set():
+        if (outcome := self.attempt(str(name), perform, self._result.not_tried)) and not self._cancelled.is_set():
             self._result.outcomes += [outcome._replace(event=equal) for equal in names]
+
+    def perform_event(
+        self, name: EventName, event: PlannedEvent, run: int, snapshot: ClusterSnapshot[Fork]
+    ) -> EventOutcome:
+        """Perform an event in a new fork of a snapshot, and judge it."""
+        with snapshot.fork() as fork, self.rehearsed(fork, is_empty=not event.is_source_installed) as cluster:
+            event.perform(cluster)
+            problems, remarks = self._judge(cluster)
+            has_page = problems and self._settings.has_pages and cluster.recording.steps
+            timeline = record_timeline(fork, is_copy=bool(self._settings.copy)) if has_page else b""
+        return EventOutcome(name, event.condition, run, problems, frozenset(remarks), timeline, cluster.shares)
 
     def _judge(self, cluster: RehearsedCluster) -> tuple[list[Problem], set[Remark]]:
         problems, remarks = judge(cluster.recording, self._ignored)
@@ -279,7 +302,7 @@ class _RehearsalRuns:
         return problems, remarks | {found for found in cluster.observations if isinstance(found, Remark)}
 
     @contextmanager
-    def _rehearsed(self, fork: ClusterHandle, *, is_empty: bool) -> Iterator[RehearsedCluster]:
+    def rehearsed(self, fork: ClusterHandle, *, is_empty: bool) -> Iterator[RehearsedCluster]:
         """Record what happens in a fork. An empty one gets the nodes that the first installation has added."""
         with observe_fork(fork, self._settings.operator, self._mark, self._cancelled) as observer:
             is_copy, writer = bool(self._settings.copy), ObjectWriter(observer.api, self._base.served, self._schemas)
@@ -290,10 +313,11 @@ class _RehearsalRuns:
                     add_nodes(cluster, self._added_nodes)
                 yield cluster
             finally:
-                self._settings.secrets.add(secrets_to_hide(cluster.state.of_kind("Secret"), self._settings.source))
+                secrets = [*cluster.state.of_kind("Secret"), *cluster.unstored_secrets]
+                self._settings.secrets.add(secrets_to_hide(secrets, self._settings.source))
 
-    def _attempt(self, name: str, task: Callable[[], T]) -> T | None:
-        """Run a task, again if its cluster fails. If it cannot be done, the result names it as not tried."""
+    def attempt(self, name: str, task: Callable[[], T], skipped: list[SkippedCheck]) -> T | None:
+        """Run a task, again if its cluster fails. If it cannot be done, its name and the reason go into `skipped`."""
         reason = ""
         for _ in range(_ATTEMPTS):
             if self._cancelled.is_set():
@@ -310,5 +334,5 @@ class _RehearsalRuns:
                 reason = describe_error(error)
                 break
         if not self._cancelled.is_set():
-            self._result.not_tried.append(SkippedCheck(name, reason))
+            skipped.append(SkippedCheck(name, reason))
         return None

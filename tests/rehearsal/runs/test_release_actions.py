@@ -81,7 +81,7 @@ def chart(base: BaseCluster, helm: int, tmp_path_factory: pytest.TempPathFactory
     def prepare(*objects: dict | str, waits: bool = False) -> SourceVersion:
         path = write_chart(tmp_path_factory.mktemp("chart"), *objects)
         return (
-            render_versions(path, HelmRelease(namespace="shop"), waits=waits)
+            render_versions(path, HelmRelease(namespace="shop"), scratch=path.parent, waits=waits)
             .prepared(base.versions.current.target)
             .current
         )

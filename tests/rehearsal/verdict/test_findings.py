@@ -9,9 +9,11 @@ from minik8s.harness.skipped_checks import SkippedCheck
 from minik8s.rehearsal.observation.cluster_state import ObjectName
 from minik8s.rehearsal.reports.json_document import result_as_json
 from minik8s.rehearsal.reports.junit import render_junit
-from minik8s.rehearsal.reports.text import format_report
+from minik8s.rehearsal.reports.text import format_report, remark_lines
 from minik8s.rehearsal.verdict.findings import EventName, EventOutcome, RehearsalResult
-from minik8s.rehearsal.verdict.problems import Explanation, Problem, ProblemKind
+from minik8s.rehearsal.verdict.problems import Explanation, Problem, ProblemKind, Remark, RemarkKind
+from minik8s.rehearsal.verdict.production_remarks import production_remarks
+from minik8s.rehearsal.verdict.shares import TriedShare
 from minik8s.rehearsal.verdict.why_answers import describe_change
 from minik8s.why.diagnosis import Diagnosis, json_patch_command, kubectl_command
 
@@ -64,10 +66,10 @@ def test_accepted_findings_do_not_fail_and_those_that_are_gone_are_named() -> No
     assert "web is down. Reason: a cache" in format_report(result, command)
 
 
-def test_a_report_without_findings_names_its_events_and_ends_with_what_was_not_modelled() -> None:
+def test_a_report_without_findings_names_its_events_and_ends_with_what_was_not_modelled_and_the_share() -> None:
     report = format_report(concluded(), command)
     assert "3 events in 5 runs and 0 s: no findings in these events\ntried: 2 lose, 1 reinstall" in report
-    assert report.endswith("Not modelled:\n  No image runs.")
+    assert report.endswith("Not modelled:\n  No image runs.\n\ntried 3 of 3 events")
 
 
 def test_an_event_that_was_not_tried_makes_the_rehearsal_incomplete() -> None:
@@ -87,6 +89,34 @@ def test_junit_and_json_have_the_finding_and_the_events() -> None:
     }
     (found,) = result_as_json(result, command)["findings"]
     assert (found["seen"], found["runs"], found["command"][-2:]) == (1, 5, ["lose", "node-0"])
+
+
+def test_all_reports_give_the_shares_and_name_what_was_skipped() -> None:
+    result = concluded()
+    switches = TriedShare("switches", 34, [SkippedCheck("tls", "name a certificate")])
+    result.outcomes.append(EventOutcome(EventName("values", "switches"), "", 0, shares=[switches]))
+    result.omitted = [EventName("restart", "web")]
+    last_line = "tried 4 of 5 events, 33 of 34 switches; skipped: restart web, tls"
+    assert format_report(result, command).endswith(f"of the switches, tls: name a certificate\n{last_line}")
+    junit = ElementTree.fromstring(render_junit(result, command, str))
+    assert junit.findtext("testsuite/system-out", "").endswith(last_line)
+    assert [case.get("name") for case in junit.findall(".//skipped/..")] == ["restart web", "switches: tls"]
+    document = result_as_json(result, command)
+    assert (document["share"], document["values"]["switches"]["share"]) == ("4 of 5", "33 of 34")
+    assert exit_code(result) == 0
+
+
+def test_the_remarks_about_single_replicas_have_one_line() -> None:
+    kinds = {"a": RemarkKind.ONE_REPLICA, "b": RemarkKind.STAYS_DOWN, "c": RemarkKind.RECREATE}
+    (line,) = remark_lines({Remark(kind, ObjectName("Deployment", "shop", name)) for name, kind in kinds.items()})
+    assert line.endswith(": Deployment shop/a, Deployment shop/b, Deployment shop/c.")
+
+
+def test_values_for_production_only_get_remarks_on_what_is_new() -> None:
+    usual = EventOutcome(EventName("lose", "node-0"), "a node is lost", 0, [problem("outage", "known")])
+    outcome = usual._replace(problems=[problem("outage", "known"), problem("outage", "new")])
+    (remark,) = production_remarks([usual], [("ci/a-values.yaml", outcome), ("ci/b-values.yaml", outcome)])
+    assert remark.detail == "with ci/a-values.yaml, if a node is lost, new is down. It is broken."
 
 
 WEB = {"metadata": {"name": "web", "namespace": "shop"}}

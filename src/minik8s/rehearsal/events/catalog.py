@@ -60,6 +60,13 @@ def describe_omitted_events(installed: InstalledSource) -> Iterator[str]:
         yield f"The {count} events for {series} were not tried. Name the event `{kind}`, with or without a target."
 
 
+def omitted_events(installed: InstalledSource) -> list[EventName]:
+    """Return the events of the series that are too long to be tried by default."""
+    long = _long_series(installed)
+    events = _all_events(installed, None).items()
+    return [name for name, event in events if event.is_default and (name.kind, event.series) in long]
+
+
 def _all_events(installed: InstalledSource, only: EventName | None) -> dict[EventName, PlannedEvent]:
     kinds = [EVENTS[only.kind]] if only else EVENTS.values()
     return {EventName(kind.name, each.target): each for kind in kinds for each in kind.plan(installed)}

@@ -4,6 +4,7 @@ import json
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
+from minik8s.harness.skipped_checks import SkippedCheck
 from minik8s.kubectl.connection.yaml_text import load_yaml
 from minik8s.rehearsal.errors import RehearsalError
 from minik8s.rehearsal.events.event import EventKind, InstalledSource, PlannedEvent
@@ -21,13 +22,14 @@ from minik8s.rehearsal.setup.value_variants import (
 )
 from minik8s.rehearsal.setup.versions import SourceVersion
 from minik8s.rehearsal.verdict.problems import Explanation, Observation, Problem, Remark, RemarkKind
+from minik8s.rehearsal.verdict.shares import TriedShare
 from minik8s.rehearsal.verdict.why_answers import as_sentence
 
 _BATCHES_MAX = 24
 """If a chart has more examples, some share a rendering, and are only tried alone if that shows something."""
 _OTHER_TYPE = "wrong type for value; expected string"  # The chart wants the field as a template.
 _EMPTY_LIST = "could not find expected ':'"  # YAML allows items in the column of their key, but no `[]`.
-_Search = Callable[[HelmChart, ValueTrials], Iterator[Observation]]
+_Search = Callable[[HelmChart, ValueTrials], Iterator[Observation | TriedShare]]
 
 
 def _plan(installed: InstalledSource) -> Iterator[PlannedEvent]:
@@ -35,7 +37,7 @@ def _plan(installed: InstalledSource) -> Iterator[PlannedEvent]:
     if not version.chart or installed.is_copy:
         return
     searches: dict[str, _Search] = {"switches": _try_switches, "examples": _try_examples}
-    if any(version.chart.path.glob("ci/*-values.yaml")):
+    if version.chart.ci_files:
         searches["ci"] = _try_ci_files
     if version.chart.release.value_flags:
         searches["unused"] = _find_unused
@@ -45,20 +47,26 @@ def _plan(installed: InstalledSource) -> Iterator[PlannedEvent]:
 
 
 def _perform(version: SourceVersion, chart: HelmChart, search: _Search, cluster: RehearsedCluster) -> None:
-    cluster.observations += search(chart, ValueTrials(cluster, chart, version.target.served))
+    for result in search(chart, ValueTrials(cluster, chart, version.target.served)):
+        if isinstance(result, TriedShare):
+            cluster.shares.append(result)
+        else:
+            cluster.observations.append(result)
 
 
-def _try_switches(chart: HelmChart, trials: ValueTrials) -> Iterator[Observation]:
-    variants = switches(chart, default_values(chart), values_of_user(chart))
+def _try_switches(chart: HelmChart, trials: ValueTrials) -> Iterator[Observation | TriedShare]:
+    variants = list(switches(chart, default_values(chart), values_of_user(chart)))
     for values, fault in _new_faults(trials, [item.values for item in variants if trials.text(item.enabling)]):
         if fault.kind or all(values.values()):  # Who switches a part off provides it in another way.
             is_offered = all(isinstance(value, bool) for value in values.values())
             lacks_value = fault.lacks_value or _EMPTY_LIST in fault.cause
             yield _judge(values, fault, is_certain=(is_offered or fault.is_misplaced) and not lacks_value)
+    yield TriedShare("switches", len(variants), _skipped_variants(trials, variants, variants))
 
 
-def _try_examples(chart: HelmChart, trials: ValueTrials) -> Iterator[Observation]:
-    variants = [item for item in examples(default_values(chart), values_of_user(chart)) if trials.text(item.enabling)]
+def _try_examples(chart: HelmChart, trials: ValueTrials) -> Iterator[Observation | TriedShare]:
+    offered = list(examples(default_values(chart), values_of_user(chart)))
+    variants = [item for item in offered if trials.text(item.enabling)]
     suspects: list[ValueVariant] = []
     for batch in (variants[start::_BATCHES_MAX] for start in range(_BATCHES_MAX)):
         suspects += _suspects(trials, batch)
@@ -73,6 +81,23 @@ def _try_examples(chart: HelmChart, trials: ValueTrials) -> Iterator[Observation
     for item in ignored:
         if item.path[:-1] in in_use:
             yield Remark(RemarkKind.IGNORED_EXAMPLE, ObjectName("Value", "", ".".join(item.path)))
+    yield TriedShare("examples", len(offered), _skipped_variants(trials, offered, suspects))
+
+
+def _skipped_variants(
+    trials: ValueTrials, variants: Sequence[ValueVariant], tried_alone: Sequence[ValueVariant]
+) -> list[SkippedCheck]:
+    """Return the variants that the chart does not let a rehearsal try. The others have rendered in a batch."""
+    skipped = []
+    for variant in variants:
+        name = ".".join(variant.path)
+        if isinstance(variant.value, str):
+            name += f"={variant.value}"
+        if not trials.text(variant.enabling):
+            skipped.append(SkippedCheck(name, trials.refusal(variant.enabling) or "its section does not render"))
+        elif variant in tried_alone and (refusal := trials.refusal(variant.values)):
+            skipped.append(SkippedCheck(name, refusal))
+    return skipped
 
 
 def _suspects(trials: ValueTrials, batch: Sequence[ValueVariant]) -> Sequence[ValueVariant]:
@@ -84,14 +109,20 @@ def _suspects(trials: ValueTrials, batch: Sequence[ValueVariant]) -> Sequence[Va
     return batch if len(batch) < 3 else [*_suspects(trials, batch[::2]), *_suspects(trials, batch[1::2])]
 
 
-def _try_ci_files(chart: HelmChart, trials: ValueTrials) -> Iterator[Observation]:
+def _try_ci_files(chart: HelmChart, trials: ValueTrials) -> Iterator[Observation | TriedShare]:
     try:
-        variants = [dict(leaves(load_yaml(file.read_bytes()))) for file in sorted(chart.path.glob("ci/*-values.yaml"))]
+        variants = [dict(leaves(load_yaml(file.read_bytes()))) for file in chart.ci_files]
     except ValueError as error:
-        raise RehearsalError(f"a file in {chart.path / 'ci'} is not valid YAML: {error}") from error
+        raise RehearsalError(f"a file in {chart.ci_files[0].parent} is not valid YAML: {error}") from error
     for values, fault in _new_faults(trials, variants):
         if fault.kind:  # These files often name objects that the chart's own tests create.
             yield _judge(values, fault, is_certain=True)
+    skipped = []
+    for file, values in zip(chart.ci_files, variants, strict=True):
+        if refusal := trials.refusal(values):
+            skipped.append(SkippedCheck(f"ci/{file.name}", "the chart refuses it"))
+            yield Remark(RemarkKind.REFUSED_CI_FILE, ObjectName("File", "", f"ci/{file.name}"), refusal)
+    yield TriedShare("files of ci", len(variants), skipped)
 
 
 def _find_unused(chart: HelmChart, trials: ValueTrials) -> Iterator[Observation]:

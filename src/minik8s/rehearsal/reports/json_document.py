@@ -2,6 +2,7 @@
 
 from minik8s.rehearsal.reports.text import RepeatCommand
 from minik8s.rehearsal.verdict.findings import CopiedSource, RehearsalFinding, RehearsalResult
+from minik8s.rehearsal.verdict.shares import TriedShare
 
 
 def result_as_json(result: RehearsalResult, command: RepeatCommand) -> dict[str, object]:
@@ -9,6 +10,10 @@ def result_as_json(result: RehearsalResult, command: RepeatCommand) -> dict[str,
     return {
         "installed": result.installed,
         "events": [*map(str, result.events)],
+        **_share_as_json(result.event_share),
+        "values": {share.noun: _share_as_json(share) for share in result.value_shares},
+        "production_flags": result.production.flags,
+        "helm": result.helm or None,
         "interrupted": result.is_interrupted,
         "not_tried": [each._asdict() for each in result.not_tried],
         "seconds": round(result.lasted_s, 1),
@@ -26,6 +31,15 @@ def result_as_json(result: RehearsalResult, command: RepeatCommand) -> dict[str,
         "obsolete": result.obsolete,
         "not_modelled": result.not_modelled,
         "copy": _copy_as_json(result.copy) if result.copy else None,
+    }
+
+
+def _share_as_json(share: TriedShare) -> dict[str, object]:
+    return {
+        "tried": share.tried,
+        "planned": share.planned,
+        "share": f"{share.tried} of {share.planned}",
+        "skipped": [skipped._asdict() for skipped in share.skipped],
     }
 
 

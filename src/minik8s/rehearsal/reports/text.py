@@ -1,4 +1,4 @@
-"""The report of a rehearsal as text. It says what was tried, and ends with what was not modelled. Pure."""
+"""The report of a rehearsal as text. It ends with what was not modelled, and with how much was tried. Pure."""
 
 import shlex
 from collections.abc import Callable, Iterator, Sequence
@@ -14,6 +14,7 @@ from minik8s.rehearsal.verdict.problems import ProblemKind, Remark, RemarkKind
 RepeatCommand = Callable[[EventName], Sequence[str]]
 """Returns the command line that tries one event alone."""
 _ALL = 1000
+_OF_ONE_REPLICA = (RemarkKind.ONE_REPLICA, RemarkKind.STAYS_DOWN, RemarkKind.RECREATE)
 
 
 def format_report(result: RehearsalResult, command: RepeatCommand) -> str:
@@ -24,11 +25,17 @@ def format_report(result: RehearsalResult, command: RepeatCommand) -> str:
         list_with_heading(
             "Remarks on what may be intended:", [*remark_lines(result.remarks, is_copy=bool(copy))], _ALL
         ),
+        list_with_heading(
+            "Values for production that were installed, too:",
+            [f"{name}: {flags}" for name, flags in result.production.flags.items()],
+            _ALL,
+        ),
         list_with_heading("Accepted:", [f"{each.summary} Reason: {reason}" for each, reason in result.accepted]),
         list_with_heading("Accepted, but not found any more, so that you can remove them:", result.obsolete),
         [*summary_lines(result)],
         copy.summary if copy else (),
         list_with_heading("Not modelled:", result.not_modelled, _ALL),
+        [*list_with_heading("Skipped:", list(_skipped_lines(result)), _ALL), share_line(result)],
     ]
     return "\n\n".join("\n".join(lines) for lines in sections if lines)
 
@@ -73,6 +80,9 @@ def format_finding(found: RehearsalFinding, number: int, command: RepeatCommand)
 
 def remark_lines(remarks: set[Remark], *, is_copy: bool = False) -> Iterator[str]:
     """Yield a line for each kind of remark, with its objects. For a copy, all that stay down are named."""
+    if not is_copy:
+        yield from _single_replica_lines(remarks)
+        remarks = {remark for remark in remarks if remark.kind not in _OF_ONE_REPLICA}
     for kind in RemarkKind:
         if names := {str(each.subject) for each in remarks if each.kind is kind}:
             subjects: dict[str, list[str]] = {}
@@ -86,6 +96,40 @@ def remark_lines(remarks: set[Remark], *, is_copy: bool = False) -> Iterator[str
                 yield f"{kind}: {format_names(names)}."
 
 
+def _single_replica_lines(remarks: set[Remark]) -> Iterator[str]:
+    """Yield one line for all workloads that are down whenever a pod is replaced, as their authors know."""
+    trivial = [remark for remark in remarks if remark.kind in _OF_ONE_REPLICA]
+    kinds = {remark.kind for remark in trivial}
+    if not kinds:
+        return
+    causes = ["one replica"] if kinds != {RemarkKind.RECREATE} else []
+    if RemarkKind.RECREATE in kinds:
+        causes.append("the strategy Recreate")
+    loss = ", or while their node or zone is lost" if RemarkKind.STAYS_DOWN in kinds else ""
+    names = format_names({str(remark.subject) for remark in trivial})
+    yield f"With {' or '.join(causes)}, these are down while their pods are replaced{loss}: {names}."
+
+
+def share_line(result: RehearsalResult) -> str:
+    """Return the last line of a report: how much of each sort was tried, and the first names of what was not."""
+    shares = [result.event_share, *result.value_shares]
+    names = {skipped.name for skipped in result.not_tried}
+    for share in shares:
+        names.update(skipped.name for skipped in share.skipped)
+    line = f"tried {', '.join(map(str, shares))}"
+    return f"{line}; skipped: {format_names(names, at_most=3)}" if names else line
+
+
+def _skipped_lines(result: RehearsalResult) -> Iterator[str]:
+    """Yield a line for each reason, with all that was skipped for it. Other sections have the events."""
+    for share in result.value_shares:
+        names_by_reason: dict[str, list[str]] = {}
+        for name, reason in share.skipped:
+            names_by_reason.setdefault(reason, []).append(name)
+        for reason, names in names_by_reason.items():
+            yield f"of the {share.noun}, {', '.join(names)}: {' '.join(reason.split())}"
+
+
 def summary_lines(result: RehearsalResult) -> Iterator[str]:
     """Yield the number of findings, the events that it is about, and those that were not tried."""
     findings = format_count(len(result.findings), "finding") if result.findings else "no findings in these events"
@@ -96,6 +140,8 @@ def summary_lines(result: RehearsalResult) -> Iterator[str]:
     yield f"{format_count(len(result.events), 'event')} in {runs} and {result.lasted_s:.0f} s: {findings}{accepted}"
     if kinds := [each.kind for each in result.events]:
         yield f"tried: {', '.join(f'{kinds.count(kind)} {kind}' for kind in dict.fromkeys(kinds))}"
+    if result.helm:
+        yield f"with Helm {result.helm}"
     if result.copy and result.copy.lacks_budgets:
         yield "not checked: whether a PodDisruptionBudget blocks a drain, as the source does not tell which ones exist"
     if result.copy and result.copy.unread:

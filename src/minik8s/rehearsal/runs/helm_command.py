@@ -14,7 +14,7 @@ from queue import Empty
 from time import monotonic
 
 from minik8s.api.documents import Document
-from minik8s.install.helm_charts import find_helm, helm_hooks
+from minik8s.install.helm_charts import HELM_VARIABLES, find_helm, helm_hooks, write_helm_kubeconfig
 from minik8s.install.manifest_lookup import CRD, WEBHOOK_CONFIGURATIONS, is_built_in
 from minik8s.rehearsal.errors import RehearsalError
 from minik8s.rehearsal.observation.cluster_state import ObjectName, reference_to
@@ -29,8 +29,8 @@ from minik8s.why.missing_references import references_of
 
 BETWEEN_RELEASES_S = 86400
 _POLL_S, _SILENCE_MAX_S = 0.02, 240.0
-_CONNECTION_SETTINGS = ("APISERVER", "CONTEXT", "TOKEN", "ASUSER", "ASGROUPS", "CAFILE", "TLS_SERVER_NAME")
 _LEADING_OUTSIDE = (*WEBHOOK_CONFIGURATIONS, CRD, "Service")
+_RELEASE_RECORD = "helm.sh/release.v1"
 _TTL = "ttlSecondsAfterFinished"
 
 
@@ -76,16 +76,9 @@ class HelmCommand:
         return sorted(self._refusals.values(), key=str) or [FailedAction("helm", self._chart.reference, message)]
 
     def _command_line(self, directory: Path, arguments: Sequence[str]) -> list[str]:
-        kubeconfig = {
-            "clusters": [{"name": "fork", "cluster": {"server": self._proxy.url}}],
-            "contexts": [{"name": "fork", "context": {"cluster": "fork"}}],
-            "current-context": "fork",
-        }
-        (directory / "kubeconfig").write_text(json.dumps(kubeconfig))
-        # The user's variables can name their own cluster, or a database for the releases.
-        variables = [f"HELM_KUBE{name}=" for name in _CONNECTION_SETTINGS]
-        variables += ["HELM_DRIVER=secret", "HELM_QPS=1000", f"KUBECACHEDIR={directory}"]
-        flags = [f"--kubeconfig={directory / 'kubeconfig'}", f"--namespace={self._chart.release.namespace}"]
+        kubeconfig = write_helm_kubeconfig(directory, self._proxy.url)
+        variables = [*HELM_VARIABLES, "HELM_QPS=1000", f"KUBECACHEDIR={directory}"]
+        flags = [f"--kubeconfig={kubeconfig}", f"--namespace={self._chart.release.namespace}"]
         return ["/usr/bin/env", *variables, find_helm(self._chart.path), *arguments, *flags]
 
     def _answer_writes(self, helm: "subprocess.Popen[bytes]") -> None:
@@ -112,6 +105,8 @@ class HelmCommand:
         body = json.loads(request.body)
         current = self._read(request) if request.method != "POST" else None
         document = current or body
+        if document.get("kind") == "Secret" and document.get("type") != _RELEASE_RECORD:
+            self._cluster.unstored_secrets.append(body | {"kind": "Secret"})  # A refusal may quote it.
         if document.get("kind") in WEBHOOK_CONFIGURATIONS:
             self._cluster.observe()  # In a cluster, the first pods are mostly created before a webhook can refuse them.
         if self._chart.waits and helm_hooks(body) and self._has_written_objects:

@@ -13,6 +13,7 @@ from minik8s.rehearsal.observation.workloads import Workloads, scheduling_failur
 from minik8s.rehearsal.runs.fork_observer import ForkObserver
 from minik8s.rehearsal.runs.object_writer import ObjectWriter
 from minik8s.rehearsal.verdict.problems import Observation
+from minik8s.rehearsal.verdict.shares import TriedShare
 
 _QUIET_S, _REST_S = 0.008, 0.25
 """For how long in real time a fork must be idle before its time is moved, and before it counts as at rest."""
@@ -35,6 +36,10 @@ class RehearsedCluster:
         self._skips = self._progress = 0
         self.observations: list[Observation] = []
         """What the event has learned from renderings and dry runs, which leave no trace in the recording."""
+        self.shares: list[TriedShare] = []
+        """How much the event has tried of what the chart offers."""
+        self.unstored_secrets: list[Document] = []
+        """Secrets that the cluster may never have had, although a message can quote their values."""
         self.restart_recording()
 
     def restart_recording(self) -> None:

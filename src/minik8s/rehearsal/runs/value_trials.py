@@ -50,6 +50,7 @@ class ValueFault(NamedTuple):
     effect: str
     cause: str
     template: str = ""
+    is_unserved: bool = False  # whether the cluster lacks the kind of an object
 
     @property
     def identity(self) -> tuple[str, str]:
@@ -74,6 +75,7 @@ class ValueTrials:
         self._cluster, self._chart, self._served = cluster, chart, served
         self._responses: dict[str, tuple[int, Document]] = {}
         self._results: dict[str, tuple[list[str], list[ValueFault]]] = {}
+        self._refusals: dict[str, str] = {}
         self._namespaces: set[str] = set()
         # Many charts only render a monitor if the cluster has its kind.
         self._release = replace(chart.release, api_versions={*chart.release.api_versions, *_MONITORS})
@@ -85,6 +87,22 @@ class ValueTrials:
     def text(self, values: Values) -> str:
         """Return the objects that the chart renders with these values; "" if it does not render."""
         return "".join(self._try(values)[0])
+
+    def refusal(self, values: Values) -> str:
+        """Return the message with which the chart's own `required`, `fail` or schema refuses these values, or ""."""
+        self._try(values)
+        return self._refusals.get(_key_of(values), "")
+
+    def render(self, values: Values) -> list[tuple[str, Document]]:
+        """Return the objects for these values, each after the name of its template. Raises InstallError."""
+        return self._render(self._release, values)
+
+    def check(self, rendered: list[tuple[str, Document]]) -> list[ValueFault]:
+        """Return what fails in a rendering."""
+        faults = list(self._check(rendered))
+        if faults:  # Their messages can quote a Secret that only these values render.
+            self._cluster.unstored_secrets += [document for _, document in rendered if document["kind"] == "Secret"]
+        return faults
 
     def shrink(self, values: Values, fault: ValueFault) -> Values:
         """Return only the values without which a fault does not occur."""
@@ -108,21 +126,22 @@ class ValueTrials:
         return {path: value for path, value in fields.items() if path not in self._chart.random_fields}
 
     def _try(self, values: Values) -> tuple[list[str], list[ValueFault]]:
-        key = repr(sorted(values.items()))
+        key = _key_of(values)
         if key not in self._results:
             try:
-                rendered = self._render(self._release, values)
+                rendered = self.render(values)
             except InstallError as error:
-                cause = " ".join(str(error).split("Error: ", 1)[-1].split())
-                cause = _OUTER_TEMPLATES.sub("", cause)
+                cause = cause_of_failed_rendering(error)
                 template = next(iter(_TEMPLATE.findall(cause)), "")
                 fault = ValueFault(ProblemKind.REFUSED, "the chart does not render", cause, template)
-                self._results[key] = [], [] if is_refusal_by_chart(error) else [fault]
+                if is_refusal_by_chart(error):
+                    self._refusals[key] = cause
+                self._results[key] = [], [] if key in self._refusals else [fault]
             else:
                 texts = [
                     sys.intern(repr(item.get("metadata") if item["kind"] == CRD else item)) for _, item in rendered
                 ]
-                self._results[key] = texts, [*self._check(rendered)]
+                self._results[key] = texts, self.check(rendered)
         return self._results[key]
 
     def _render(self, release: HelmRelease, values: Values) -> list[tuple[str, Document]]:
@@ -140,7 +159,8 @@ class ValueTrials:
                 continue
             resource = self._served.get((version, kind))
             if not (resource or is_custom_group(api_group_of(original))):
-                yield ValueFault(None, f"the chart needs {kind} in {version}", "this cluster does not serve it")
+                effect = f"the chart needs {kind} in {version}"
+                yield ValueFault(None, effect, "this cluster does not serve it", is_unserved=True)
                 continue
             document = original | {"metadata": {"name": ""} | (original.get("metadata") or {})}
             document = with_namespace(document, self._release.namespace, resource or self._served["v1", "ConfigMap"])
@@ -190,3 +210,13 @@ class ValueTrials:
         elif sent is not document:
             response = {"message": str(response.get("message")).replace("ConfigMap", document["kind"])}
         return self._responses.setdefault(key, (status, response))
+
+
+def cause_of_failed_rendering(error: InstallError) -> str:
+    """Return Helm's message in one line, without the templates that only include the failing one."""
+    message = " ".join(str(error).split("Error: ", 1)[-1].split())
+    return _OUTER_TEMPLATES.sub("", message)
+
+
+def _key_of(values: Values) -> str:
+    return repr(sorted(values.items()))

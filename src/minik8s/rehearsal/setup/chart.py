@@ -12,13 +12,12 @@ from minik8s.api.documents import Document
 from minik8s.api.encoding.duplicate_keys import find_duplicate_keys
 from minik8s.install.helm_charts import (
     HelmRelease,
+    HelmVersion,
     RenderedSource,
     api_versions_of,
-    find_helm,
-    is_helm_3,
     render_templates,
+    run_helm,
 )
-from minik8s.install.render_programs import run_renderer
 from minik8s.rehearsal.observation.cluster_state import ObjectName
 
 FieldPath = tuple[str, ...]
@@ -30,7 +29,7 @@ class HelmChart(NamedTuple):
 
     path: Path
     release: HelmRelease
-    is_for_helm_3: bool = False
+    helm: HelmVersion = HelmVersion("")
     templates: Mapping[tuple[str, str], str] = {}
     """The kind and the name of an object → the file that renders it."""
     random_fields: frozenset[FieldPath] = frozenset()
@@ -39,6 +38,20 @@ class HelmChart(NamedTuple):
     """The kind and the name of an object → the keys that one of its maps has twice."""
     waits: bool = False
     """Whether the hooks that follow a change wait for the workloads, as with `helm --wait`."""
+    skips_schema: bool = False
+    """Whether the schema of the values is not checked, because Helm would download a part of it."""
+    directory: Path | None = None
+    """Where the chart's `ci` and `templates` can be read; None for the user's own archive."""
+
+    @property
+    def is_for_helm_3(self) -> bool:
+        """Whether the helm that installs it is older than Helm 4."""
+        return self.helm.is_before(4)
+
+    @property
+    def ci_files(self) -> list[Path]:
+        """The files with the values that the chart's own tests install."""
+        return sorted(self.directory.glob("ci/*-values.yaml")) if self.directory else []
 
     @property
     def reference(self) -> ObjectName:
@@ -52,7 +65,7 @@ class HelmChart(NamedTuple):
         return document | {"metadata": (document.get("metadata") or {}) | {"name": ""}} if is_random else document
 
 
-def inspect_chart(path: Path, release: HelmRelease, rendered: RenderedSource) -> HelmChart:
+def inspect_chart(path: Path, release: HelmRelease, rendered: RenderedSource, helm: HelmVersion) -> HelmChart:
     """Render a chart a second time, and compare. Raises InstallError."""
     release = replace(release, api_versions={*release.api_versions, *api_versions_of(rendered.crds)})
     again = render_templates(path, release)
@@ -60,7 +73,7 @@ def inspect_chart(path: Path, release: HelmRelease, rendered: RenderedSource) ->
     random = frozenset(field for field, value in first.items() if second.get(field, ...) != value)
     templates = {kind_and_name(document): template for template, document in again}
     duplicates = {kind_and_name(document): duplicate_keys_of(document) for _, document in again}
-    return HelmChart(path, release, is_helm_3(path), templates, random, duplicates)
+    return HelmChart(path, release, helm, templates, random, duplicates)
 
 
 def duplicate_keys_of(document: Document) -> str:
@@ -72,7 +85,7 @@ def with_next_version(chart: HelmChart, directory: Path) -> HelmChart:
     """Write an archive of a chart in which both versions are raised by a patch. Raises InstallError."""
     packed, raised = chart.path, directory / "next.tgz"
     if packed.is_dir():
-        run_renderer(packed, [find_helm(packed), "package", str(packed.absolute()), f"--destination={directory}"])
+        run_helm(packed, "package", str(packed.absolute()), f"--destination={directory}")
         packed = next(directory.glob("*.tgz"))
     with tarfile.open(packed) as source, tarfile.open(raised, "w:gz", compresslevel=1) as target:
         for member in filter(tarfile.TarInfo.isfile, source):

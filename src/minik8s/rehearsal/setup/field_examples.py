@@ -18,6 +18,8 @@ _COMMAND = {"exec": {"command": ["sleep", str(_MARK)]}}
 _OF_OPTIONAL_OBJECT = re.compile(
     r"(?i)(secret|configMap|service|match|deployment|volume|claim|pvc|statefulSet|daemonSet)(Annotations|Labels)$"
 )
+_OFTEN_IN_PARTS = re.compile(r"(?i)(probe|lifecycle|lifecycleHooks)$")
+"""Charts often take only some keys of these, such as the timing, or their own keys. So an example need not appear."""
 _WORD_START = re.compile(r"^|(?=[A-Z])")
 
 _EXAMPLES: Mapping[str, Any] = {
@@ -81,6 +83,6 @@ def example_for(name: str, number: int) -> FieldExample | None:
         if (found := _BY_FIELD.get(ending[:1].lower() + ending[1:])) and ending != "Name":
             text, has_one_form = found
             mark = str(_MARK + number) if str(_MARK) in text else ""
-            is_optional = _OF_OPTIONAL_OBJECT.search(name)
+            is_optional = _OF_OPTIONAL_OBJECT.search(name) or _OFTEN_IN_PARTS.search(name)
             return FieldExample(json.loads(text.replace(str(_MARK), mark)), "" if is_optional else mark, has_one_form)
     return None

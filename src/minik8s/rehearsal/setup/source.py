@@ -2,6 +2,7 @@
 
 import base64
 import re
+import tempfile
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import combinations
@@ -9,15 +10,21 @@ from pathlib import Path
 from typing import NamedTuple
 
 from minik8s.api.documents import Document
+from minik8s.install.errors import InstallError
 from minik8s.install.helm_charts import (
     HelmRelease,
+    HelmVersion,
     RenderedSource,
+    copy_without_remote_schemas,
     default_release_name,
     has_remote_schema,
+    helm_version,
+    is_refusal_by_chart,
 )
 from minik8s.install.manifest_rendering import is_chart, render_source
 from minik8s.rehearsal.errors import RehearsalError
 from minik8s.rehearsal.setup.chart import HelmChart, inspect_chart
+from minik8s.rehearsal.setup.source_locations import chart_directory
 from minik8s.rehearsal.setup.versions import (
     SourceVersion,
     TargetOfSource,
@@ -26,6 +33,8 @@ from minik8s.rehearsal.setup.versions import (
 from minik8s.rehearsal.setup.wrappers import refuse_helmfile, refuse_wrappers
 
 SKIP_SCHEMA = "--skip-schema-validation"
+_SKIP_SCHEMA_SINCE, _LOOKUP_SINCE = (3, 16), (3, 13)
+"""The releases of Helm that have brought this flag, and `lookup` in a rendering."""
 _VERSION_SUFFIX = re.compile(r"-v?[0-9]+\.[0-9].*")
 
 
@@ -56,29 +65,65 @@ def render_versions(
     previous: Path | None = None,
     previous_values: Sequence[Path] = (),
     *,
+    scratch: Path,
     waits: bool = False,
+    existing: Sequence[Document] = (),
 ) -> RenderedVersions:
-    """Render a source, and its previous version under the same release name. Raises InstallError, RehearsalError."""
+    """Render a source, and its previous version under the same release name. Raises InstallError, RehearsalError.
+
+    `existing` are the objects that the cluster has before the source. Changed copies of charts go below `scratch`.
+    """
     chart = next(filter(is_chart, filter(None, (path, previous))), None)
     if release.value_flags and not chart:
         raise RehearsalError(f"--values and --set are for a Helm chart, but {path} is none")
     if chart and not release.name:
         name = default_release_name(chart) if chart.is_dir() else _VERSION_SUFFIX.sub("", chart.stem).lower()
         release = replace(release, name=name)
-    sources = [_render(path, release, waits=waits)]
+    sources = [_render(path, release, scratch, existing, waits=waits)]
     if previous:
         old_release = replace(release, values=previous_values, set_values=(), flags=()) if previous_values else release
-        sources.append(_render(previous, old_release, waits=waits))
+        sources.append(_render(previous, old_release, scratch, existing, waits=waits))
     return RenderedVersions(sources, release.namespace)
 
 
-def _render(path: Path, release: HelmRelease, *, waits: bool) -> tuple[RenderedSource, HelmChart | None]:
+def _render(
+    path: Path, release: HelmRelease, scratch: Path, existing: Sequence[Document], *, waits: bool
+) -> tuple[RenderedSource, HelmChart | None]:
     refuse_helmfile(path)
-    if is_chart(path) and has_remote_schema(path):
+    if not is_chart(path):
+        source = render_source(path, release)
+        refuse_wrappers(source.objects)
+        return source, None
+    helm = helm_version(path)
+    directory = chart_directory(path)
+    skips_schema = has_remote_schema(path)
+    if skips_schema and helm.is_before(*_SKIP_SCHEMA_SINCE):
+        path = copy_without_remote_schemas(path, Path(tempfile.mkdtemp(dir=scratch)))
+    elif skips_schema:
         release = replace(release, flags=[*release.flags, SKIP_SCHEMA])
-    source = render_source(path, release)
+    source, release = _render_chart(path, release, existing, helm)
     refuse_wrappers(source.objects)
-    return source, inspect_chart(path, release, source)._replace(waits=waits) if is_chart(path) else None
+    chart = inspect_chart(path, release, source, helm)
+    return source, chart._replace(waits=waits, skips_schema=skips_schema, directory=directory)
+
+
+def _render_chart(
+    path: Path, release: HelmRelease, existing: Sequence[Document], helm: HelmVersion
+) -> tuple[RenderedSource, HelmRelease]:
+    """Return a chart's objects, and the release that renders them. `lookup` only finds objects if the chart insists."""
+    try:
+        return render_source(path, release), release
+    except InstallError as error:
+        if not existing or helm.is_before(*_LOOKUP_SINCE):
+            raise
+        error_without_cluster = error
+    release = replace(release, existing=existing)
+    try:
+        return render_source(path, release), release
+    except InstallError:
+        if is_refusal_by_chart(error_without_cluster):
+            raise  # The chart may have got past its first demand.
+        raise error_without_cluster from None
 
 
 def secrets_to_hide(objects: Iterable[Document], source: RenderedVersions) -> list[Document]:

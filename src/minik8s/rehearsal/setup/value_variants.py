@@ -8,8 +8,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from minik8s.api.documents import Document
-from minik8s.install.helm_charts import find_helm, render_templates
-from minik8s.install.render_programs import run_renderer
+from minik8s.install.helm_charts import render_templates, run_helm
 from minik8s.kubectl.connection.yaml_text import load_yaml
 from minik8s.rehearsal.setup.chart import FieldPath, HelmChart, leaves
 from minik8s.rehearsal.setup.field_examples import example_for
@@ -40,8 +39,7 @@ class ValueVariant(NamedTuple):
 
 def default_values(chart: HelmChart) -> Values:
     """Return the contents of a chart's values.yaml. Raises InstallError."""
-    line = [find_helm(chart.path), "show", "values", str(chart.path.absolute())]
-    return dict(leaves(load_yaml(run_renderer(chart.path, line))))
+    return dict(leaves(load_yaml(run_helm(chart.path, "show", "values", str(chart.path.absolute())))))
 
 
 def values_of_user(chart: HelmChart) -> Values:
@@ -64,7 +62,8 @@ def switches(chart: HelmChart, defaults: Values, chosen: Values) -> Iterator[Val
     others: list[tuple[FieldPath, Any]] = [
         (path, not value) for path, value in defaults.items() if isinstance(value, bool)
     ]
-    for file in sorted(filter(Path.is_file, chart.path.glob("templates/**/*"))):
+    templates = chart.directory.glob("templates/**/*") if chart.directory else ()
+    for file in sorted(filter(Path.is_file, templates)):
         compared = ((tuple(name.split(".")), text) for name, text in _COMPARISON.findall(file.read_text("latin-1")))
         others += [(path, text) for path, text in compared if isinstance(defaults.get(path), str)]
     for path, value in dict.fromkeys(others):

@@ -9,6 +9,7 @@ from minik8s.cluster_copy.copy_plan import CopyNote
 from minik8s.harness.finding_ids import id_matches
 from minik8s.harness.skipped_checks import SkippedCheck
 from minik8s.rehearsal.verdict.problems import Problem, ProblemKind, Remark
+from minik8s.rehearsal.verdict.shares import TriedShare
 
 _EVICTING_EVENTS = ("drain", "upgrade-nodes")
 
@@ -32,6 +33,7 @@ class EventOutcome(NamedTuple):
     problems: Sequence[Problem] = ()
     remarks: frozenset[Remark] = frozenset()
     timeline: bytes = b""  # for the page of a finding
+    shares: Sequence[TriedShare] = ()
 
 
 @dataclass
@@ -88,6 +90,16 @@ class CopiedSource(NamedTuple):
 
 
 @dataclass
+class ProductionResult:
+    """What the events have shown on the chart with values for production. None of it changes the exit code."""
+
+    flags: dict[str, str] = field(default_factory=dict)
+    """The name of each set of values that was installed → the flags that pass these values."""
+    remarks: set[Remark] = field(default_factory=set)
+    shares: list[TriedShare] = field(default_factory=list)
+
+
+@dataclass
 class RehearsalResult:
     """The findings of a rehearsal, with what it has installed, tried and left out."""
 
@@ -102,6 +114,12 @@ class RehearsalResult:
     is_interrupted: bool = False
     lasted_s: float = 0.0
     copy: CopiedSource | None = None
+    planned: list[EventName] = field(default_factory=list)
+    omitted: list[EventName] = field(default_factory=list)
+    """The events of a copy that are only tried if they are named, because there are so many."""
+    helm: str = ""
+    """The version and the path of the helm that has run."""
+    production: ProductionResult = field(default_factory=ProductionResult)
 
     @property
     def is_complete(self) -> bool:
@@ -116,7 +134,25 @@ class RehearsalResult:
     @property
     def remarks(self) -> set[Remark]:
         """The remarks of all runs."""
-        return {remark for each in self.outcomes for remark in each.remarks}
+        return self.production.remarks.union(*(outcome.remarks for outcome in self.outcomes))
+
+    @property
+    def event_share(self) -> TriedShare:
+        """How many of the events were tried in at least one run."""
+        tried, reasons = self.events, dict(self.not_tried)
+        untried = [str(event) for event in self.planned if event not in tried]
+        usual_reason = "the rehearsal was interrupted" if self.is_interrupted else "the source was not installed"
+        skipped = [SkippedCheck(name, reasons.get(name, usual_reason)) for name in untried]
+        skipped += [SkippedCheck(str(event), "it is only tried if you name it") for event in self.omitted]
+        return TriedShare("events", len(tried) + len(skipped), skipped)
+
+    @property
+    def value_shares(self) -> list[TriedShare]:
+        """How much was tried of the values that the chart offers, and of the events with values for production."""
+        shares: list[TriedShare] = []
+        for outcome in self.outcomes:
+            shares += outcome.shares
+        return [share for share in (*shares, *self.production.shares) if share.planned]
 
     def conclude(self, accepted: Mapping[str, str], *, has_all_events: bool) -> None:
         """Derive the findings from the outcomes. `accepted`: ID → the reason why it is no finding."""

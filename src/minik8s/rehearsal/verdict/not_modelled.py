@@ -3,11 +3,12 @@
 from collections.abc import Collection, Iterator, Sequence
 
 from minik8s.api.documents import Document
+from minik8s.install.helm_charts import HelmRelease
 from minik8s.install.manifest_lookup import WEBHOOK_CONFIGURATIONS, is_built_in
 from minik8s.rehearsal.observation.cluster_state import ClusterState, reference_to
 from minik8s.rehearsal.observation.service_endpoints import ready_endpoints
 from minik8s.rehearsal.observation.workloads import workloads_of
-from minik8s.rehearsal.setup.source import SKIP_SCHEMA, SourceVersions
+from minik8s.rehearsal.setup.source import SourceVersions
 
 _LISTED_MAX = 6
 
@@ -44,8 +45,10 @@ def describe_not_modelled(
         yield f"These Services have no endpoint after the installation, and are not judged: {format_names(unused)}."
     if idle := [str(name) for name, each in workloads_of(state).items() if name.kind != "Job" and not each.pods]:
         yield f"These workloads have no pod on these nodes, and are not judged: {format_names(idle)}."
-    if current.chart and SKIP_SCHEMA in current.chart.release.flags:
+    if current.chart and current.chart.skips_schema:
         yield "The schema of the values is not checked, as Helm would download a part of it."
+    if current.chart and (version := current.chart.release.kubernetes_version) != HelmRelease.kubernetes_version:
+        yield f"The chart sees Kubernetes {version}, but the cluster has the API of {HelmRelease.kubernetes_version}."
     if versions.previous:
         yield "Both versions use the newer CustomResourceDefinitions, except those in a chart's templates."
     else:

@@ -50,6 +50,8 @@ class RemarkKind(StrEnum):
     IGNORED_EXAMPLE = "An example for these values appears in no object, perhaps because they need a further value"
     DUPLICATE_KEY = "These have a key twice. Helm takes the last one, and kustomize refuses them"
     IGNORED_VALUE = "You have set these values, but they change no object"
+    REFUSED_CI_FILE = "The chart itself refuses these files of its tests, so `helm template` fails for them"
+    IN_PRODUCTION = "These have a problem with values for production. It is a finding if you pass these values"
 
 
 class Explanation(msgspec.Struct, frozen=True):

@@ -1,0 +1,120 @@
+"""Chooses the values with which a chart is used in production, and tells what they change for the events. Pure."""
+
+import json
+import re
+from collections.abc import Callable, Iterator, Sequence
+
+from minik8s.api.documents import Document
+from minik8s.rehearsal.setup.chart import FieldPath, kind_and_name
+from minik8s.rehearsal.setup.value_variants import Values
+
+REPLICAS = 3
+_REPLICAS_KEY = re.compile(r"(?i)(?!max).*(replicas|replicaCount)")
+_FEATURE_KEYS = ("enabled", "enable", "create")
+_NOT_FOR_PRODUCTION = re.compile(r"(?i:diagnostic|debug|hostNetwork|hostPort)|\b(tests?|dev|demo)(?![a-z])")
+_FOR_AVAILABILITY = re.compile(
+    r"(?i:pdb|disruption|availab|replica|sentinel|quorum|persist|autoscal|affinity)|\b(ha|hpa|cluster)(?![a-z])"
+)
+_WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet")
+_OTHER_DECIDING_KINDS = ("PodDisruptionBudget", "HorizontalPodAutoscaler", "PersistentVolumeClaim")
+_PLACEMENT = ("affinity", "topologySpreadConstraints", "nodeSelector", "hostNetwork")
+_PODS_OF_A_DAEMONSET = 3
+
+
+def production_candidates(defaults: Values, chosen: Values) -> list[Values]:
+    """Return groups of values that production is likely to have, apart from `chosen` ones. The likeliest are first."""
+    replicas: Values = {}
+    for_availability: Values = {}
+    features: Values = {}
+    for path, value in defaults.items():
+        name = ".".join(path)
+        if path in chosen or _NOT_FOR_PRODUCTION.search(name):
+            continue
+        if type(value) is int and 0 < value < REPLICAS and _REPLICAS_KEY.fullmatch(path[-1]):
+            replicas[path] = REPLICAS
+        elif value is False and path[-1] in _FEATURE_KEYS:
+            group = for_availability if _FOR_AVAILABILITY.search(name) else features
+            group[path] = True
+    return [group for group in (replicas, for_availability, features) if group]
+
+
+def working_values(groups: Sequence[Values], works: Callable[[Values], bool], trials_max: int) -> Values:
+    """Return as many of these values as work together. A group that fails is divided, until the trials are used up."""
+    accepted: Values = {}
+    waiting = list(groups)
+    for _ in range(trials_max):
+        if not waiting:
+            break
+        group = waiting.pop(0)
+        if works(accepted | group):
+            accepted |= group
+        elif len(group) > 1:
+            items = list(group.items())
+            middle = len(items) // 2
+            waiting += [dict(items[:middle]), dict(items[middle:])]
+    return accepted
+
+
+def as_set_flag(values: Values) -> str:
+    """Return values as the argument of Helm's `--set`."""
+    return ",".join(f"{_as_key(path)}={json.dumps(value)}" for path, value in values.items())
+
+
+def availability_settings(objects: Sequence[Document]) -> dict[tuple[str, str], str]:
+    """Return all that decides how the objects fare in a drain, a loss or a rollout, by their kinds and names."""
+    settings = {}
+    for document in objects:
+        spec = _map_at(document, "spec")
+        if document["kind"] in _WORKLOADS:
+            pod = _map_at(spec, "template", "spec")
+            placement = {field: pod.get(field) for field in _PLACEMENT}
+            spec = spec | {"selector": None, "template": [placement, list(_claim_names(document))]}
+        if document["kind"] in (*_WORKLOADS, *_OTHER_DECIDING_KINDS):
+            settings[kind_and_name(document)] = repr(spec)
+    return settings
+
+
+def count_pods(objects: Sequence[Document]) -> int:
+    """Estimate how many pods some objects have on the default nodes."""
+    return sum(_pods_of(document, objects) for document in objects if document["kind"] in _WORKLOADS)
+
+
+def shares_a_disk(objects: Sequence[Document]) -> bool:
+    """Whether several pods of a workload need one claim that only one node can have."""
+    exclusive = set()
+    for document in objects:
+        modes = _map_at(document, "spec").get("accessModes") or ()
+        if document["kind"] == "PersistentVolumeClaim" and "ReadWriteMany" not in modes:
+            exclusive.add(kind_and_name(document)[1])
+    workloads = [document for document in objects if document["kind"] in _WORKLOADS]
+    replicated = [workload for workload in workloads if _pods_of(workload, objects) > 1]
+    return any(exclusive.intersection(_claim_names(workload)) for workload in replicated)
+
+
+def _pods_of(workload: Document, objects: Sequence[Document]) -> int:
+    if workload["kind"] == "DaemonSet":
+        return _PODS_OF_A_DAEMONSET
+    counts = [_map_at(workload, "spec").get("replicas")]
+    for document in objects:
+        target = _map_at(document, "spec", "scaleTargetRef")
+        if (target.get("kind"), target.get("name")) == kind_and_name(workload):
+            counts.append(document["spec"].get("minReplicas"))
+    return max((count for count in counts if isinstance(count, int)), default=1)
+
+
+def _claim_names(workload: Document) -> Iterator[str]:
+    volumes = _map_at(workload, "spec", "template", "spec").get("volumes")
+    for volume in volumes if isinstance(volumes, list) else ():
+        if name := _map_at(volume, "persistentVolumeClaim").get("claimName"):
+            yield str(name)
+
+
+def _map_at(value: object, *path: str) -> Document:
+    """Return an empty map if a field is missing or malformed, as no API server has checked a rendering."""
+    for field in path:
+        value = value.get(field) if isinstance(value, dict) else None
+    return value if isinstance(value, dict) else {}
+
+
+def _as_key(path: FieldPath) -> str:
+    return ".".join(re.sub(r"([.,=\[\\])", r"\\\1", key) for key in path)

@@ -1,0 +1,55 @@
+"""Which values count as those of production, and what they change."""
+
+import pytest
+
+from minik8s.rehearsal.setup.production_values import (
+    as_set_flag,
+    availability_settings,
+    count_pods,
+    production_candidates,
+    shares_a_disk,
+    working_values,
+)
+from tests.rehearsal.objects import document
+
+
+def deployment(replicas: int, **pod: object) -> dict:
+    return document("apps/v1", "Deployment", "web", spec={"replicas": replicas, "template": {"spec": pod}})
+
+
+def test_replicas_come_first_and_the_values_of_the_user_stay() -> None:
+    defaults = {("metrics", "enabled"): False, ("pdb", "create"): False, ("replicaCount",): 1, ("db", "replicas"): 1}
+    defaults |= {("maxReplicas",): 2, ("idle", "replicas"): 0, ("diagnosticMode", "enabled"): False, ("tls",): False}
+    groups = production_candidates(defaults, {("db", "replicas"): 1})
+    assert [*map(as_set_flag, groups)] == ["replicaCount=3", "pdb.create=true", "metrics.enabled=true"]
+
+
+def test_a_dot_in_a_key_is_escaped() -> None:
+    assert as_set_flag({("grafana.ini", "enabled"): True}) == r"grafana\.ini.enabled=true"
+
+
+@pytest.mark.parametrize(("trials_max", "expected"), [(16, "acd"), (3, "cd"), (1, "")])
+def test_a_feature_that_fails_is_left_out_within_the_trials(trials_max: int, expected: str) -> None:
+    values = working_values([{(name,): True for name in "abcd"}], lambda values: ("b",) not in values, trials_max)
+    assert "".join(sorted(name for (name,) in values)) == expected
+
+
+def test_replicas_change_the_availability_and_containers_do_not() -> None:
+    usual = availability_settings([deployment(1)])
+    assert availability_settings([deployment(1, containers=[{"name": "metrics"}])]) == usual
+    assert availability_settings([deployment(3)]) != usual
+
+
+def test_the_minimum_of_an_autoscaler_counts_as_pods() -> None:
+    spec = {"minReplicas": 4, "scaleTargetRef": {"kind": "Deployment", "name": "web"}}
+    assert count_pods([deployment(1), document("autoscaling/v2", "HorizontalPodAutoscaler", "web", spec=spec)]) == 4
+
+
+@pytest.mark.parametrize(
+    ("replicas", "mode", "is_shared"),
+    [(3, "ReadWriteOnce", True), (1, "ReadWriteOnce", False), (3, "ReadWriteMany", False)],
+)
+def test_replicas_cannot_share_the_disk_of_one_node(replicas: int, mode: str, is_shared: bool) -> None:
+    claim = document("v1", "PersistentVolumeClaim", "data", spec={"accessModes": [mode]})
+    volumes = [{"persistentVolumeClaim": {"claimName": "data"}}]
+    assert shares_a_disk([claim, deployment(replicas, volumes=volumes)]) == is_shared
