@@ -6,7 +6,7 @@ or for the bookmark that arrives about once a minute.
 
 import asyncio
 import ssl
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Callable, Mapping
 from typing import Any
 
 import aiohttp
@@ -53,12 +53,17 @@ class RestTransport:
     """Connects to the Kubernetes API at `url`, at the first request."""
 
     def __init__(
-        self, url: str, *, tls: ssl.SSLContext | None = None, bearer_token: str = "", timeout_s: float = 15.0
+        self,
+        url: str,
+        *,
+        tls: ssl.SSLContext | None = None,
+        bearer_token: str | Callable[[], str] = "",
+        timeout_s: float = 15.0,
     ) -> None:
-        """`tls` contains the CA and the client's certificate (kit.tls.client_context)."""
+        """`tls` contains the CA and the client's certificate. A function is asked for the token of each request."""
         self._url = url.rstrip("/")
         self._tls = tls
-        self._headers = {"Authorization": f"Bearer {bearer_token}"} if bearer_token else {}
+        self._bearer_token = bearer_token
         self._timeout = aiohttp.ClientTimeout(total=timeout_s)
         self._session: aiohttp.ClientSession | None = None
 
@@ -97,11 +102,13 @@ class RestTransport:
             connector = aiohttp.TCPConnector(ssl=self._tls or system_trust_context(), limit=0)
             self._session = open_session(
                 connector,
-                headers=self._headers,
                 read_bufsize=_LINE_BYTES_MAX // 64,
                 middlewares=(no_write_retry_middleware,),
             )
         headers = {"Accept": JSON}
+        token = self._bearer_token() if callable(self._bearer_token) else self._bearer_token
+        if token:
+            headers["Authorization"] = f"Bearer {token}"
         if request.body:
             headers["Content-Type"] = request.content_type
         return self._session.request(
