@@ -15,6 +15,7 @@ LONG = (
     "tests/e2e/test_lifecycle.py",
     "tests/e2e/test_bad_connections.py",
     "tests/e2e/test_docs.py::test_demo_passes_all_its_checks",
+    "tests/e2e/test_guides.py",
     "tests/testing/test_plugin.py",
     "tests/testing/test_fault_injection.py::test_pytest_names_a_fault_that_hit_nothing_and_the_test_still_passes",
     "tests/testing/test_store_cluster.py",

@@ -24,7 +24,7 @@ def commands(heading: str, page: str = "README.md") -> list[str]:
 
 
 def run_tour(home: Path, path: str) -> None:
-    """Runs docs/tour.md with this HOME and PATH, which has `minik8s` and `kubectl`, and no clone."""
+    """Runs docs/quickstart.md with this HOME and PATH, which has `minik8s` and `kubectl`, and no clone."""
     environment = {"HOME": str(home), "PATH": path}
     outputs: list[str] = []
 
@@ -34,7 +34,7 @@ def run_tour(home: Path, path: str) -> None:
         return code == 0
 
     try:
-        for line in commands("Sixty seconds", "docs/tour.md"):
+        for line in commands("Sixty seconds", "docs/quickstart.md"):
             if line.startswith(("curl", "minik8s status")):
                 # A reader tries again: an address is assigned after a moment, and a killed member restarts.
                 wait_until(lambda line=line: succeeds(line), lambda: "".join(outputs))

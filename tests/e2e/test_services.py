@@ -77,8 +77,8 @@ def test_every_service_type_routes_traffic_to_its_pods(cluster: Cluster, namespa
     cluster.kubectl("delete", "service", "front", "-n", namespace, "--timeout=60s")
 
 
-def test_quickstart_service_commands_work(cluster: Cluster) -> None:
-    section = (ROOT / "docs/quickstart.md").read_text().split("## Reaching Services", 1)[1]
+def test_documented_service_commands_work(cluster: Cluster) -> None:
+    section = (ROOT / "docs/pods.md").read_text().split("## Reaching Services", 1)[1]
     kubectl = find_kubectl()
     assert kubectl is not None
     environment = cluster.environment | {"KUBECONFIG": str(cluster.kubeconfig)}

@@ -14,7 +14,7 @@ pytestmark = pytest.mark.slow
 
 def test_pvc_data_survives_pod_replacement_and_is_removed_with_the_pvc(cluster: Cluster) -> None:
     assert "standard (default)" in cluster.kubectl("get", "storageclass")
-    section = (ROOT / "docs/quickstart.md").read_text().split("## Persistent data", 1)[1]
+    section = (ROOT / "docs/pods.md").read_text().split("## Persistent data", 1)[1]
     cluster.kubectl("apply", "-f", "-", stdin=section.split("```")[1].removeprefix("yaml"))
     cluster.kubectl("rollout", "status", "statefulset/diary", "--timeout=60s")
     claim = cluster.get("pvc", "data-diary-0")

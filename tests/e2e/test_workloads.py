@@ -73,8 +73,8 @@ def test_indexed_job_and_job_created_from_a_cronjob_complete(cluster: Cluster, n
     cluster.kubectl("delete", "job", "three", "-n", namespace, "--timeout=60s")
 
 
-def test_quickstart_job_commands_work(cluster: Cluster) -> None:
-    section = (ROOT / "docs/quickstart.md").read_text().split("## Jobs and CronJobs", 1)[1]
+def test_documented_job_commands_work(cluster: Cluster) -> None:
+    section = (ROOT / "docs/pods.md").read_text().split("## Jobs and CronJobs", 1)[1]
     lines = section.split("```")[1].strip().splitlines()
     shown = [cluster.kubectl(*shlex.split(line, comments=True)[1:]) for line in lines]
     assert shown[2] == "hello\n"

@@ -1,4 +1,4 @@
-"""The tour in docs/tour.md works outside of the checkout: on each Python, with each installer, and with the newest and
+"""The tour in docs/quickstart.md works without a clone: on each Python, with each installer, and with the newest and
 the lowest dependencies that pyproject.toml admits. It uses `minik8s kubectl`, as a machine without kubectl does."""
 
 import os
