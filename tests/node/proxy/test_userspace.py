@@ -13,10 +13,11 @@ import aiohttp
 import pytest
 from prometheus_client import CollectorRegistry
 
-from minik8s.kit.time.clock import SystemClock
+from minik8s.kit.time.clock import Clock, SystemClock
 from minik8s.node.proxy.endpoints import ServiceEndpoint
 from minik8s.node.proxy.rules import HEALTH, FrontendRule, ServiceFrontend
 from minik8s.node.proxy.userspace import NO_SCTP, UserspaceProxy
+from tests.clocks import HandClock
 from tests.node.proxy.programs import backend, datagram_client, echo, exchange
 from tests.ports import free_port
 from tests.waiting import until
@@ -27,11 +28,11 @@ SERVICE_IP = "127.78.0.1"
 class Proxied:
     """A proxy for one service, and what went wrong with it."""
 
-    def __init__(self, port: int) -> None:
+    def __init__(self, port: int, clock: Clock | None = None) -> None:
         self.frontend = ServiceFrontend(SERVICE_IP, port)
         self.troubles: list[str] = []
         self.proxy = UserspaceProxy(
-            clock=SystemClock(),
+            clock=clock or SystemClock(),
             rng=random.Random(1),
             registry=CollectorRegistry(),
             on_trouble=lambda frontend, rule, why: self.troubles.append(f"{frontend} {why}"),
@@ -208,15 +209,19 @@ def test_service_accepts_a_burst_of_connections_while_the_proxy_is_busy(run):
     run(scenario)
 
 
-def test_service_address_in_use_is_reported_once_and_bound_when_free(run):
+def test_service_address_in_use_is_reported_every_minute_and_bound_when_free(run):
     async def scenario():
         async with backend(b"a") as a:
-            service = Proxied(free_port(SERVICE_IP))
+            clock = HandClock()
+            service = Proxied(free_port(SERVICE_IP), clock)
             blocker = socket.create_server((service.frontend.ip, service.frontend.port))
             service.lead_to(a)
             task = asyncio.ensure_future(service.proxy.run())
             await until(lambda: service.troubles)
             assert service.troubles == [f"{service.frontend} cannot listen: Address already in use"]
+            clock.at_s += 60
+            service.lead_to(a)
+            await until(lambda: len(service.troubles) == 2, within_s=10)
             blocker.close()
             service.lead_to(a)
             await service.listening()

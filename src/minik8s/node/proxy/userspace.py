@@ -33,13 +33,14 @@ PRIVILEGED = (
 )
 NO_SCTP = "the user-space proxy supports only TCP and UDP: SCTP needs nodes with networks (minik8s up --engine oci)"
 RETRY_S = 2.0  # between attempts to listen on an address that is taken
+REPORT_EVERY_S = 60.0  # while that lasts, so that an old warning means that the address is served
 
 
 class UserspaceProxy:
     """Serves the rules with sockets of this process: `apply` may be called at any time while `run` runs.
 
-    `on_trouble` is called once for each frontend that cannot be opened, with the reason. Frontends are opened in
-    `network`, connections to endpoints in this process's own network.
+    `on_trouble` is called every minute for each frontend that cannot be opened, with the reason. Frontends are opened
+    in `network`, connections to endpoints in this process's own network.
     """
 
     def __init__(
@@ -58,6 +59,7 @@ class UserspaceProxy:
         self._servers: dict[ServiceFrontend, Server] = {}
         self._flows = UdpFlows(clock=clock)
         self._troubles: dict[ServiceFrontend, str] = {}
+        self._reported_s: dict[ServiceFrontend, float] = {}
         self._desired: Rules = {}
         self._changed = asyncio.Event()
         self._connections = Counter("kubeproxy_connections", "Connections relayed.", ["result"], registry=registry)
@@ -101,6 +103,8 @@ class UserspaceProxy:
             log.info("frontend closed", frontend=str(frontend))
         for frontend in self._troubles.keys() - self._desired.keys():
             del self._troubles[frontend]
+        for frontend in self._reported_s.keys() - self._troubles.keys():
+            del self._reported_s[frontend]
 
     async def _open_new_frontends(self, tasks: ConnectionTasks) -> None:
         for frontend, rule in list(self._desired.items()):
@@ -148,7 +152,11 @@ class UserspaceProxy:
         raise OSError(errno.EPROTONOSUPPORT, os.strerror(errno.EPROTONOSUPPORT))
 
     def _record_frontend_error(self, frontend: ServiceFrontend, rule: FrontendRule, why: str) -> None:
-        if self._troubles.get(frontend) != why:
+        now_s = self._clock.monotonic_s()
+        is_new = self._troubles.get(frontend) != why
+        if is_new:
             log.warning("cannot serve the address of a service", service=rule.service, frontend=str(frontend), why=why)
+        if is_new or now_s - self._reported_s[frontend] >= REPORT_EVERY_S:
+            self._reported_s[frontend] = now_s
             self._on_trouble(frontend, rule, why)
         self._troubles[frontend] = why
