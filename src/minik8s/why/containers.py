@@ -13,7 +13,7 @@ from minik8s.why.addresses import listening_addresses
 from minik8s.why.cluster_objects import LOG_END, ClusterObjects
 from minik8s.why.connections import diagnose_failed_connections
 from minik8s.why.container_settings import ContainerContext
-from minik8s.why.diagnosis import Diagnosis, kubectl_command, unknown_diagnosis
+from minik8s.why.diagnosis import Diagnosis, current_first, kubectl_command, unknown_diagnosis
 from minik8s.why.environment_variables import diagnose_outdated_values, diagnose_unexpanded_variables
 from minik8s.why.event_log import event_messages
 from minik8s.why.images import container_of
@@ -40,10 +40,13 @@ def diagnose_containers(pod: Document, objects: ClusterObjects) -> Diagnosis | N
     """Returns what is wrong with the first container that has a problem; None if none has one."""
     status = pod.get("status") or {}
     statuses = [*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())]
-    for container in sorted(statuses, key=lambda container: not container["state"].get("waiting")):
-        if diagnosis := _diagnose_container(pod, container, objects):
-            return diagnosis
-    return None
+    statuses.sort(key=lambda container: not container["state"].get("waiting"))
+    return current_first(_diagnose_container(pod, container, objects) for container in statuses)
+
+
+def is_being_created(status: Document) -> bool:
+    """Whether a container waits for something that its pod needs, such as a volume."""
+    return (status["state"].get("waiting") or {}).get("reason") in ("ContainerCreating", "PodInitializing")
 
 
 def _diagnose_container(pod: Document, status: Document, objects: ClusterObjects) -> Diagnosis | None:
@@ -69,7 +72,8 @@ def _diagnose_container(pod: Document, status: Document, objects: ClusterObjects
         if diagnosis := _diagnose_probe(pod, name, objects, "Startup", "Readiness", since=since):
             return diagnosis
     if ended := _last_termination(pod, status):
-        return _diagnose_termination(pod, status, ended, objects)
+        termination = _diagnose_termination(pod, status, ended, objects)
+        return termination.as_past() if status.get("ready") or is_being_created(status) else termination
     field, container = container_of(pod, name)
     if state.get("running") and field == "initContainers" and container.get("restartPolicy") != "Always":
         return _diagnose_running_init_container(pod, status, objects)

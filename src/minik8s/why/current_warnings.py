@@ -4,47 +4,85 @@ A warning is *current* if it was seen in the last five minutes, and nothing has 
 event, no change of a condition, and no write. The page of `minik8s ui` has the same rule (`story.js`).
 """
 
+import re
 from datetime import datetime
 
 from minik8s.api.documents import Document
 from minik8s.why.cluster_objects import ClusterObjects, display_name
 from minik8s.why.conditions import conditions_of
 from minik8s.why.diagnosis import Diagnosis, unknown_diagnosis
-from minik8s.why.event_log import event_messages, events_of, last_seen
+from minik8s.why.event_log import events_of, last_seen
 
 _CURRENT_S = 300  # Kubernetes writes a lasting warning at least this often.
 _FIRST_UNPRIVILEGED_PORT = 1024
+_FRONTEND = re.compile(r"\S+:(?P<port>[0-9]{1,5})/(?P<protocol>\w+): (?P<why>.*)")
+_RETRIED = "The proxy takes a free port within seconds, but its warning counts for five more minutes."
+_TAKEN_PORT = f"Stop the program that has this port. A pod must listen on $POD_IP, not on all addresses. {_RETRIED}"
 
 
-def diagnose_warnings(document: Document, objects: ClusterObjects, now_s: float | None) -> Diagnosis | None:
-    """Returns the answer for an object that has passed its checks, but has a current warning."""
-    if unserved := _diagnose_unserved_port(document, objects):
-        return unserved
-    events = events_of(document, objects)
-    warning = next((event for event in events if event.get("type") == "Warning"), None)
+def with_current_warning(
+    diagnosis: Diagnosis, document: Document, objects: ClusterObjects, now_s: float | None
+) -> Diagnosis:
+    """Returns the answer for an object of any kind. A current warning goes before a healthy answer, or a past one."""
+    warning = _current_warning(document, objects, now_s) if diagnosis.is_healthy or diagnosis.is_past else None
     if warning is None:
-        return None
-    changes = [last_seen(event) for event in events if event.get("type") != "Warning"]
-    changes += [str(condition.get("lastTransitionTime")) for condition in conditions_of(document.get("status"))]
-    changes += [entry.get("time") or "" for entry in document["metadata"].get("managedFields") or ()]
-    seen_s = _whole_seconds(last_seen(warning))
-    if any(_whole_seconds(change) >= seen_s for change in changes) or (now_s and now_s - seen_s > _CURRENT_S):
-        return None
-    return unknown_diagnosis(f"{display_name(document)} passes the checks, but has the warning {warning.get('reason')}")
+        return diagnosis
+    subject, reason = display_name(document), warning.get("reason")
+    if diagnosis.is_past:
+        return diagnosis.with_symptom(f"{subject} has the warning {reason}")
+    warned = unknown_diagnosis(f"{subject} passes the checks, but has the warning {reason}")
+    return warned.with_details(*diagnosis.details)
 
 
-def _diagnose_unserved_port(service: Document, objects: ClusterObjects) -> Diagnosis | None:
-    """The proxy warns only once of a port that it can never serve. That holds as long as the Service has the port."""
+def diagnose_unserved_port(service: Document, objects: ClusterObjects, now_s: float | None) -> Diagnosis | None:
+    """Returns the answer if the proxy cannot serve a port that the Service still has. Other changes do not help it."""
     if (service["apiVersion"], service["kind"]) != ("v1", "Service"):
         return None
-    for message in event_messages(service, objects, "FailedToServe"):
-        for port in service["spec"].get("ports") or ():
-            number, protocol = port["port"], port.get("protocol", "TCP")
-            address = f"{service['spec'].get('clusterIP')}:{number}/{protocol}"
-            if address in message and (number < _FIRST_UNPRIVILEGED_PORT or protocol == "SCTP"):
-                why = f"{display_name(service)} is not served to the programs of this machine at {message}"
-                return Diagnosis(why, advice=f"Change the port {number}/{protocol} of the Service.")
+    for event in events_of(service, objects):
+        frontend = _FRONTEND.match(event.get("message") or "") if event.get("reason") == "FailedToServe" else None
+        if frontend is None:
+            continue
+        number, protocol = int(frontend["port"]), frontend["protocol"]
+        is_taken = "in use" in frontend["why"]
+        is_permanent = not is_taken and (number < _FIRST_UNPRIVILEGED_PORT or protocol == "SCTP")
+        if not is_permanent and _is_old(event, now_s):
+            continue
+        ports = [port for port in service["spec"].get("ports") or () if port.get("protocol", "TCP") == protocol]
+        why = f"{display_name(service)} is not served to the programs of this machine at {event['message']}"
+        if any(port.get("nodePort") == number for port in ports):
+            why += f"; another program has the node port {number}" if is_taken else ""
+            return Diagnosis(why, advice=f"Choose another nodePort, or free this one. {_RETRIED}")
+        if any(port["port"] == number for port in ports):
+            advice = _TAKEN_PORT if is_taken else f"Change the port {number}/{protocol} of the Service."
+            return Diagnosis(why, advice=advice)
     return None
+
+
+def _current_warning(document: Document, objects: ClusterObjects, now_s: float | None) -> Document | None:
+    events = events_of(document, objects)
+    warnings = [event for event in events if event.get("type") == "Warning"]
+    warning = max(warnings, key=_moment_of_event, default=None)
+    if warning is None or _is_old(warning, now_s):
+        return None
+    times = [str(condition.get("lastTransitionTime")) for condition in conditions_of(document.get("status"))]
+    times += [entry.get("time") or "" for entry in document["metadata"].get("managedFields") or ()]
+    changes = [_moment(time, document) for time in times]
+    changes += [_moment_of_event(event) for event in events if event.get("type") != "Warning"]
+    return warning if all(change < _moment_of_event(warning) for change in changes) else None
+
+
+def _is_old(event: Document, now_s: float | None) -> bool:
+    return now_s is not None and now_s - _whole_seconds(last_seen(event)) > _CURRENT_S
+
+
+def _moment_of_event(event: Document) -> tuple[int, int]:
+    return _moment(last_seen(event), event)
+
+
+def _moment(timestamp: str, document: Document) -> tuple[int, int]:
+    """Times have whole seconds, and a warning often follows its cause at once. So the store's revisions break ties."""
+    revision = document["metadata"].get("resourceVersion") or ""
+    return _whole_seconds(timestamp), int(revision) if revision.isdecimal() else 0
 
 
 def _whole_seconds(timestamp: str) -> int:

@@ -2,7 +2,7 @@
 
 import json
 import shlex
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 import msgspec
@@ -50,10 +50,19 @@ class Diagnosis(msgspec.Struct, frozen=True):
     checked: tuple[str, ...] = ()  # not empty if `is_healthy`
     is_unknown: bool = False
     is_hint: bool = False  # with `is_unknown`: `cause` names a setting that can be intended
+    is_past: bool = False  # `cause` is about an earlier end of a container, and so yields to what is wrong now
 
     @property
     def is_problem(self) -> bool:
         return not (self.is_healthy or self.is_unknown)
+
+    @property
+    def is_current_problem(self) -> bool:
+        return self.is_problem and not self.is_past
+
+    def as_past(self) -> "Diagnosis":
+        """Returns the same answer for something that has happened, and does not keep the object from working."""
+        return msgspec.structs.replace(self, is_past=True)
 
     def as_hint(self) -> "Diagnosis":
         """Returns the same answer for a setting that is often a mistake, but that working set-ups have too."""
@@ -82,6 +91,16 @@ def healthy_diagnosis(state: str, *checked: str) -> Diagnosis:
 def unknown_diagnosis(state: str, advice: str = "") -> Diagnosis:
     """Returns the answer for an object that is not known to work, although no cause was found. It may need time."""
     return Diagnosis(state, advice=advice, is_unknown=True)
+
+
+def current_first(diagnoses: Iterable[Diagnosis | None]) -> Diagnosis | None:
+    """Returns the first answer that is not about the past, or else the first one. It reads no more than it needs."""
+    past = None
+    for diagnosis in diagnoses:
+        if diagnosis and not diagnosis.is_past:
+            return diagnosis
+        past = past or diagnosis
+    return past
 
 
 def kubectl_command(*words: str, namespace: str = "") -> ShellCommand:

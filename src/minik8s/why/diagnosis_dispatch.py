@@ -12,7 +12,7 @@ from minik8s.why.cluster_objects import (
     resource_of,
 )
 from minik8s.why.conditions import GOOD, condition_table, conditions_of, first_failure_text, is_outdated, readiness
-from minik8s.why.current_warnings import diagnose_warnings
+from minik8s.why.current_warnings import diagnose_unserved_port, with_current_warning
 from minik8s.why.deletion import diagnose_deletion
 from minik8s.why.diagnosis import Diagnosis, healthy_diagnosis, unknown_diagnosis
 from minik8s.why.disruption_budgets import diagnose_budget
@@ -63,8 +63,9 @@ def diagnose(resource: str, document: Document, objects: ClusterObjects, *, now_
     An object that is being deleted answers why it still exists. Without `now_s`, no warning is too old to count.
     """
     diagnosis = _diagnose_object(document, objects.with_question(_diagnose_object, document), resource)
-    if diagnosis.is_healthy and (warned := diagnose_warnings(document, objects, now_s)):
-        diagnosis = warned.with_details(*diagnosis.details)
+    if not diagnosis.is_current_problem and (unserved := diagnose_unserved_port(document, objects, now_s)):
+        diagnosis = unserved.with_details(*diagnosis.details)
+    diagnosis = with_current_warning(diagnosis, document, objects, now_s)
     return diagnosis.with_details(condition_table(document), last_events_table(document, objects))
 
 

@@ -8,7 +8,7 @@ import msgspec
 from minik8s.api.documents import Document
 from minik8s.why.cluster_objects import ClusterObjects, controller_of, display_name, find_condition, is_condition_true
 from minik8s.why.conditions import condition_table
-from minik8s.why.containers import diagnose_containers, diagnose_running_containers
+from minik8s.why.containers import diagnose_containers, diagnose_running_containers, is_being_created
 from minik8s.why.deletion import diagnose_deletion
 from minik8s.why.diagnosis import DetailsTable, Diagnosis, healthy_diagnosis, kubectl_command, unknown_diagnosis
 from minik8s.why.event_log import event_messages, last_events_table
@@ -27,6 +27,7 @@ from minik8s.why.volume_claims import diagnose_claims_of
 
 _SETTINGS = "the names and addresses in its settings"
 _USED = re.compile(r"Container (\S+) was using (\w+), request is")
+_LOST_VOLUME = re.compile(r'for volume "([^"]+)".* path ".*" does not exist')
 
 
 def diagnose_pod(pod: Document, objects: ClusterObjects) -> Diagnosis:
@@ -61,9 +62,18 @@ def _find_pod_problem(pod: Document, objects: ClusterObjects) -> Diagnosis:
     is_ready = is_condition_true(pod, "Ready")
     if is_ready and (resize := _diagnose_resize(pod)):
         return resize  # It comes first, because an earlier resize may have restarted a container.
-    if troubled := diagnose_containers(pod, objects):
-        return troubled.with_subject(f"{subject} {_describe_state(pod)}")
-    if not is_ready:
+    troubled = diagnose_containers(pod, objects)
+    if troubled is None:
+        return _diagnose_present_state(pod, objects)
+    if troubled.is_past and (present := _diagnose_present_state(pod, objects)).is_problem:
+        return present
+    return troubled.with_subject(f"{subject} {_describe_state(pod)}")
+
+
+def _diagnose_present_state(pod: Document, objects: ClusterObjects) -> Diagnosis:
+    """Returns the answer for a pod on a node, none of whose containers fails at present."""
+    subject = display_name(pod)
+    if not is_condition_true(pod, "Ready"):
         return _diagnose_running_sidecar(pod, objects) or _diagnose_start(pod, objects)
     if mistake := diagnose_running_containers(pod, objects):
         broken = _diagnose_unneeded_references(pod, objects) if mistake.is_hint else None
@@ -170,15 +180,15 @@ def _diagnose_start(pod: Document, objects: ClusterObjects) -> Diagnosis:
         ):
             return Diagnosis(why, change, assumption=f"you mean {near.name}")
         return Diagnosis(why, fix, assumption="the node will not return, and the pod's template does not name it")
-    is_pending = (pod.get("status") or {}).get("phase") == "Pending"
+    status = pod.get("status") or {}
+    waiting = list(filter(is_being_created, status.get("containerStatuses") or ()))
+    is_pending = status.get("phase") == "Pending" or bool(waiting)  # A pod that has run before keeps its phase.
     if is_pending and (attached := diagnose_attachments(pod, objects)):
         return attached.with_subject(f"{subject} does not start")
     if is_pending and (missing := diagnose_references(pod, objects) or diagnose_claims_of(pod, objects)):
         return missing.with_subject(f"{subject} does not start")
-    failures = event_messages(pod, objects, "FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox")
-    if failures and is_pending and not is_condition_true(pod, "PodReadyToStartContainers"):
-        why = f"{subject} does not start: {failures[0]}{_tiny_memory_text(pod)}"
-        return Diagnosis(why, advice="Remove the cause that the message names; the kubelet tries again.")
+    if is_pending and (blocked := _diagnose_set_up(pod, waiting, objects)):
+        return blocked.with_subject(f"{subject} does not start")
     for gate in pod["spec"].get("readinessGates") or ():
         if not is_condition_true(pod, gate["conditionType"]):
             why = f"{subject} is not ready: the condition {gate['conditionType']} of its readinessGates is not True"
@@ -190,6 +200,22 @@ def _diagnose_start(pod: Document, objects: ClusterObjects) -> Diagnosis:
             if delay := (container.get(field) or {}).get("initialDelaySeconds"):
                 return unknown_diagnosis(f"{subject} is not ready: its {field} has an initialDelaySeconds of {delay}")
     return unknown_diagnosis(f"{subject} is not ready")
+
+
+def _diagnose_set_up(pod: Document, waiting: list[Document], objects: ClusterObjects) -> Diagnosis | None:
+    """Returns why the kubelet cannot set up the volumes or the sandbox of a pod whose containers wait for them."""
+    failures = event_messages(pod, objects, "FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox")
+    if is_condition_true(pod, "PodReadyToStartContainers"):  # Only the containers' states show which still apply.
+        messages = [container["state"]["waiting"].get("message") for container in waiting]
+        failures = [failure for failure in failures if failure in messages]
+    if not failures:
+        return None
+    advice = "Remove the cause that the message names; the kubelet tries again."
+    lost = _LOST_VOLUME.search(failures[0])
+    for volume in pod["spec"].get("volumes") or ():
+        if lost and volume["name"] == lost[1] and (claim := volume.get("persistentVolumeClaim")):
+            advice = f"Bring the data back. For an empty volume, delete the claim {claim['claimName']} and the pod."
+    return Diagnosis(f"{failures[0]}{_tiny_memory_text(pod)}", advice=advice)
 
 
 def _tiny_memory_text(pod: Document) -> str:

@@ -69,7 +69,7 @@ def early_end_reason(container: ContainerContext) -> str:
 
 
 def diagnose_opened_ports(container: ContainerContext) -> Diagnosis | None:
-    """Returns why a program cannot open its port: another container has it, or it needs root."""
+    """Returns why a program cannot open its port: something else has it, or it needs root."""
     is_taken = container.reports("address (already )?in use|EADDRINUSE")
     if not (
         is_taken or container.reports("(bind|listen|socket|sock|Errno 13).{0,80}(permission denied|EACCES)|EACCES.*:")
@@ -91,7 +91,19 @@ def diagnose_opened_ports(container: ContainerContext) -> Diagnosis | None:
     if spec.get("hostNetwork"):
         why = f"with hostNetwork, the pod shares the ports of the node {spec.get('nodeName')} with all programs there"
         return Diagnosis(why, advice="Use another port, or remove hostNetwork.")
+    if (container.pod.get("status") or {}).get("podIP", "").startswith("127."):
+        return _diagnose_shared_network(container)
     return None
+
+
+def _diagnose_shared_network(container: ContainerContext) -> Diagnosis:
+    """Pods with loopback addresses, as the default engine gives them, are programs in the network of the machine."""
+    shared = "the pod shares the network of this machine with Services and other pods"
+    if "POD_IP" in container.command_line:
+        why = f"{shared}, so a program that listens on all addresses, and not on its $POD_IP, takes the port from it"
+        return Diagnosis(why, advice="Stop that program, which may be a pod of an earlier revision.")
+    why = f"{shared}, so its program must listen on $POD_IP, and not on all addresses"
+    return Diagnosis(why, advice="Pass it the variable POD_IP as its address, or use `minik8s up --engine oci`.")
 
 
 def diagnose_architecture(container: ContainerContext) -> Diagnosis | None:

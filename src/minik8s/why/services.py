@@ -59,7 +59,7 @@ def _diagnose_pods(service: Document, pods: Sequence[Document], objects: Cluster
     ready = [pod for pod in pods if is_condition_true(pod, "Ready") or spec.get("publishNotReadyAddresses")]
     waiting = [] if len(ready) == len(pods) else [pod for pod in pods if not is_condition_true(pod, "Ready")]
     others = [diagnose_pod(pod, objects) for pod in waiting[:_SHOWN_MAX]]
-    other = min(others, key=lambda diagnosis: not diagnosis.is_problem, default=None)
+    other = min(others, key=lambda diagnosis: (not diagnosis.is_problem, diagnosis.is_past), default=None)
     if other and not ready:
         return (unknown_diagnosis(other.cause) if other.is_healthy else other).with_subject(
             f"{subject} has no ready endpoints"
@@ -75,7 +75,7 @@ def _diagnose_pods(service: Document, pods: Sequence[Document], objects: Cluster
     if other and other.is_problem:
         found.append(other.with_subject(f"{subject} has {len(ready)} of {len(pods)} endpoints"))
     if found:
-        return min(found, key=lambda diagnosis: (not diagnosis.is_problem, diagnosis.is_hint))
+        return min(found, key=lambda diagnosis: (not diagnosis.is_problem, diagnosis.is_past, diagnosis.is_hint))
     if not _ready_slices(service, objects):
         return unknown_diagnosis(f"{subject} has {len(ready)} ready pods, but no EndpointSlice with a ready endpoint")
     state, checked = f"{subject} has {len(ready)} ready endpoints", ["its pods", "its EndpointSlices"]

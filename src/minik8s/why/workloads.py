@@ -27,6 +27,7 @@ from minik8s.why.containers import endless_program_text
 from minik8s.why.diagnosis import (
     DetailsTable,
     Diagnosis,
+    current_first,
     healthy_diagnosis,
     kubectl_command,
     replace_field_command,
@@ -50,8 +51,10 @@ def diagnose_workload(workload: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns why a Deployment, ReplicaSet, StatefulSet, DaemonSet or Job is not complete."""
     diagnosis = _find_workload_problem(workload, objects)
     pods = _pods_of(workload, objects)
-    if not diagnosis.is_problem and objects.is_asked_about(workload):
-        diagnosis = _diagnose_working_workload(workload, pods, objects) or diagnosis
+    if not diagnosis.is_current_problem and objects.is_asked_about(workload):
+        mistake = _diagnose_working_workload(workload, pods, objects)
+        if mistake and (mistake.is_current_problem or not diagnosis.is_past):
+            diagnosis = mistake
     rows = tuple(
         (pod["metadata"]["name"], (pod.get("status") or {}).get("phase") or "-", _ready_column_text(pod))
         for pod in pods
@@ -130,7 +133,8 @@ def _find_workload_problem(workload: Document, objects: ClusterObjects) -> Diagn
     if not wanted:
         return Diagnosis(f"{subject} has no pods: it is scaled to 0", PodTemplate(workload).scale_command(1))
     current = _current_pod_owner(workload, objects)
-    if problem := _diagnose_pods(workload, current, _desired_replicas(current), objects):
+    problem = _diagnose_pods(workload, current, _desired_replicas(current), objects)
+    if problem and not problem.is_past:
         is_ordered = kind == "StatefulSet" and spec.get("podManagementPolicy") != "Parallel"
         if is_ordered and 0 < len(_pods_of(workload, objects)) < wanted:
             subject += " creates no further pod until the earlier ones are ready"
@@ -139,6 +143,8 @@ def _find_workload_problem(workload: Document, objects: ClusterObjects) -> Diagn
         return outdated
     if (failed := find_condition(workload, "Progressing")).get("status") == "False":
         return Diagnosis(f"{subject}: {failed.get('message')}", advice="See its pods and events below.")
+    if problem:
+        return problem.with_subject(subject)
     ready = sum(is_pod_active(pod) and is_condition_true(pod, "Ready") for pod in _pods_of(current, objects))
     if {ready, _updated_replicas(workload), sum(map(is_pod_active, _pods_of(workload, objects)))} != {wanted}:
         state = f"{subject} is not complete: {ready} of {wanted} pods are ready"
@@ -168,7 +174,7 @@ def _diagnose_pods(workload: Document, current: Document, wanted: int, objects: 
         *(pod for pod in ended if pod["status"].get("phase") != "Succeeded"),
     ]
     diagnoses = (diagnose_pod(pod, objects) for pod in suspects[:_PODS_MAX])
-    return next((diagnosis for diagnosis in diagnoses if diagnosis.is_problem), refused)
+    return current_first(diagnosis for diagnosis in diagnoses if diagnosis.is_problem) or refused
 
 
 def _is_pod_unhealthy_or_resizing(pod: Document) -> bool:
