@@ -272,6 +272,10 @@ class ClusterLauncher:
             self._progress.print_line(
                 "containers run as local programs if their command exists on this machine, otherwise from their image"
             )
+            self._progress.print_line(
+                "pods can change your files, as any program that you run: use --engine oci for commands that you do "
+                "not trust"
+            )
         if cluster.engine == "fake" and cluster.nodes >= _MANY_NODES and cluster.pod_lifecycle == "full":
             self._progress.print_line(
                 "simulated pods have all states and events of real ones; thousands of them start faster if you stop "
