@@ -133,3 +133,17 @@ def test_up_help_lists_every_flag_once_and_help_groups_contain_only_real_flags()
     listed = re.findall(r"^  (--[\w-]+)", CliRunner().invoke(up, ["--help"]).output, re.MULTILINE)
     assert sorted(flag for flag in listed if flag != "--help") == sorted(flags)
     assert {flag for group in up.groups.values() for flag in group} <= set(flags)
+
+
+def test_short_help_of_up_fits_two_screens_and_names_every_flag() -> None:
+    up = main.get_command(click.Context(main), "up")
+    assert up
+    shown = CliRunner().invoke(main, ["up", "-h"], prog_name="minik8s", terminal_width=80).output
+    assert len(shown.splitlines()) <= 48
+    assert set(re.findall(r"--[\w-]+", shown)) == {"--help", *(option.opts[0] for _, option in options(up, "up"))}
+
+
+def test_help_names_the_components_in_a_few_lines() -> None:
+    shown = CliRunner().invoke(main, ["--help"], terminal_width=80).output
+    components = shown.partition("Components, ")[2]
+    assert "kubelet" in components and len(components.splitlines()) <= 5

@@ -129,7 +129,10 @@ class _LazyGroup(click.Group):
         width = max(map(len, COMMANDS))
         for group, commands in GROUPS.items():
             with formatter.section(group):
-                formatter.write_dl([(name.ljust(width), description) for name, description in commands.items()])
+                if group == _COMPONENTS:  # Few users type them.
+                    formatter.write_text(", ".join(commands))
+                else:
+                    formatter.write_dl([(name.ljust(width), description) for name, description in commands.items()])
 
 
 def _import_without_gc(module: str, *, is_component: bool) -> None:

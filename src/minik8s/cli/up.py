@@ -46,9 +46,19 @@ _GROUPS = {
     "Several machines": ("--advertise-address", "--control-plane-endpoint", "--force-new-cluster"),
     "An existing etcd": ("--store-endpoints", "--store-cafile", "--store-certfile", "--store-keyfile"),
 }
+_SUMMARIES = {
+    "--name NAME": "Name of the cluster.  [default: default]",
+    "--kubeconfig FILE": "File to add the cluster to.  [default: your usual one]",
+    "--stores N": "Number of store members.  [default: 3]",
+    "--apiservers N": "Number of API servers.  [default: 2]",
+    "--nodes N": "Number of nodes.  [default: 2]",
+    "--engine ENGINE": "What runs pods: process, oci or fake.  [default: process]",
+    "--fault-injection": "Allow partitions, delays and faults of the API.",
+    "--foreground": "Stay in the foreground, and stop the cluster on Ctrl-C.",
+}
 
 
-@click.command(cls=CommandWithFlagGroups, groups=_GROUPS)
+@click.command(cls=CommandWithFlagGroups, groups=_GROUPS, summaries=_SUMMARIES)
 @click.option(
     "--name",
     default="default",
