@@ -1,11 +1,14 @@
-"""What `minik8s restore` checks before it writes data."""
+"""What `minik8s restore` checks before it writes data, and what it tells afterwards."""
 
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from click.testing import CliRunner
 
 from minik8s.cli.restore import command
+from minik8s.cluster import launch
+from tests.cluster.backups.test_backup import saved
 
 
 @pytest.mark.parametrize("name", ["My_Prod", "a/b", "..", ""])
@@ -16,3 +19,17 @@ def test_invalid_cluster_name_is_rejected_before_the_backup_is_read(name: str, t
     assert done.exit_code == 1
     assert f"cluster name {name!r}: use up to 40 lower-case letters" in done.output
     assert not clusters.exists()
+
+
+@pytest.mark.parametrize(("flags", "is_told"), [([], True), (["--name", "default"], False)])
+def test_default_name_is_kept_and_the_saved_one_is_told(
+    flags: list[str], is_told: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    file = tmp_path / "a.backup"
+    saved(tmp_path, file, kept=3)
+    started = SimpleNamespace(cluster=SimpleNamespace(engine="fake"))
+    monkeypatch.setattr(launch, "start_cluster", lambda *arguments, **options: (started, None))
+    done = CliRunner().invoke(command, [str(file), "--data-dir", str(tmp_path / "clusters"), *flags])
+    assert done.exit_code == 0, done.output
+    assert (tmp_path / "clusters/default/cluster.json").exists()
+    assert ("restore it with --name a" in done.output) == is_told

@@ -3,10 +3,12 @@
 from pathlib import Path
 
 import click
+from click.core import ParameterSource
 
 from minik8s.cli.backup import BACKUP_ERRORS, read_passphrase_file
 from minik8s.cli.options.option_types import FILE, exit_with_message_on_error
 from minik8s.cluster import launch
+from minik8s.cluster.backups import restore_notes
 from minik8s.cluster.backups.restore import RestoreOptions, restore_cluster
 from minik8s.cluster.directory.cluster import check_name_and_size, default_data_directory
 from minik8s.cluster.directory.requested_settings import RequestedSettings
@@ -93,6 +95,13 @@ def command(
     from minik8s.store.backups import restore_member_data
 
     progress = StartupProgress()
+    is_name_chosen = click.get_current_context().get_parameter_source("name") is not ParameterSource.DEFAULT
+    notes: list[str] = []
+
+    def report_saved_name(saved_name: str) -> None:
+        if saved_name != name and not is_name_chosen:
+            notes.append(restore_notes.name_note(saved_name, name))
+
     with exit_with_message_on_error(*BACKUP_ERRORS, StartupError, KubeconfigError):
         directory = (data_dir or default_data_directory()).absolute() / name
         check_name_and_size(name, directory, stores=1, apiservers=1, nodes=0)
@@ -101,6 +110,12 @@ def command(
             kubeconfig=str(kubeconfig_file.absolute()) if kubeconfig_file else "",
             forget_nodes=forget_nodes,
         )
-        restore_cluster(file, directory, options, restore_member_data.create_from_backup, secret)
+        write_members = restore_member_data.create_from_backup
+        restore_cluster(file, directory, options, write_members, secret, report_saved_name=report_saved_name)
         progress.print_line(f"restored {file} to {directory}")
-        launch.start_cluster(directory, RequestedSettings(name=name), progress, wait_s, follow_parent=False)
+        launcher, _ = launch.start_cluster(
+            directory, RequestedSettings(name=name), progress, wait_s, follow_parent=False
+        )
+        notes += restore_notes.lost_volume_notes(launcher.cluster, directory)
+        for note in notes:
+            progress.print_line(note)

@@ -44,7 +44,13 @@ class RestoreOptions(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def restore_cluster(
-    file: Path, directory: Path, options: RestoreOptions, write_members: Found, passphrase: str = ""
+    file: Path,
+    directory: Path,
+    options: RestoreOptions,
+    write_members: Found,
+    passphrase: str = "",
+    *,
+    report_saved_name: Callable[[str], None] = lambda name: None,
 ) -> Cluster:
     """Restore a cluster, and write its record. `up` can then start it. Raises ClusterError, ArchiveError, VolumesError,
     OSError."""
@@ -86,6 +92,7 @@ def restore_cluster(
                 why = f"cannot restore to {directory}: {error.strerror or error}"
                 raise ClusterError(f"{why}; the incomplete cluster was deleted") from error
             raise
+    report_saved_name(read.cluster.name)
     return cluster
 
 

@@ -1,0 +1,29 @@
+"""Which claims a restore names as being without data."""
+
+from pathlib import Path
+
+from minik8s.api.volumes.volume_matching import LOCAL_DIRECTORY, LOCAL_DISKS, PROVISIONED_BY
+from minik8s.cluster.backups.restore_notes import claims_without_data
+
+
+def volume(name: str, provisioner: str, phase: str = "Bound", node: str = "node-0") -> dict:
+    spec = {"claimRef": {"namespace": "shop", "name": name}, "csi": {"driver": provisioner, "volumeHandle": name}}
+    host = {"key": "kubernetes.io/hostname", "operator": "In", "values": [node]}
+    spec["nodeAffinity"] = {"required": {"nodeSelectorTerms": [{"matchExpressions": [host]}]}}
+    metadata = {"name": name, "annotations": {PROVISIONED_BY: provisioner}}
+    return {"metadata": metadata, "spec": spec, "status": {"phase": phase}}
+
+
+def test_only_bound_claims_whose_own_volumes_are_missing_are_named(tmp_path: Path) -> None:
+    (tmp_path / "volumes/kept").mkdir(parents=True)
+    (tmp_path / "disks/volumes/kept-disk").mkdir(parents=True)
+    volumes = [
+        volume("kept", LOCAL_DIRECTORY),
+        volume("lost", LOCAL_DIRECTORY),
+        volume("kept-disk", LOCAL_DISKS),
+        volume("lost-disk", LOCAL_DISKS),
+        volume("released", LOCAL_DIRECTORY, "Released"),
+        volume("remote", LOCAL_DIRECTORY, node="other"),
+        volume("elsewhere", "nfs.example.com"),
+    ]
+    assert claims_without_data(volumes, tmp_path, ["node-0"]) == ["shop/lost", "shop/lost-disk"]
