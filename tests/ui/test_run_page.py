@@ -8,7 +8,7 @@ import pytest
 
 from minik8s.ui.render import render_page
 from tests.ui.browser import Browser
-from tests.ui.documents import ADMIN, Run
+from tests.ui.documents import ADMIN, Run, node
 
 pytestmark = pytest.mark.slow
 
@@ -149,3 +149,14 @@ def test_workloads_of_the_same_name_are_told_apart_by_their_namespaces(browser: 
     browser.press("#axis", "\ue012")  # the left arrow
     labels = browser.wait("const web = [...written].filter((text) => text.includes('web')); return web.length && web")
     assert labels == ["team-0/web", "team-1/web", "team-2/web", "team-3/web and 8 more"]
+
+
+def test_node_that_is_cut_off_is_one_problem_with_the_name_of_the_node(browser: Browser, tmp_path: Path) -> None:
+    run = Run("cut")
+    run.put(ADMIN, node("node-1", ready=False))
+    for name in ("runtime-node-1", "kubelet-node-1"):
+        run.component(name, "partitioned")
+    show(browser, run, tmp_path / "page.html", "partitioned", ".problems")
+    assert browser.run("return [...document.querySelectorAll('.problem')].map((link) => link.innerText)") == [
+        "node-1 is partitioned"
+    ]

@@ -71,7 +71,7 @@ function spanLane(name, spans) {
   return {name, type: "spans", rows: ends.map(() => ""), spans: shown};
 }
 
-/** @param {Timeline} timeline @returns {SpanLane} One row for each store member; the leader is filled. */
+/** @param {Timeline} timeline @returns {SpanLane} One row for each store member; the leader is filled, and a member that is down or cut off is red. */
 function memberLane(timeline) {
   const rows = [...timeline.members.keys()].sort();
   /** @type {Span[]} */
@@ -80,12 +80,18 @@ function memberLane(timeline) {
     /** @type {Span | null} */
     let last = null;
     let state = "";
-    for (const {atMs, role, term} of timeline.members.get(name) ?? []) {
-      const now = role === "leader" ? `leader, term ${term}` : role;
+    const samples = timeline.members.get(name) ?? [];
+    const states = timeline.components.get(name) ?? [];
+    for (const atMs of [...samples, ...states].map((sample) => sample.atMs).sort((one, other) => one - other)) {
+      const sample = samples[lastBefore(samples, atMs)];
+      if (!sample) continue;
+      const isCut = sample.role !== "down" && states[lastBefore(states, atMs)]?.state === "partitioned";
+      const role = isCut ? "partitioned" : sample.role;
+      const now = role === "leader" ? `leader, term ${sample.term}` : role;
       if (now === state) continue;
       state = now;
       if (last) last.untilMs = atMs;
-      last = {atMs, untilMs: null, color: role === "leader" ? "leader" : role === "down" ? "bad" : "follower", text: now, row, isQuiet: role === "follower"};
+      last = {atMs, untilMs: null, color: role === "leader" ? "leader" : role === "follower" ? "follower" : "bad", text: now, row, isQuiet: role === "follower"};
       spans.push(last);
     }
   }

@@ -161,7 +161,8 @@ export function problemsAt(timeline, atMs) {
   for (const [name, samples] of timeline.components) {
     const component = samples.findLast((each) => each.atMs <= atMs);
     if (component?.state === "partitioned" || component?.state === "paused") {
-      found.set(name, {...plain, ...found.get(name), text: `${name} is ${component.state}`, sinceMs: component.atMs});
+      const target = targetOf(timeline, name, atMs);
+      found.set(target, {...plain, ...found.get(target), text: `${target} is ${component.state}`, sinceMs: component.atMs});
     }
   }
   if (timeline.status && !found.size) {
@@ -174,6 +175,11 @@ export function problemsAt(timeline, atMs) {
     for (const {item, value} of timeline.list(kind, atMs)) {
       const state = stateOf(value);
       if (state.level === "ok" || state.level === "idle" || explained.has(item.uid)) continue;
+      const fault = kind === "Node" ? found.get(item.name) ?? found.get(`kubelet-${item.name}`) : undefined;
+      if (fault) {
+        Object.assign(fault, {detail: `Its Node is ${state.text}.`, object: item.id});
+        continue;
+      }
       const since = startOf(timeline, item, atMs);
       if (state.level === "wait" && (atMs - since.atMs < LONG_MS || value.metadata?.deletionTimestamp)) continue;
       const owner = ownerOf(value);
@@ -193,6 +199,16 @@ export function problemsAt(timeline, atMs) {
     }
   }
   return [...found.values()].sort((one, other) => one.rank - other.rank || one.sinceMs - other.sinceMs);
+}
+
+/**
+ * What a user has named to give a component its state: the node, if its kubelet and its runtime both have that state.
+ * @param {Timeline} timeline @param {string} name @param {number} atMs @returns {string}
+ */
+function targetOf(timeline, name, atMs) {
+  const stateAt = (/** @type {string} */ component) => timeline.components.get(component)?.findLast((sample) => sample.atMs <= atMs)?.state;
+  const node = name.slice(name.indexOf("-") + 1);
+  return [`kubelet-${node}`, `runtime-${node}`].every((component) => stateAt(component) === stateAt(name)) ? node : name;
 }
 
 /**
