@@ -111,7 +111,7 @@ class Demo(GuidedRun):
             raise DemoError(str(error)) from error
         cost = f"longest wait {max(waits_s):.2f} s; in the median kill {median(waits_s):.2f} s"
         self.measure("no client of the API waits 2 s for a write", cost, max(waits_s) < 2)
-        counts = f"{held['acknowledged']} acknowledged ({IN_FLIGHT} in flight), {held['unknown']} not"
+        counts = f"{held['acknowledged']} writes acknowledged; {held['unknown']} others ended with an unknown outcome"
         self.prove_no_fault("the store lost nothing it acknowledged, on any member", counts, held)
         counts = f"{kept['acknowledged']} acknowledged, {kept['failed']} failed, longest wait {kept['longest_gap_s']} s"
         self.prove_no_fault("Kubernetes lost nothing it acknowledged", counts, kept)

@@ -34,3 +34,10 @@ def test_full_fault_log_drops_the_oldest_entries(tmp_path: Path, monkeypatch: py
 def test_writing_to_a_missing_fault_log_directory_raises_no_error(tmp_path: Path) -> None:
     fault_log.append_fault(tmp_path / "missing", fault_log.new_fault("one"))
     assert fault_log.read_faults(tmp_path / "missing") == []
+
+
+def test_next_fault_is_one_that_began_after_writes_went_on() -> None:
+    first = fault_log.LoggedFault("a", 10.0, "killed store-0", writes_after_s=0.05)
+    second = fault_log.LoggedFault("b", 10.3, "killed store-1", writes_after_s=15.0)
+    assert fault_log.next_fault_text(first, [first, second]) == "killed store-1"
+    assert fault_log.next_fault_text(second, [first, second]) == ""

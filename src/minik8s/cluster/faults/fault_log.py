@@ -4,7 +4,7 @@ Each fault has a line when it begins, and another one when it has ended. The fil
 """
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 import msgspec
@@ -64,6 +64,14 @@ def record_fault(directory: Path, text: str, component: str = "") -> Iterator[Lo
     finally:
         fault.until_s = MachineClock().now_s()
         append_fault(directory, fault)
+
+
+def next_fault_text(fault: LoggedFault, faults: Iterable[LoggedFault]) -> str:
+    """Return the text of the first fault that began after writes had gone on during `fault`; "" if there is none."""
+    if fault.writes_after_s is None:
+        return ""
+    measured_s = fault.at_s + fault.writes_after_s
+    return next((other.text for other in faults if other.text and other.at_s > measured_s), "")
 
 
 def read_faults(directory: Path) -> list[LoggedFault]:

@@ -58,6 +58,8 @@ class Outage:
     ) -> None:
         """`record` is called when the fault takes effect, with None, and when the time without writes is known."""
         self._what, self._ways, self._record = what, ways, record
+        self.next_fault = ""
+        """Another fault that began during this one, after the measurement. It may have stopped the writes."""
         self._gap_s: float | None = None
         self._clients: list[WriteLatencyProbe] = []
         self._is_over = threading.Event()
@@ -66,8 +68,10 @@ class Outage:
     def __str__(self) -> str:
         text = f"{self._what}; writes went on after {self.writes_after_s:.2f} s"
         if (wait_s := self._longest_client_wait_s()) is None:
-            return f"{text}; {self._client_failure()}"
-        return f"{text}; API clients waited at most {wait_s:.2f} s"
+            text += f"; {self._client_failure()}"
+        else:
+            text += f"; API clients waited at most {wait_s:.2f} s"
+        return f"{text}; this was before the next fault, which {self.next_fault}" if self.next_fault else text
 
     @property
     def longest_wait_s(self) -> float:
@@ -191,6 +195,7 @@ class OutageProbe:
             finally:
                 fault.writes_after_s = outage.end()
                 fault.until_s = MachineClock().now_s()
+                outage.next_fault = fault_log.next_fault_text(fault, fault_log.read_faults(self._directory))
                 fault_log.append_fault(self._directory, fault)
 
     def _log_fault_outcome(self, fault: fault_log.LoggedFault, gap_s: float | None) -> None:
