@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
+from minik8s.api.documents import name_of
 from minik8s.api.nodes.simulation import COPIED, LOST, READY_IN_SOURCE
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster_copy.copy_addresses import addressed_objects
 from minik8s.cluster_copy.copy_plan import CopyNote, CopyPlan
 from minik8s.cluster_copy.differences import differences
-from minik8s.cluster_copy.documents import name_of
 from minik8s.cluster_copy.draft import BUILT_IN_KINDS
 from minik8s.cluster_copy.planning import plan_copy
 from minik8s.cluster_copy.sources.contents import SourceContents

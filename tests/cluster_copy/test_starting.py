@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from minik8s.api.documents import condition_status, is_ready, name_of, node_of
 from minik8s.api.nodes.simulation import LOST, SIMULATED
 from minik8s.cluster.faults.clock_skip import ClusterClock
-from minik8s.cluster_copy.documents import condition_of, is_ready, name_of, node_of
 from minik8s.testing.cluster import Cluster, KubectlError
 from minik8s.testing.fault_injection import FaultInjection
 from minik8s.testing.snapshots import ClusterSnapshot
@@ -118,7 +118,7 @@ def test_drain_replaces_pods_but_leaves_mirror_pods_and_waits_for_a_zone(fork: F
     fork.skip_until(lambda: [node_of(pod) != "node-a" and is_ready(pod) for pod in fork.pods_of("web")] == [True] * 2)
     fork.kubectl("drain", "node-a", "--ignore-daemonsets")
     assert {name for name, pod in fork.objects("pods").items() if node_of(pod) == "node-a"} == {"etcd", "logs-0"}
-    fork.skip_until(lambda: condition_of(fork.objects("pods")["db-0"], "PodScheduled").get("status") == "False")
+    fork.skip_until(lambda: condition_status(fork.objects("pods")["db-0"], "PodScheduled") == "False")
 
     labels = {dump.ZONE: "zone-a"}
     metadata = {"name": "node-new", "labels": labels, "annotations": {SIMULATED: "true"}}
@@ -133,7 +133,7 @@ def test_replacement_of_a_crashing_pod_does_not_become_ready(fork: Fork) -> None
     fork.kubectl("delete", "pod", "crashing-1", "--wait=false")
 
     def has_started() -> bool:
-        return [condition_of(pod, "ContainersReady").get("status") for pod in fork.pods_of("crashing")] == ["True"]
+        return [condition_status(pod, "ContainersReady") for pod in fork.pods_of("crashing")] == ["True"]
 
     fork.skip_until(has_started)
     assert not is_ready(fork.pods_of("crashing")[0])

@@ -78,10 +78,15 @@ def find_condition(document: Document, type_: str) -> Document | None:
     return None
 
 
+def condition_status(document: Document, type_: str) -> str | None:
+    """Returns "True", "False" or "Unknown"; None if the object lacks the condition."""
+    condition = find_condition(document, type_)
+    return None if condition is None else condition.get("status")
+
+
 def is_condition_true(document: Document, type_: str) -> bool:
     """Whether the object has the condition with the status True."""
-    condition = find_condition(document, type_)
-    return condition is not None and condition.get("status") == "True"
+    return condition_status(document, type_) == "True"
 
 
 def is_ready(document: Document) -> bool:
@@ -89,9 +94,19 @@ def is_ready(document: Document) -> bool:
     return is_condition_true(document, "Ready")
 
 
+def phase_of(document: Document) -> str:
+    """Returns the phase of a pod, a volume, a claim or a namespace."""
+    return status_of(document).get("phase") or ""
+
+
 def has_ended(pod: Document) -> bool:
     """Whether a pod has succeeded or failed."""
-    return status_of(pod).get("phase") in FINAL_PHASES
+    return phase_of(pod) in FINAL_PHASES
+
+
+def is_active(pod: Document) -> bool:
+    """Whether a pod counts for its workload: it has not ended, and is not being deleted."""
+    return not (has_ended(pod) or is_terminating(pod))
 
 
 def node_of(pod: Document) -> str:

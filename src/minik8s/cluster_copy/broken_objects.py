@@ -2,9 +2,16 @@
 
 from collections.abc import Callable, Iterator
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import (
+    Document,
+    has_ended,
+    is_condition_true,
+    is_ready,
+    is_terminating,
+    node_of,
+    phase_of,
+)
 from minik8s.cluster_copy.copy_plan import CopyNote, note_on
-from minik8s.cluster_copy.documents import condition_of, has_ended, is_ready, is_terminating, node_of, phase_of
 from minik8s.cluster_copy.draft import CopyDraft
 
 _ROLLOUT, _UNAVAILABLE = "a rollout is under way", "not all of its pods are ready"
@@ -23,7 +30,7 @@ def _node_problem(node: Document) -> str:
     if not is_ready(node):
         return "it is not ready"
     pressures = ("MemoryPressure", "DiskPressure", "PIDPressure")
-    if pressure := next((each for each in pressures if condition_of(node, each).get("status") == "True"), ""):
+    if pressure := next((each for each in pressures if is_condition_true(node, each)), ""):
         return f"it has {pressure}"
     return "it is cordoned" if node["spec"].get("unschedulable") else ""
 

@@ -10,10 +10,10 @@ from ipaddress import IPv4Address, IPv4Network
 import msgspec
 
 from minik8s.api.core_v1 import Pod, Service
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, labels_of, name_of, namespace_of, node_of
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster_copy.copy_plan import CopyPlan
-from minik8s.cluster_copy.documents import labels_of, name_of, namespace_of, node_of, selects
+from minik8s.cluster_copy.documents import selects
 from minik8s.cluster_copy.errors import CopyError
 from minik8s.control.controllers.network.endpoint_hints import ZONE
 from minik8s.control.controllers.network.endpointslice import plan_slices

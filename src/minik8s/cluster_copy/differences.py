@@ -2,9 +2,8 @@
 
 from collections.abc import Callable, Iterable, Iterator
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, is_ready, is_terminating, node_of
 from minik8s.cluster_copy.copy_plan import CopyNote, CopyPlan, note_on
-from minik8s.cluster_copy.documents import is_ready, is_terminating, node_of
 
 
 def differences(plan: CopyPlan, kind: str, objects: Iterable[Document]) -> Iterator[CopyNote]:

@@ -3,9 +3,8 @@
 from collections import defaultdict
 from collections.abc import Iterator
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import WORKLOAD_KINDS, Document, controller_of, name_of, namespace_of, pod_template_of
 from minik8s.cluster_copy.copy_plan import CopyNote, note_on
-from minik8s.cluster_copy.documents import WORKLOAD_KINDS, controller_of, name_of, namespace_of
 from minik8s.cluster_copy.source_addresses import without_source_addresses
 from minik8s.cluster_copy.sources.contents import SourceContents, SourceKind, kind_of
 from minik8s.cluster_copy.stored_form import StoredForms, UnstorableObjectError
@@ -63,9 +62,9 @@ class CopyDraft:
 
     def pod_templates(self) -> Iterator[tuple[Document, Document]]:
         """Yield each workload with its pod template."""
-        for kind in WORKLOAD_KINDS:
-            yield from ((each, each["spec"]["template"]) for each in self.of_kind(kind))
-        yield from ((each, each["spec"]["jobTemplate"]["spec"]["template"]) for each in self.of_kind("CronJob"))
+        for kind in (*WORKLOAD_KINDS, "CronJob"):
+            for workload in self.of_kind(kind):
+                yield workload, pod_template_of(workload)
 
     def is_complete(self, kind: str) -> bool:
         """Return whether an object of a kind that the source does not have did not exist."""

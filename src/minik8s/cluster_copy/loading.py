@@ -8,11 +8,10 @@ import random
 from collections.abc import Iterator
 from pathlib import Path
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, name_of, namespace_of
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster_copy.copy_addresses import addressed_objects
 from minik8s.cluster_copy.copy_plan import CopyPlan
-from minik8s.cluster_copy.documents import name_of, namespace_of
 from minik8s.cluster_copy.sources.contents import SourceKind, kind_of
 from minik8s.control.apiserver import resources
 from minik8s.control.apiserver.storage.stored_object import CLAIMS, ROOT, encode, object_key

@@ -2,7 +2,7 @@
 
 import re
 
-from minik8s.cluster_copy.documents import annotations_of, controller_of, is_active, labels_of, name_of, namespace_of
+from minik8s.api.documents import annotations_of, controller_of, is_active, labels_of, name_of, namespace_of
 from minik8s.cluster_copy.draft import BUILT_IN_KINDS, CopyDraft
 from minik8s.cluster_copy.sources.contents import SourceKind, kind_of
 

@@ -7,6 +7,7 @@ from time import monotonic, sleep
 
 from msgspec.structs import replace
 
+from minik8s.api.documents import annotations_of
 from minik8s.api.nodes.simulation import LOST
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.clients.health import check_readyz
@@ -17,7 +18,6 @@ from minik8s.cluster.faults.clock_skip import ClusterClock
 from minik8s.cluster.processes.supervisor_state import read_state
 from minik8s.cluster_copy.copy_plan import CopyNote, CopyPlan
 from minik8s.cluster_copy.differences import COMPARED_KINDS, differences
-from minik8s.cluster_copy.documents import annotations_of
 from minik8s.cluster_copy.errors import CopyError
 from minik8s.cluster_copy.sources.limits import check_nodes
 

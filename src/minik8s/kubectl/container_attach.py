@@ -2,7 +2,7 @@
 
 import sys
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import FINAL_PHASES, Document
 from minik8s.kubectl import remote_command
 from minik8s.kubectl.connection.command_line import FlagValues
 from minik8s.kubectl.connection.errors import CommandError
@@ -38,11 +38,11 @@ def run_attached(kubectl: CommandContext, document: Document, flags: FlagValues)
     is_quiet = flags.quiet
     item = _create_pod(kubectl, document, flags, is_quiet=is_quiet)
     try:
-        pod = _wait_for_phase(kubectl, item, ("Running", "Succeeded", "Failed"), flags.pod_running_timeout)
+        pod = _wait_for_phase(kubectl, item, ("Running", *FINAL_PHASES), flags.pod_running_timeout)
         _print_pod_output(kubectl, item, pod, flags)
         if flags.restart == "Always" or flags.leave_stdin_open:
             return 0
-        return _pod_exit_code(_wait_for_phase(kubectl, item, ("Succeeded", "Failed"), 0), is_quiet=is_quiet)
+        return _pod_exit_code(_wait_for_phase(kubectl, item, FINAL_PHASES, 0), is_quiet=is_quiet)
     finally:
         if flags.rm:
             uid = item.document["metadata"]["uid"]

@@ -2,7 +2,7 @@
 
 import sys
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, is_ready, node_of, phase_of
 from minik8s.api.syntax.selectors import from_label_selector
 from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
@@ -34,15 +34,10 @@ def list_matching_pods(
 
 
 def _pod_preference_key(pod: Document) -> tuple[bool, int, bool, str]:
-    phase = (pod.get("status") or {}).get("phase", "")
-    is_unassigned = not pod["spec"].get("nodeName")
+    phase = phase_of(pod)
+    is_unassigned = not node_of(pod)
     place = _PHASES.index(phase) if phase in _PHASES else len(_PHASES)
     return is_unassigned, place, not is_ready(pod), pod["metadata"]["creationTimestamp"]
-
-
-def is_ready(pod: Document) -> bool:
-    conditions = (pod.get("status") or {}).get("conditions") or []
-    return any(each["type"] == "Ready" and each["status"] == "True" for each in conditions)
 
 
 def pods_for_argument(kubectl: CommandContext, word: str) -> list[Document]:

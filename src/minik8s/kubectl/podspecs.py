@@ -1,6 +1,6 @@
 """Finds the pod spec in a Pod, a workload or a CronJob, and creates patches for it."""
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, containers_of
 from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.resource_arguments import ResourceArgument
 
@@ -46,9 +46,8 @@ def wrap_pod_spec_patch(item: ResourceArgument, change: Document) -> Document:
 
 def matching_containers(item: ResourceArgument, pattern: str) -> list[Document]:
     """Returns the containers and init containers with this name, or all of them for `*`. Raises CommandError."""
-    spec = pod_spec_of(item)
-    every = [*(spec.get("initContainers") or []), *(spec.get("containers") or [])]
-    containers = [each for each in every if pattern in ("*", each["name"])]
+    all_containers = containers_of({"spec": pod_spec_of(item)})
+    containers = [container for container in all_containers if pattern in ("*", container["name"])]
     if not containers:
         raise CommandError(f"unable to find container named {go_quote(pattern)}")
     return containers

@@ -1,6 +1,6 @@
 """Revisions and rollout progress of Deployments, DaemonSets and StatefulSets, for `kubectl rollout`."""
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, find_condition, name_of, spec_of, status_of
 from minik8s.kubectl.connection.errors import CommandError, go_quote
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.pod_selection import pod_selector_of
@@ -50,7 +50,7 @@ def rollout_status(workload: Document) -> tuple[str, bool]:
         return _statefulset_status(spec, status)
     waiting = f"Waiting for {kind} {go_quote(name)} rollout to finish:"
     if kind == "deployment":
-        return _deployment_status(name, spec, status, waiting)
+        return _deployment_status(workload, waiting)
     updated, desired = status.get("updatedNumberScheduled", 0), status.get("desiredNumberScheduled", 0)
     if updated < desired:
         return f"{waiting} {updated} out of {desired} new pods have been updated...", False
@@ -59,10 +59,13 @@ def rollout_status(workload: Document) -> tuple[str, bool]:
     return f"{kind} {go_quote(name)} successfully rolled out", True
 
 
-def _deployment_status(name: str, spec: Document, status: Document, waiting: str) -> tuple[str, bool]:
-    for condition in status.get("conditions") or []:
-        if condition["type"] == "Progressing" and condition.get("reason") == "ProgressDeadlineExceeded":
-            raise CommandError(f"deployment {go_quote(name)} exceeded its progress deadline")
+def _deployment_status(deployment: Document, waiting: str) -> tuple[str, bool]:
+    name = name_of(deployment)
+    progressing = find_condition(deployment, "Progressing")
+    if progressing and progressing.get("reason") == "ProgressDeadlineExceeded":
+        raise CommandError(f"deployment {go_quote(name)} exceeded its progress deadline")
+    spec = spec_of(deployment)
+    status = status_of(deployment)
     desired, total = spec.get("replicas", 1), status.get("replicas", 0)
     updated, available = status.get("updatedReplicas", 0), status.get("availableReplicas", 0)
     if updated < desired:

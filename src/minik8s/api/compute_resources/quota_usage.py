@@ -13,7 +13,7 @@ from minik8s.api.compute_resources import device_quota, resource_lists
 from minik8s.api.compute_resources.device_quota import ClaimUsageInputs
 from minik8s.api.compute_resources.extended_resources import device_class_can_provide
 from minik8s.api.compute_resources.resource_lists import Amounts
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, has_ended
 from minik8s.api.syntax.quantity import format_quantity, notation_of, parse
 from minik8s.api.syntax.selectors import LabelRequirement
 
@@ -159,7 +159,7 @@ def _spec_with_status_resources(pod: Document) -> Document:
 
 def _counts_against_quota(pod: Document, now_s: float) -> bool:
     """Whether a pod counts: it has not finished, and its termination grace period has not passed."""
-    if (pod.get("status") or {}).get("phase") in ("Failed", "Succeeded"):
+    if has_ended(pod):
         return False
     metadata = pod["metadata"]
     if not (deleted := metadata.get("deletionTimestamp")):

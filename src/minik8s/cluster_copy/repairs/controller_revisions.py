@@ -7,8 +7,8 @@ A dump may lack the revision, and the template of an older release has fewer def
 import msgspec
 
 from minik8s.api.apps_v1 import DaemonSet, StatefulSet
-from minik8s.api.documents import Document
-from minik8s.cluster_copy.documents import annotations_of, controller_reference, labels_of, name_of, namespace_of
+from minik8s.api.documents import Document, annotations_of, labels_of, name_of, namespace_of, pod_template_of
+from minik8s.cluster_copy.documents import controller_reference
 from minik8s.cluster_copy.draft import CopyDraft
 from minik8s.control.controllers.workloads.revision_history import HASH, template_restore_patch
 
@@ -53,7 +53,7 @@ def _revision_for(workload: Document, name: str) -> Document:
     metadata = {
         "name": name,
         "namespace": namespace_of(workload),
-        "labels": labels_of(workload["spec"]["template"]) | {label: name.removeprefix(f"{name_of(workload)}-")},
+        "labels": {**labels_of(pod_template_of(workload)), label: name.removeprefix(f"{name_of(workload)}-")},
         "ownerReferences": [controller_reference(workload)],
     }
     return {"apiVersion": "apps/v1", "kind": "ControllerRevision", "metadata": metadata}

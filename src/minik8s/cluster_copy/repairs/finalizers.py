@@ -1,6 +1,6 @@
 """Removes the finalizers of programs that do not run in a copy. Otherwise these objects could never be deleted."""
 
-from minik8s.cluster_copy.documents import is_terminating
+from minik8s.api.documents import is_terminating
 from minik8s.cluster_copy.draft import BUILT_IN_KINDS, CopyDraft
 
 _HANDLED = frozenset(

@@ -2,8 +2,7 @@
 
 from collections import defaultdict
 
-from minik8s.api.documents import Document
-from minik8s.cluster_copy.documents import is_active, node_of
+from minik8s.api.documents import Document, is_active, node_of
 from minik8s.cluster_copy.draft import CopyDraft
 
 UNLIMITED_CAPACITY = {"cpu": "1k", "memory": "10Ti", "ephemeral-storage": "100Ti", "pods": "250"}

@@ -1,7 +1,6 @@
 """Invents the objects without which the API server refuses new pods: namespaces, service accounts and classes."""
 
-from minik8s.api.documents import Document
-from minik8s.cluster_copy.documents import namespace_of
+from minik8s.api.documents import Document, namespace_of
 from minik8s.cluster_copy.draft import CopyDraft
 from minik8s.control.apiserver.builtin_objects.bootstrap import NAMESPACES
 from minik8s.control.apiserver.resources.priorityclass import SYSTEM_CLASSES

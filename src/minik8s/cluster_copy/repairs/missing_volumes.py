@@ -1,9 +1,9 @@
 """Invents the claims that started pods use, and the volumes of bound claims, if the source does not have them."""
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, has_ended, name_of, namespace_of, node_of, phase_of
 from minik8s.api.nodes.simulation import DISKS
 from minik8s.api.volumes.volume_matching import BIND_COMPLETED
-from minik8s.cluster_copy.documents import claim_names_of, has_ended, name_of, namespace_of, node_of, phase_of
+from minik8s.cluster_copy.documents import claim_names_of
 from minik8s.cluster_copy.draft import CopyDraft
 
 _UNKNOWN_VOLUME: Document = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteMany"]}

@@ -2,18 +2,18 @@
 
 from collections.abc import Callable
 
-from minik8s.api.documents import Document
-from minik8s.api.nodes.simulation import COPIED
-from minik8s.cluster_copy.documents import (
+from minik8s.api.documents import (
+    Document,
     annotations_of,
     controller_of,
-    controller_reference,
     is_active,
     labels_of,
     name_of,
     namespace_of,
     node_of,
 )
+from minik8s.api.nodes.simulation import COPIED
+from minik8s.cluster_copy.documents import controller_reference
 from minik8s.cluster_copy.draft import BUILT_IN_KINDS, CopyDraft
 from minik8s.cluster_copy.sources.contents import kind_of
 from minik8s.kit.data.json_tree import deep_copy

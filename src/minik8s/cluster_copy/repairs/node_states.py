@@ -1,7 +1,8 @@
 """Gives each Node a simulated kubelet that leaves its status as it is. A node that was silent stays silent."""
 
+from minik8s.api.documents import condition_status, find_condition, is_ready
 from minik8s.api.nodes.simulation import COPIED, LOST, SIMULATED, CopiedState
-from minik8s.cluster_copy.documents import annotate, condition_of, is_ready
+from minik8s.cluster_copy.documents import annotate
 from minik8s.cluster_copy.draft import CopyDraft
 from minik8s.cluster_copy.repairs.missing_nodes import UNLIMITED_CAPACITY
 
@@ -10,12 +11,12 @@ def keep_node_states(draft: CopyDraft) -> None:
     """Annotate the Nodes for the node pool and its kubelets."""
     for node in draft.of_kind("Node"):
         node.setdefault("spec", {})
-        if not condition_of(node, "Ready"):
+        if not find_condition(node, "Ready"):
             node["status"]["conditions"] = [*node["status"].get("conditions", ()), {"type": "Ready", "status": "True"}]
             draft.note_change(node, "the source does not say whether it is ready, so it counts as ready")
         annotate(node, SIMULATED, "true")
         annotate(node, COPIED, str(CopiedState.READY if is_ready(node) else CopiedState.UNREADY))
-        if condition_of(node, "Ready").get("status") == "Unknown":
+        if condition_status(node, "Ready") == "Unknown":
             annotate(node, LOST, "true")
         if not node["status"].get("allocatable"):
             node["status"] |= {"capacity": dict(UNLIMITED_CAPACITY), "allocatable": dict(UNLIMITED_CAPACITY)}

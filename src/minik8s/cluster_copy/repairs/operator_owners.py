@@ -3,9 +3,8 @@
 Without its owner, a pod would be collected, and a budget could not tell how many pods to expect.
 """
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, controller_of, is_active, labels_of, namespace_of
 from minik8s.api.syntax.selectors import label_selector_matches
-from minik8s.cluster_copy.documents import controller_of, is_active, labels_of, namespace_of
 from minik8s.cluster_copy.draft import BUILT_IN_KINDS, CopyDraft
 from minik8s.cluster_copy.sources.contents import kind_of
 

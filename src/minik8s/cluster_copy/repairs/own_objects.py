@@ -1,8 +1,7 @@
 """Leaves out the objects that describe the servers of the source, and those that a copy creates for itself."""
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, labels_of, name_of, namespace_of
 from minik8s.cluster_copy.copy_plan import OWN_OBJECT
-from minik8s.cluster_copy.documents import labels_of, name_of, namespace_of
 from minik8s.cluster_copy.draft import CopyDraft
 
 _OWN_KINDS = (

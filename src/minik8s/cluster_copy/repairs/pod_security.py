@@ -3,8 +3,7 @@
 A copy runs no mutating webhooks. So it would refuse the new pods of templates that the source accepts.
 """
 
-from minik8s.api.documents import Document
-from minik8s.cluster_copy.documents import labels_of, namespace_of
+from minik8s.api.documents import Document, labels_of, namespace_of
 from minik8s.cluster_copy.draft import CopyDraft
 from minik8s.control.apiserver.admission.pod_security import SecurityStandard
 

@@ -2,9 +2,17 @@
 
 from datetime import datetime, timedelta
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import (
+    Document,
+    condition_status,
+    is_condition_true,
+    is_ready,
+    is_terminating,
+    node_of,
+    phase_of,
+)
 from minik8s.api.nodes.simulation import COPIED, CopiedState
-from minik8s.cluster_copy.documents import annotate, condition_of, is_ready, is_terminating, node_of, phase_of
+from minik8s.cluster_copy.documents import annotate
 from minik8s.cluster_copy.draft import CopyDraft
 
 _START = timedelta(minutes=2)
@@ -37,6 +45,6 @@ def _state_of(pod: Document, node: Document | None) -> CopiedState:
     if node is None:
         return CopiedState.PENDING
     # The pods of a silent node become ready again if you let it return.
-    is_silent = condition_of(node, "Ready").get("status") == "Unknown"
-    were_containers_ready = condition_of(pod, "ContainersReady").get("status") == "True"
+    is_silent = condition_status(node, "Ready") == "Unknown"
+    were_containers_ready = is_condition_true(pod, "ContainersReady")
     return CopiedState.READY if is_ready(pod) or (is_silent and were_containers_ready) else CopiedState.UNREADY

@@ -1,7 +1,7 @@
 """Finishes the deletions of pods that the kubelets of the source were about to finish."""
 
+from minik8s.api.documents import annotations_of, is_terminating, node_of
 from minik8s.api.nodes.simulation import LOST
-from minik8s.cluster_copy.documents import annotations_of, is_terminating, node_of
 from minik8s.cluster_copy.draft import CopyDraft
 
 

@@ -3,9 +3,8 @@
 Otherwise an eviction would heal a pod that crashes, and a stuck rollout would continue.
 """
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, controller_of, is_active, is_ready, labels_of, node_of
 from minik8s.api.nodes.simulation import READY_IN_SOURCE
-from minik8s.cluster_copy.documents import controller_of, is_active, is_ready, labels_of, node_of
 from minik8s.cluster_copy.draft import CopyDraft
 from minik8s.cluster_copy.repairs.pod_states import is_starting
 

@@ -1,9 +1,9 @@
 """Keeps the simulated provisioner from doing what the real one had not done: creating and deleting volumes."""
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, annotations_of, phase_of
 from minik8s.api.nodes.simulation import COPIED, CopiedState
 from minik8s.api.volumes.volume_matching import SELECTED_NODE
-from minik8s.cluster_copy.documents import annotate, annotations_of, phase_of
+from minik8s.cluster_copy.documents import annotate
 from minik8s.cluster_copy.draft import CopyDraft
 
 

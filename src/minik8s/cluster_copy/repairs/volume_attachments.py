@@ -3,9 +3,9 @@
 from collections import defaultdict
 from collections.abc import Iterator
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, has_ended, is_ready, name_of, namespace_of, node_of
 from minik8s.api.volumes.attachments import attachment_name, unique_volume_name
-from minik8s.cluster_copy.documents import claim_names_of, has_ended, is_ready, name_of, namespace_of, node_of
+from minik8s.cluster_copy.documents import claim_names_of
 from minik8s.cluster_copy.draft import CopyDraft
 
 _FOR_ONE_NODE = {"ReadWriteOnce", "ReadWriteOncePod"}

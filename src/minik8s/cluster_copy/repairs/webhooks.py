@@ -3,9 +3,9 @@
 A webhook whose Service selects pods stays. It is never called: it accepts a request if one of these pods is ready.
 """
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, name_of, namespace_of
 from minik8s.cluster_copy.copy_plan import CopyNote
-from minik8s.cluster_copy.documents import name_of, namespace_of, selects
+from minik8s.cluster_copy.documents import selects
 from minik8s.cluster_copy.draft import BUILT_IN_KINDS, CopyDraft
 from minik8s.cluster_copy.sources.contents import kind_of
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 from typing import Any
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, conditions_of
 from minik8s.cluster_copy.errors import CopyError
 from minik8s.cluster_copy.sources.contents import SkippedInput, SourceContents, SourceKind, kind_of
 from minik8s.cluster_copy.sources.copied_kinds import NAMESPACE, NODE, POD, is_left_out
@@ -188,9 +188,8 @@ def _recorded_times(objects: Iterable[Document]) -> Iterator[datetime]:
     """Yield when the objects were created, and when the conditions of nodes and pods were written."""
     for each in objects:
         times = [each["metadata"].get("creationTimestamp")]
-        conditions = (each.get("status") or {}).get("conditions") if kind_of(each) in (NODE, POD) else None
-        for condition in conditions if isinstance(conditions, list) else ():
-            if isinstance(condition, dict):
+        if kind_of(each) in (NODE, POD):
+            for condition in conditions_of(each):
                 times += condition.get("lastHeartbeatTime"), condition.get("lastTransitionTime")
         for text in times:
             with contextlib.suppress(ValueError, OverflowError):

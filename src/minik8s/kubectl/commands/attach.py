@@ -1,5 +1,6 @@
 """`kubectl attach`: attaches to a running container."""
 
+from minik8s.api.documents import has_ended, phase_of
 from minik8s.kubectl.commands.exec import STREAMING
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError
@@ -11,9 +12,8 @@ def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) 
     if len(words) != 1:
         raise CommandError("expected POD or TYPE/NAME for attach")
     pod = wait_for_pod(kubectl, words[0], flags.pod_running_timeout)
-    phase = (pod.get("status") or {}).get("phase")
-    if phase in ("Succeeded", "Failed"):
-        raise CommandError(f"cannot attach a container in a completed pod; current phase is {phase}")
+    if has_ended(pod):
+        raise CommandError(f"cannot attach a container in a completed pod; current phase is {phase_of(pod)}")
     from minik8s.kubectl.container_attach import attach
 
     attach(kubectl, pod, flags.container or select_container(pod, "", is_quiet=flags.quiet), flags)

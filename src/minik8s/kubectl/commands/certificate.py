@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 
+from minik8s.api.documents import find_condition
 from minik8s.kit.time.clock import SystemClock, timestamp
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import ErrorCollector
@@ -20,7 +21,7 @@ def _make_approve_or_deny_command(
             with errors.collect_errors():
                 status = item.document.setdefault("status", {})
                 conditions = status.setdefault("conditions", [])
-                if not any(each["type"] == kind for each in conditions):
+                if find_condition(item.document, kind) is None:
                     message = f"This CSR was {decision} by kubectl certificate {kind.lower().removesuffix('d')}."
                     change = {"type": kind, "status": "True", "reason": f"Kubectl{kind[:-1]}", "message": message}
                     conditions.append(change | {"lastUpdateTime": timestamp(SystemClock())})

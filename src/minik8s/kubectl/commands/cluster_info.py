@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, containers_of
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ServerStatusError
 from minik8s.kubectl.connection.session import CommandContext
@@ -70,7 +70,7 @@ def _read_pod_logs(kubectl: CommandContext, pod: Document) -> str:
     """Returns the logs of all containers of a pod."""
     namespace, name = pod["metadata"]["namespace"], pod["metadata"]["name"]
     lines = []
-    for container in (*(pod["spec"].get("initContainers") or ()), *pod["spec"]["containers"]):
+    for container in containers_of(pod):
         about = f"logs for container {container['name']} of pod {namespace}/{name} ====\n"
         path = f"/api/v1/namespaces/{namespace}/pods/{name}/log"
         try:

@@ -2,7 +2,7 @@
 
 import sys
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, controller_of, has_ended
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import (
     CommandError,
@@ -96,9 +96,9 @@ def _pods_to_evict(pods: list[Document], flags: FlagValues) -> list[Document]:
 
 def _eviction_error_and_warning(pod: Document, flags: FlagValues) -> tuple[str, str]:
     """Returns the reason why a pod cannot be evicted, and a warning about it; "" if there is none."""
-    if _is_pod_finished(pod):
+    if has_ended(pod):
         return "", ""
-    owner = _controller_reference(pod)
+    owner = controller_of(pod)
     if owner is not None and owner["kind"] == "DaemonSet":
         return (
             ("", _IGNORED) if flags.ignore_daemonsets else (f"{_OF_DAEMONSETS} (use --ignore-daemonsets to ignore)", "")
@@ -108,14 +108,6 @@ def _eviction_error_and_warning(pod: Document, flags: FlagValues) -> tuple[str, 
     if owner is None:
         return ("", f"deleting {_ALONE}") if flags.force else (f"{_ALONE} (use --force to override)", "")
     return "", ""
-
-
-def _is_pod_finished(pod: Document) -> bool:
-    return (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")
-
-
-def _controller_reference(pod: Document) -> Document | None:
-    return next((each for each in pod["metadata"].get("ownerReferences") or [] if each.get("controller")), None)
 
 
 def _evict_pod(kubectl: CommandContext, item: ResourceArgument, flags: FlagValues, deadline: Deadline) -> None:

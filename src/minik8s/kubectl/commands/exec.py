@@ -2,6 +2,7 @@
 
 import sys
 
+from minik8s.api.documents import has_ended, phase_of
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError
 from minik8s.kubectl.connection.session import CommandContext
@@ -21,9 +22,8 @@ def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) 
     if not command:
         raise CommandError("you must specify at least one command for the container")
     pod = wait_for_pod(kubectl, name, flags.pod_running_timeout)
-    phase = (pod.get("status") or {}).get("phase")
-    if phase in ("Succeeded", "Failed"):
-        raise CommandError(f"cannot exec into a container in a completed pod; current phase is {phase}")
+    if has_ended(pod):
+        raise CommandError(f"cannot exec into a container in a completed pod; current phase is {phase_of(pod)}")
     container = flags.container or select_container(pod, "", is_quiet=flags.quiet)
     from minik8s.kubectl import remote_command
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, conditions_of, status_of
 from minik8s.api.encoding.go_format import format_go_value
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, ServerStatusError
@@ -104,8 +104,8 @@ def parse_wait_condition(text: str) -> Holds:
 
 
 def _has_condition(state: Document, name: str, value: str) -> bool:
-    status = state.get("status") or {}
-    for each in status.get("conditions") or []:
+    status = status_of(state)
+    for each in conditions_of(state):
         if each.get("type", "").lower() == name:
             # A condition of an older generation does not apply to the current one.
             seen = each.get("observedGeneration", status.get("observedGeneration"))

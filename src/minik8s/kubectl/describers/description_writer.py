@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, controller_of
 from minik8s.api.syntax.duration import human_duration, timestamp_to_epoch_s
 from minik8s.api.syntax.quantity import parse
 from minik8s.api.syntax.selectors import from_label_selector
@@ -73,9 +73,8 @@ class DescriptionWriter:
         self.write_annotations(metadata.get("annotations"))
 
     def write_owner(self, document: Document) -> None:
-        for each in document["metadata"].get("ownerReferences") or []:
-            if each.get("controller"):
-                self.write_line(f"Controlled By:\t{each['kind']}/{each['name']}")
+        if owner := controller_of(document):
+            self.write_line(f"Controlled By:\t{owner['kind']}/{owner['name']}")
 
     def write_events(self, events: list[Document]) -> None:
         """Writes the events of an object, newest last."""
