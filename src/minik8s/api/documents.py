@@ -11,6 +11,7 @@ Document = dict[str, Any]  # a JSON object: a whole Kubernetes object, or a part
 
 FINAL_PHASES = ("Succeeded", "Failed")
 WORKLOAD_KINDS = ("Deployment", "ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet", "Job")
+ROLLED_OUT_KINDS = ("Deployment", "StatefulSet", "DaemonSet")  # They replace their pods when the template changes.
 
 
 def metadata_of(document: Document) -> Document:

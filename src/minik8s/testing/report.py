@@ -5,7 +5,7 @@ import http.client
 from collections.abc import Iterator
 from typing import Any
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, find_condition, is_ready, phase_of
 from minik8s.api.redaction import Redactor
 from minik8s.cluster.clients.api import ApiClient
 
@@ -44,9 +44,7 @@ def redact_in_place(failure: Any, redactor: Redactor) -> Any:
 
 def is_well(pod: Document) -> bool:
     """Whether a pod is ready or has succeeded."""
-    status = pod.get("status", {})
-    conditions = {condition["type"]: condition["status"] for condition in status.get("conditions") or []}
-    return status.get("phase") == "Succeeded" or conditions.get("Ready") == "True"
+    return phase_of(pod) == "Succeeded" or is_ready(pod)
 
 
 def event_line(event: Document) -> str:
@@ -66,11 +64,9 @@ def pod_line(pod: Document) -> str:
         for kind, why in (container.get("state") or {}).items()
         if kind != "running"
     ]
-    reasons += [
-        condition["message"]
-        for condition in status.get("conditions") or []
-        if condition["type"] == "PodScheduled" and condition["status"] != "True" and condition.get("message")
-    ]
+    scheduled = find_condition(pod, "PodScheduled")
+    if scheduled and scheduled["status"] != "True" and scheduled.get("message"):
+        reasons.append(scheduled["message"])
     why = f" ({', '.join(reasons)})" if reasons else ""
     return f"pod/{pod['metadata']['name']} is not ready: {status.get('phase', 'Pending')}{why}"
 

@@ -2,15 +2,9 @@
 
 import re
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, is_active
 from minik8s.api.syntax.quantity import parse
-from minik8s.why.cluster_objects import (
-    RESOURCES,
-    ClusterObjects,
-    display_name,
-    find_condition,
-    is_pod_active,
-)
+from minik8s.why.cluster_objects import RESOURCES, ClusterObjects, condition_or_empty, display_name
 from minik8s.why.deletion import APISERVICES
 from minik8s.why.diagnosis import (
     Diagnosis,
@@ -41,7 +35,7 @@ def diagnose_autoscaler(autoscaler: Document, objects: ClusterObjects) -> Diagno
         resource = ""  # A custom resource has the name of a built-in kind.
     if resource:
         target = objects.get(resource, reference["name"], namespace)
-    active, able = find_condition(autoscaler, "ScalingActive"), find_condition(autoscaler, "AbleToScale")
+    active, able = condition_or_empty(autoscaler, "ScalingActive"), condition_or_empty(autoscaler, "AbleToScale")
     if able.get("status") == "False":
         return Diagnosis(f"{subject} does nothing: {able.get('message')}", advice="Check its scaleTargetRef.")
     if active.get("reason") == "ScalingDisabled" and target:
@@ -62,7 +56,7 @@ def diagnose_autoscaler(autoscaler: Document, objects: ClusterObjects) -> Diagno
         return Diagnosis(why, advice="Raise maxReplicas, or lower minReplicas.").as_hint()
     if hint := _diagnose_behavior(autoscaler):
         return hint.with_subject(subject)
-    limited, usage = find_condition(autoscaler, "ScalingLimited"), _usage_text(autoscaler)
+    limited, usage = condition_or_empty(autoscaler, "ScalingLimited"), _usage_text(autoscaler)
     if limited.get("status") == "True" and limited.get("reason") == "TooManyReplicas":
         why = f"{subject} does not add pods: it has reached its maxReplicas of {spec['maxReplicas']}{usage}"
         patch = [{"op": "replace", "path": "/spec/maxReplicas", "value": 2 * spec["maxReplicas"]}]
@@ -127,9 +121,7 @@ def _diagnose_other_pods(target: Document | None, objects: ClusterObjects) -> Di
     if not objects.is_readable("pods", target["metadata"]["namespace"]):
         return None
     own = display_name(template_of(target, objects).owner)
-    for pod in filter(
-        is_pod_active, matching_pods(target["spec"]["selector"], target["metadata"]["namespace"], objects)
-    ):
+    for pod in filter(is_active, matching_pods(target["spec"]["selector"], target["metadata"]["namespace"], objects)):
         if (owner := display_name(template_of(pod, objects).owner)) != own:
             why = f"it also counts the metrics of {owner}, because the selector of {own} matches these pods too"
             return Diagnosis(why, advice="Give each workload a label that only its own selector has.")

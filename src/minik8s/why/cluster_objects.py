@@ -12,7 +12,8 @@ from typing import Self, TypeVar
 
 import msgspec
 
-from minik8s.api.documents import Document
+from minik8s.api import documents
+from minik8s.api.documents import Document, controller_of
 from minik8s.api.encoding.decoding import model_decoder
 from minik8s.api.kinds import ALL
 from minik8s.why.diagnosis import Diagnosis
@@ -200,22 +201,15 @@ def display_name(document: Document) -> str:
     return f"{document['kind']} {place}{metadata['name']}"
 
 
-def controller_of(document: Document) -> Document | None:
-    """Returns the reference to the controller that owns an object."""
-    owners = document["metadata"].get("ownerReferences") or ()
-    return next((owner for owner in owners if owner.get("controller")), None)
-
-
 def owned_by(owner: Document, candidates: Iterable[Document]) -> list[Document]:
     """Returns the objects whose controller is `owner`."""
     uid = owner["metadata"].get("uid")
     return [document for document in candidates if (controller := controller_of(document)) and controller["uid"] == uid]
 
 
-def find_condition(document: Document, type_: str) -> Document:
-    """Returns a condition of an object's status; {} if there is none."""
-    conditions = (document.get("status") or {}).get("conditions") or ()
-    return next((state for state in conditions if state["type"] == type_), {})
+def condition_or_empty(document: Document, type_: str) -> Document:
+    """Returns a condition whose reason and message an answer may quote; {} if the object lacks it."""
+    return documents.find_condition(document, type_) or {}
 
 
 def similar_name(name: str, others: Iterable[str]) -> str:
@@ -239,17 +233,6 @@ def _is_misspelling_of(name: str, other: str) -> bool:
 def is_spec_observed(document: Document) -> bool:
     """Whether the controller has seen the current spec of an object, so that the status describes it."""
     return (document.get("status") or {}).get("observedGeneration") == document["metadata"].get("generation")
-
-
-def is_pod_active(pod: Document) -> bool:
-    """Whether a pod has neither ended nor been deleted."""
-    has_ended = (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")
-    return not has_ended and not pod["metadata"].get("deletionTimestamp")
-
-
-def is_condition_true(document: Document, type_: str) -> bool:
-    """Whether a condition of an object has the status True."""
-    return find_condition(document, type_).get("status") == "True"
 
 
 def object_names(documents: Iterable[Document]) -> list[str]:

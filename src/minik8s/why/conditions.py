@@ -4,8 +4,10 @@ This is the definition of «ready» for `minik8s why` and for sweeps.
 """
 
 import re
+from collections.abc import Sequence
 from typing import Any, NamedTuple
 
+from minik8s.api import documents
 from minik8s.api.documents import Document
 from minik8s.why.cluster_objects import display_name
 from minik8s.why.diagnosis import DetailsTable
@@ -74,10 +76,9 @@ def phase_of(status: Any) -> str:
     return next((word for word in words if word and isinstance(word, str)), "")
 
 
-def conditions_of(status: Any) -> list[Document]:
+def conditions_of(status: Any) -> Sequence[Document]:
     """Returns the conditions in a status, or in a part of one."""
-    conditions = status.get("conditions") if isinstance(status, dict) else None
-    return [each for each in conditions if isinstance(each, dict)] if isinstance(conditions, list) else []
+    return documents.conditions_of({"status": status})
 
 
 def first_failure_text(status: Any) -> str:

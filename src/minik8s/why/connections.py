@@ -8,7 +8,7 @@ import re
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, is_active, is_condition_true, is_ready, labels_of
 from minik8s.why.addresses import (
     LOOPBACK,
     NetworkAddress,
@@ -17,10 +17,10 @@ from minik8s.why.addresses import (
     logged_addresses,
     secret_addresses,
 )
-from minik8s.why.cluster_objects import is_condition_true, is_pod_active, object_names, similar_name
+from minik8s.why.cluster_objects import object_names, similar_name
 from minik8s.why.container_settings import ContainerContext
 from minik8s.why.diagnosis import Diagnosis, json_patch_command
-from minik8s.why.label_selectors import has_labels, labels_of
+from minik8s.why.label_selectors import has_labels
 from minik8s.why.near_misses import nearest_object, related_name
 from minik8s.why.network_policies import diagnose_connection, diagnose_name_lookups
 from minik8s.why.pod_template import template_of
@@ -162,7 +162,7 @@ def _diagnose_missing_service(
 ) -> Diagnosis | None:
     """Returns what the name was meant for. Without that, it is only a problem if it `is_sure` to be one."""
     objects, why = container.objects, f"there is no Service {name.namespace}/{name.service}"
-    pods = [pod for pod in objects.list_objects("pods", name.namespace) if is_pod_active(pod)]
+    pods = [pod for pod in objects.list_objects("pods", name.namespace) if is_active(pod)]
     pod = next((pod for pod in pods if pod["metadata"]["name"] == name.service), None)
     if pod and (subdomain := pod["spec"].get("subdomain")):
         host = f"{name.service}.{subdomain}"
@@ -270,7 +270,7 @@ def _diagnose_pod_name(
         if (
             owner
             and owner["spec"].get("podManagementPolicy") != "Parallel"
-            and not all(is_condition_true(each, "Ready") for each in pods)
+            and not all(is_ready(each) for each in pods)
         ):
             why = f"there is no pod {hostname}: with OrderedReady, its StatefulSet waits until earlier pods are ready"
             return Diagnosis(why, advice="Create the StatefulSet again with podManagementPolicy: Parallel.")
@@ -281,7 +281,7 @@ def _diagnose_pod_name(
         given = f"its subdomain is {subdomain}" if subdomain else "it has no subdomain"
         advice = "The subdomain of a pod, or the serviceName of its StatefulSet, must be the name of the Service."
         return Diagnosis(f"the pod {hostname} has no DNS name below the Service {name}: {given}", advice=advice)
-    if pod in pods and not is_condition_true(pod, "Ready") and not service["spec"].get("publishNotReadyAddresses"):
+    if pod in pods and not is_ready(pod) and not service["spec"].get("publishNotReadyAddresses"):
         why = (
             f"the pod {hostname} has no DNS name until it is ready: the Service {name} has no publishNotReadyAddresses"
         )
@@ -376,4 +376,4 @@ def target_port(port: Document, pod: Document) -> int:
 
 def _selects(service: Document, pod: Document) -> bool:
     selector = service["spec"].get("selector")
-    return bool(selector) and is_pod_active(pod) and has_labels(pod, selector)
+    return bool(selector) and is_active(pod) and has_labels(pod, selector)

@@ -3,8 +3,8 @@
 import json
 import re
 
-from minik8s.api.documents import Document
-from minik8s.why.cluster_objects import ClusterObjects, controller_of, display_name, find_condition, object_names
+from minik8s.api.documents import Document, condition_status, controller_of, is_condition_true, is_ready
+from minik8s.why.cluster_objects import ClusterObjects, condition_or_empty, display_name, object_names
 from minik8s.why.diagnosis import Diagnosis, ShellCommand, kubectl_command, unknown_diagnosis
 from minik8s.why.volume_claims import pods_using
 
@@ -65,7 +65,7 @@ def _diagnose_pod(subject: str, pod: Document, objects: ClusterObjects) -> Diagn
     )
     if name and objects.is_missing("nodes", name):
         return Diagnosis(f"{subject}: its node {name} no longer exists", force, assumption=_MACHINE_IS_OFF)
-    if node and find_condition(node, "Ready").get("status") != "True":
+    if node and not is_ready(node):
         why = f"{subject}: its node {name} is not ready, so its kubelet does not report the end of the containers"
         if (controller_of(pod) or {}).get("kind") == "StatefulSet":
             why += ", and a StatefulSet only replaces a pod that is gone"
@@ -104,16 +104,16 @@ def _diagnose_crd(subject: str, definition: Document, objects: ClusterObjects) -
 def _diagnose_namespace(namespace: Document, objects: ClusterObjects) -> Diagnosis:
     name = namespace["metadata"]["name"]
     subject = f"Namespace {name} is not deleted"
-    if find_condition(namespace, "NamespaceDeletionDiscoveryFailure").get("status") == "True":
+    if is_condition_true(namespace, "NamespaceDeletionDiscoveryFailure"):
         for service in objects.list_objects(APISERVICES):
-            if find_condition(service, "Available").get("status") == "False":
+            if condition_status(service, "Available") == "False":
                 api = service["metadata"]["name"]
                 why = f"{subject}: the server of the APIService {api} does not respond, so its objects are unknown"
                 return Diagnosis(
                     why, kubectl_command("delete", "apiservice", api), assumption="that server is gone for good"
                 )
     for type_ in ("NamespaceContentRemaining", "NamespaceFinalizersRemaining"):
-        for plural, group in _REMAINING.findall(find_condition(namespace, type_).get("message") or ""):
+        for plural, group in _REMAINING.findall(condition_or_empty(namespace, type_).get("message") or ""):
             resource = f"{plural}.{group}" if group else plural
             stuck = [
                 document
@@ -125,7 +125,7 @@ def _diagnose_namespace(namespace: Document, objects: ClusterObjects) -> Diagnos
                     return diagnosis.with_subject(subject)
     if finalizers := namespace["metadata"].get("finalizers"):
         return _diagnose_finalizer("namespace", namespace, finalizers[0]).with_subject(subject)
-    failure = find_condition(namespace, "NamespaceDeletionContentFailure")
+    failure = condition_or_empty(namespace, "NamespaceDeletionContentFailure")
     if failure.get("status") == "True":
         return Diagnosis(f"{subject}: {failure.get('message')}", advice="Remove what refuses the deletion.")
     return unknown_diagnosis(f"Namespace {name} is being deleted")

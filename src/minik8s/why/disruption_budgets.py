@@ -1,15 +1,8 @@
 """Finds out why a PodDisruptionBudget allows no eviction, so that nodes cannot be drained. Pure."""
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, is_active, is_ready
 from minik8s.api.syntax.selectors import format_label_selector, label_selector_matches
-from minik8s.why.cluster_objects import (
-    ClusterObjects,
-    display_name,
-    find_condition,
-    is_condition_true,
-    is_pod_active,
-    is_spec_observed,
-)
+from minik8s.why.cluster_objects import ClusterObjects, condition_or_empty, display_name, is_spec_observed
 from minik8s.why.diagnosis import (
     Diagnosis,
     healthy_diagnosis,
@@ -29,12 +22,12 @@ def diagnose_budget(budget: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns why a budget allows no disruption."""
     subject, spec, status = display_name(budget), budget["spec"], budget.get("status") or {}
     refusing = f"{subject} allows no eviction"
-    pods = list(filter(is_pod_active, matching_pods(spec.get("selector"), budget["metadata"]["namespace"], objects)))
+    pods = list(filter(is_active, matching_pods(spec.get("selector"), budget["metadata"]["namespace"], objects)))
     if not pods:
         return _diagnose_selector(budget, objects)
     if shared := _diagnose_overlap(budget, pods, objects):
         return shared.with_subject(refusing)
-    if (verdict := find_condition(budget, "DisruptionAllowed")).get("reason") == "SyncFailed":
+    if (verdict := condition_or_empty(budget, "DisruptionAllowed")).get("reason") == "SyncFailed":
         advice = "Select only pods of workloads that can be scaled, or give minAvailable as a number."
         return Diagnosis(f"{refusing}: {verdict.get('message')}", advice=advice)
     if not is_spec_observed(budget):
@@ -48,7 +41,7 @@ def diagnose_budget(budget: Document, objects: ClusterObjects) -> Diagnosis:
     field = "minAvailable" if "minAvailable" in spec else "maxUnavailable"
     counts = f"{status.get('currentHealthy', 0)} of {status.get('expectedPods')} pods are ready"
     if not len(pods) == status.get("expectedPods") <= status.get("desiredHealthy", 0) or not all(
-        is_condition_true(pod, "Ready") for pod in pods
+        is_ready(pod) for pod in pods
     ):
         state = f"{refusing} ({field} is {spec.get(field)}, and {counts})"
         missing = _diagnose_unready_pods(pods, objects)
@@ -75,7 +68,7 @@ def _diagnose_selector(budget: Document, objects: ClusterObjects) -> Diagnosis:
 
 def _diagnose_unready_pods(pods: list[Document], objects: ClusterObjects) -> Diagnosis | None:
     """Returns why one of these pods is not ready, or why their workloads lack pods."""
-    diagnoses = [diagnose_pod(pod, objects) for pod in pods if not is_condition_true(pod, "Ready")]
+    diagnoses = [diagnose_pod(pod, objects) for pod in pods if not is_ready(pod)]
     owners = {display_name(owner := template_of(pod, objects).owner): owner for pod in pods}
     diagnoses += [diagnose_workload(owner, objects) for owner in owners.values() if "replicas" in owner["spec"]]
     return min((each for each in diagnoses if not each.is_healthy), key=lambda each: each.is_unknown, default=None)

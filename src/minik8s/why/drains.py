@@ -1,8 +1,8 @@
 """Finds out why the pods of a cordoned node cannot be evicted, so that its drain does not end. Pure."""
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, controller_of, is_active, is_ready
 from minik8s.api.syntax.selectors import label_selector_matches
-from minik8s.why.cluster_objects import ClusterObjects, controller_of, is_condition_true, is_pod_active, object_names
+from minik8s.why.cluster_objects import ClusterObjects, object_names
 from minik8s.why.deletion import diagnose_deletion
 from minik8s.why.diagnosis import DetailsTable, Diagnosis
 from minik8s.why.disruption_budgets import BUDGETS, diagnose_budget
@@ -31,7 +31,7 @@ def diagnose_node_or_drain(node: Document, objects: ClusterObjects) -> Diagnosis
     for pod in pods:
         if pod["metadata"].get("deletionTimestamp") and (diagnosis := diagnose_deletion(pod, objects)).is_problem:
             return diagnosis.with_subject(subject)
-    if needs := [(_pod_name(pod), need) for pod in filter(is_pod_active, pods) if (need := _needed_flag(pod))]:
+    if needs := [(_pod_name(pod), need) for pod in filter(is_active, pods) if (need := _needed_flag(pod))]:
         why = f"node {name} is cordoned, and kubectl drain does not evict the pod {needs[0][0]}: {needs[0][1]}"
         advice = f"Use this flag if you accept the loss. To give the node pods again: kubectl uncordon {name}"
         table = DetailsTable("Pods that kubectl drain keeps", ("POD", "REASON"), tuple(needs))
@@ -47,7 +47,7 @@ def _is_drained(pod: Document) -> bool:
 
 def _refusing_budgets(pod: Document, objects: ClusterObjects) -> list[Document]:
     """Returns the budgets because of which the API server refuses to evict a pod."""
-    if not is_pod_active(pod) or (pod.get("status") or {}).get("phase") == "Pending":
+    if not is_active(pod) or (pod.get("status") or {}).get("phase") == "Pending":
         return []
     budgets = [
         budget
@@ -59,7 +59,7 @@ def _refusing_budgets(pod: Document, objects: ClusterObjects) -> list[Document]:
     status = budgets[0].get("status") or {}
     is_intact = status.get("currentHealthy", 0) >= status.get("desiredHealthy", 0) > 0
     allows_unready = is_intact or budgets[0]["spec"].get("unhealthyPodEvictionPolicy") == "AlwaysAllow"
-    is_allowed = status.get("disruptionsAllowed") or (allows_unready and not is_condition_true(pod, "Ready"))
+    is_allowed = status.get("disruptionsAllowed") or (allows_unready and not is_ready(pod))
     return [] if is_allowed else budgets
 
 

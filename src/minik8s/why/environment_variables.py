@@ -4,7 +4,7 @@ import base64
 import binascii
 import re
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import ROLLED_OUT_KINDS, Document
 from minik8s.why.cluster_objects import display_name
 from minik8s.why.container_settings import ContainerContext, ContainerSetting
 from minik8s.why.diagnosis import Diagnosis, kubectl_command
@@ -224,7 +224,7 @@ def diagnose_outdated_values(container: ContainerContext, started: str) -> Diagn
                     f"and {use} only change with a restart"
                 )
                 owner = template_of(container.pod, container.objects).owner
-                if owner["kind"] not in ("Deployment", "StatefulSet", "DaemonSet"):
+                if owner["kind"] not in ROLLED_OUT_KINDS:
                     return Diagnosis(why, advice="Create the pod again.")
                 name = f"{owner['kind'].lower()}/{owner['metadata']['name']}"
                 fix = kubectl_command("rollout", "restart", name, namespace=container.namespace)

@@ -1,7 +1,7 @@
 """Finds out why a Gateway or a route of the Gateway API gets no traffic. Pure."""
 
-from minik8s.api.documents import Document
-from minik8s.why.cluster_objects import ClusterObjects, display_name, is_condition_true
+from minik8s.api.documents import Document, is_condition_true
+from minik8s.why.cluster_objects import ClusterObjects, display_name
 from minik8s.why.conditions import condition_table, conditions_of, first_failure_text, is_outdated
 from minik8s.why.diagnosis import Diagnosis, healthy_diagnosis, unknown_diagnosis
 from minik8s.why.services import diagnose_service

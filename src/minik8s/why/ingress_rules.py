@@ -3,8 +3,8 @@
 import re
 from collections.abc import Iterator
 
-from minik8s.api.documents import Document
-from minik8s.why.cluster_objects import LOG_END, ClusterObjects, display_name, is_pod_active
+from minik8s.api.documents import Document, is_active
+from minik8s.why.cluster_objects import LOG_END, ClusterObjects, display_name
 from minik8s.why.diagnosis import Diagnosis, kubectl_command, replace_field_command
 from minik8s.why.event_log import event_messages
 from minik8s.why.label_selectors import has_labels
@@ -154,7 +154,7 @@ def _diagnose_prefix(ingress: Document, path: str, service: Document, objects: C
     pods = [pod for pod in objects.list_objects("pods", ingress["metadata"]["namespace"]) if has_labels(pod, selector)]
     codes = {
         match[1]
-        for pod in list(filter(is_pod_active, pods))[:3]
+        for pod in list(filter(is_active, pods))[:3]
         for line in objects.container_log(pod, pod["spec"]["containers"][0]["name"], LOG_END)
         if (match := re.search(rf'{re.escape(prefix)}\S* HTTP/[\d.]+" (\d{{3}})', line))
     }

@@ -4,9 +4,9 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, is_active, labels_of
 from minik8s.api.syntax.selectors import format_labels
-from minik8s.why.cluster_objects import ClusterObjects, display_name, is_pod_active, similar_name
+from minik8s.why.cluster_objects import ClusterObjects, display_name, similar_name
 from minik8s.why.pod_template import template_of
 
 Labels = Mapping[str, str]
@@ -22,11 +22,6 @@ class NearlySelectedPods(msgspec.Struct, frozen=True):
     assumption: str = ""  # "" if the selector has a typing error
 
 
-def labels_of(document: Document) -> Labels:
-    """Returns the labels of an object or a pod template."""
-    return (document.get("metadata") or {}).get("labels") or {}
-
-
 def has_labels(document: Document, labels: Labels) -> bool:
     """Whether an object or a pod template has all these labels."""
     return labels.items() <= labels_of(document).items()
@@ -35,7 +30,7 @@ def has_labels(document: Document, labels: Labels) -> bool:
 def find_nearly_selected_pods(selector: Labels, owner: Document, objects: ClusterObjects) -> NearlySelectedPods | None:
     """Returns the pods that the selector of `owner` nearly selects; None if no pod resembles it."""
     namespace = owner["metadata"]["namespace"]
-    pods = list(filter(is_pod_active, objects.list_objects("pods", namespace)))
+    pods = list(filter(is_active, objects.list_objects("pods", namespace)))
     corrected = _corrected_spelling(selector, pods)
     if len(corrected) == len(selector) and any(has_labels(pod, corrected) for pod in pods):
         return NearlySelectedPods(f"pods have {format_labels(corrected)}", corrected)
@@ -43,7 +38,7 @@ def find_nearly_selected_pods(selector: Labels, owner: Document, objects: Cluste
     elsewhere = {
         pod["metadata"]["namespace"]
         for pod in objects.list_objects("pods")
-        if is_pod_active(pod) and has_labels(pod, selector)
+        if is_active(pod) and has_labels(pod, selector)
     } - {namespace}
     if not elsewhere:
         return nearest

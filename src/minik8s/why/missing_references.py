@@ -7,9 +7,9 @@ from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, controller_of
 from minik8s.why import reference_checks as checks
-from minik8s.why.cluster_objects import RESOURCES, ClusterObjects, controller_of, display_name, object_names
+from minik8s.why.cluster_objects import RESOURCES, ClusterObjects, display_name, object_names
 from minik8s.why.diagnosis import Diagnosis, kubectl_command
 from minik8s.why.label_selectors import has_labels
 from minik8s.why.near_misses import NearMiss, nearest_object

@@ -4,6 +4,7 @@ import posixpath
 import re
 from collections.abc import Callable, Sequence
 
+from minik8s.api.documents import containers_of
 from minik8s.why.container_settings import ContainerContext, ContainerMount
 from minik8s.why.diagnosis import Diagnosis
 from minik8s.why.near_misses import nearest_name, related_name
@@ -44,7 +45,7 @@ def diagnose_mounts(container: ContainerContext) -> Diagnosis | None:
 def diagnose_unused_volumes(container: ContainerContext) -> Diagnosis | None:
     """Returns the first volume with data that no container of the pod mounts."""
     spec = container.pod["spec"]
-    everyone = (*spec["containers"], *(spec.get("initContainers") or ()))
+    everyone = containers_of(container.pod)
     used = {
         use["name"] for each in everyone for field in ("volumeMounts", "volumeDevices") for use in each.get(field) or ()
     }
@@ -235,9 +236,7 @@ def _explain_not_empty(path: str, container: ContainerContext) -> Diagnosis | No
 
 
 def _other_containers(container: ContainerContext) -> list[ContainerContext]:
-    names = (
-        each["name"] for field in ("initContainers", "containers") for each in container.pod["spec"].get(field) or ()
-    )
+    names = (other["name"] for other in containers_of(container.pod))
     return [ContainerContext(container.pod, name, container.objects) for name in names if name != container.name]
 
 

@@ -3,11 +3,11 @@
 from collections.abc import Sequence
 from ipaddress import ip_address, ip_network
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, is_active, labels_of
 from minik8s.api.syntax.selectors import format_label_selector, format_labels, label_selector_matches
-from minik8s.why.cluster_objects import ClusterObjects, display_name, is_pod_active, object_names
+from minik8s.why.cluster_objects import ClusterObjects, display_name, object_names
 from minik8s.why.diagnosis import Diagnosis, unknown_diagnosis
-from minik8s.why.label_selectors import find_nearly_selected_pods, labels_of
+from minik8s.why.label_selectors import find_nearly_selected_pods
 
 POLICIES = "networkpolicies.networking.k8s.io"
 _PEERS = {"Ingress": "from", "Egress": "to"}
@@ -18,7 +18,7 @@ _CHANGE = "Change the rule, or add a NetworkPolicy that allows this connection."
 def diagnose_policy(policy: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns why a NetworkPolicy has no effect, allows more than it seems to, or cuts its pods off."""
     subject, spec, selector = display_name(policy), policy["spec"], policy["spec"].get("podSelector") or {}
-    pods = filter(is_pod_active, objects.list_or_raise("pods", policy["metadata"]["namespace"]))
+    pods = filter(is_active, objects.list_or_raise("pods", policy["metadata"]["namespace"]))
     if not (pod := next((pod for pod in pods if label_selector_matches(selector, labels_of(pod))), None)):
         near = (
             find_nearly_selected_pods(selector["matchLabels"], policy, objects) if selector.get("matchLabels") else None
@@ -109,9 +109,7 @@ def diagnose_admitted_clients(
     if not policies or not all(rule.get("from") for rule in usable):
         return None
     state += f" only {_peers_text(usable, 'Ingress', pod)}"
-    others = [
-        each for each in objects.list_objects("pods") if is_pod_active(each) and labels_of(each) != labels_of(pod)
-    ]
+    others = [each for each in objects.list_objects("pods") if is_active(each) and labels_of(each) != labels_of(pod)]
     peers = [peer for rule in usable for peer in rule["from"]]
     if not objects.is_readable("pods") or any(
         "ipBlock" in peer or any(_is_peer(peer, other, pod, objects) for other in others) for peer in peers

@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 import msgspec
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, is_active, labels_of
 from minik8s.api.syntax.selectors import format_label_selector, label_selector_matches
 from minik8s.control.scheduler.plugins import (
     interpodaffinity,
@@ -18,9 +18,8 @@ from minik8s.control.scheduler.plugins import (
 )
 from minik8s.control.scheduler.pod_info import CPU, MEMORY, PodInfo, parse_amounts
 from minik8s.control.scheduler.snapshot import NodeInfo
-from minik8s.why.cluster_objects import ClusterObjects, is_pod_active, similar_name
+from minik8s.why.cluster_objects import ClusterObjects, similar_name
 from minik8s.why.diagnosis import ShellCommand, kubectl_command
-from minik8s.why.label_selectors import labels_of
 from minik8s.why.near_misses import related_name
 from minik8s.why.nodes import NO_MAINTENANCE
 from minik8s.why.spec_edits import APPEND, REMOVE, FieldEdit, Path
@@ -287,7 +286,7 @@ def _missing_neighbour_remedy(obstacle: NodeRejection, terms: Sequence[Document]
     path, namespace = ("affinity", "podAffinity", _REQUIRED), obstacle.pod["metadata"]["namespace"]
     shown = " and ".join(format_label_selector(term.get("labelSelector")) for term in terms)
     reason = f"has no pod that the pod's required pod affinity selects ({shown})"
-    pods = [pod for pod in obstacle.objects.list_objects("pods") if is_pod_active(pod) and pod["spec"].get("nodeName")]
+    pods = [pod for pod in obstacle.objects.list_objects("pods") if is_active(pod) and pod["spec"].get("nodeName")]
     for at, term in enumerate(terms):
         if remedy := _topology_key_remedy(obstacle, term["topologyKey"], (*path, at), "pod affinity"):
             return remedy

@@ -1,7 +1,7 @@
 """Finds out why a node gets no pods. Pure."""
 
-from minik8s.api.documents import Document
-from minik8s.why.cluster_objects import ClusterObjects, find_condition
+from minik8s.api.documents import Document, is_condition_true
+from minik8s.why.cluster_objects import ClusterObjects, condition_or_empty
 from minik8s.why.diagnosis import Diagnosis, healthy_diagnosis, kubectl_command
 from minik8s.why.event_log import last_events_table
 
@@ -15,7 +15,7 @@ _PRESSURES = {
 
 def diagnose_node(node: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns why a node is not ready, or accepts no pods."""
-    name, ready = node["metadata"]["name"], find_condition(node, "Ready")
+    name, ready = node["metadata"]["name"], condition_or_empty(node, "Ready")
     if ready.get("status") == "Unknown":
         why = f"node {name} is not ready: its kubelet has stopped reporting"
         return Diagnosis(why, advice=f"Check the machine {name} and its kubelet.").with_details(
@@ -25,10 +25,10 @@ def diagnose_node(node: Document, objects: ClusterObjects) -> Diagnosis:
         why = f"node {name} is not ready: {ready.get('message') or 'its kubelet has not reported yet'}"
         return Diagnosis(why, advice=f"Check the kubelet of {name}.").with_details(last_events_table(node, objects))
     for type_, resource in _PRESSURES.items():
-        if find_condition(node, type_).get("status") == "True":
+        if is_condition_true(node, type_):
             why = f"node {name} has too little {resource}, and accepts no further pods"
             return Diagnosis(why, advice=f"Free {resource} on the machine {name}.")
-    if (network := find_condition(node, "NetworkUnavailable")).get("status") == "True":
+    if (network := condition_or_empty(node, "NetworkUnavailable")).get("status") == "True":
         why = f"node {name} has no pod network: {network.get('message')}"
         return Diagnosis(why, advice="Check the network plugin.")
     if (node.get("spec") or {}).get("unschedulable"):

@@ -11,18 +11,16 @@ from typing import Any
 
 import msgspec
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import WORKLOAD_KINDS, Document, controller_of, namespace_of
 from minik8s.api.patches.json_patch import apply_json_patch
-from minik8s.why.cluster_objects import RESOURCES, ClusterObjects, controller_of
+from minik8s.why.cluster_objects import RESOURCES, ClusterObjects
 from minik8s.why.diagnosis import ShellCommand, json_patch_command, kubectl_command
 from minik8s.why.spec_edits import APPEND, FieldEdit, Path, patch_operations
 
 _TEMPLATES: dict[str, Path] = {
     "Pod": (),
     "CronJob": ("spec", "jobTemplate", "spec", "template"),
-} | dict.fromkeys(
-    ("Deployment", "ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet", "Job"), ("spec", "template")
-)
+} | dict.fromkeys(WORKLOAD_KINDS, ("spec", "template"))
 _KEEPS_PODS = ("ReplicaSet", "ReplicationController", "StatefulSet")  # A broken pod stays after a change.
 _OF_SERVER = (
     *("uid", "resourceVersion", "creationTimestamp", "generation", "managedFields", "selfLink", "generateName"),
@@ -105,12 +103,12 @@ class PodTemplate(msgspec.Struct, frozen=True):
         if self.kind == "CronJob":
             job = controller_of(pod)
             return (
-                command.followed_by(kubectl_command("delete", "job", job["name"], namespace=_namespace_of(pod)))
+                command.followed_by(kubectl_command("delete", "job", job["name"], namespace=namespace_of(pod)))
                 if job
                 else command
             )
         return command.followed_by(
-            kubectl_command("delete", "pod", pod["metadata"]["name"], namespace=_namespace_of(pod))
+            kubectl_command("delete", "pod", pod["metadata"]["name"], namespace=namespace_of(pod))
         )
 
     def has_container(self, field: str, container: str) -> bool:
@@ -122,7 +120,7 @@ class PodTemplate(msgspec.Struct, frozen=True):
         if "replicas" not in (self.owner.get("spec") or {}):
             return None
         words = ("scale", self.resource, self.owner["metadata"]["name"], f"--replicas={replicas}")
-        return kubectl_command(*words, namespace=_namespace_of(self.owner))
+        return kubectl_command(*words, namespace=namespace_of(self.owner))
 
 
 def template_of(pod: Document, objects: ClusterObjects) -> PodTemplate:
@@ -131,7 +129,7 @@ def template_of(pod: Document, objects: ClusterObjects) -> PodTemplate:
     while controller := controller_of(document):
         resource = RESOURCES.get(controller["kind"], "")
         above = (
-            objects.get(resource, controller["name"], _namespace_of(pod)) if controller["kind"] in _TEMPLATES else None
+            objects.get(resource, controller["name"], namespace_of(pod)) if controller["kind"] in _TEMPLATES else None
         )
         if above is None:
             break
@@ -193,7 +191,3 @@ def _without_defaults(value: Any) -> Any:
 def _is_mutable_pod_field_edit(edit: FieldEdit) -> bool:
     """Whether a pod accepts this change of its spec."""
     return edit.path[-1] == "image" or (edit.path == ("tolerations",) and edit.action == APPEND)
-
-
-def _namespace_of(document: Document) -> str:
-    return str(document["metadata"].get("namespace") or "")

@@ -5,8 +5,8 @@ from typing import Any
 
 import msgspec
 
-from minik8s.api.documents import Document
-from minik8s.why.cluster_objects import ClusterObjects, controller_of, display_name, find_condition, is_condition_true
+from minik8s.api.documents import Document, controller_of, is_condition_true
+from minik8s.why.cluster_objects import ClusterObjects, condition_or_empty, display_name
 from minik8s.why.conditions import condition_table
 from minik8s.why.containers import diagnose_containers, diagnose_running_containers, is_being_created
 from minik8s.why.deletion import diagnose_deletion
@@ -97,7 +97,7 @@ def _diagnose_unneeded_references(pod: Document, objects: ClusterObjects) -> Dia
 
 def _diagnose_resize(pod: Document) -> Diagnosis | None:
     subject = display_name(pod)
-    for resize in (find_condition(pod, "PodResizePending"), find_condition(pod, "PodResizeInProgress")):
+    for resize in (condition_or_empty(pod, "PodResizePending"), condition_or_empty(pod, "PodResizeInProgress")):
         if resize.get("status") == "True" and resize.get("reason"):
             why = f"{subject} is not resized ({resize['reason']}): {resize.get('message')}"
             return Diagnosis(why, advice="Request less, or make room on its node.")

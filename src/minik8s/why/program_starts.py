@@ -4,10 +4,10 @@ import posixpath
 import re
 import shlex
 
+from minik8s.api.documents import labels_of
 from minik8s.why.addresses import listening_addresses
 from minik8s.why.container_settings import ContainerContext
 from minik8s.why.diagnosis import Diagnosis
-from minik8s.why.label_selectors import labels_of
 from minik8s.why.spec_edits import REMOVE, FieldEdit
 
 _SHELLS = ("sh", "bash", "ash", "dash", "zsh")

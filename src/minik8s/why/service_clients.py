@@ -2,8 +2,8 @@
 
 import json
 
-from minik8s.api.documents import Document
-from minik8s.why.cluster_objects import ClusterObjects, controller_of, display_name, is_condition_true, is_pod_active
+from minik8s.api.documents import Document, containers_of, controller_of, is_active, is_ready
+from minik8s.why.cluster_objects import ClusterObjects, display_name
 from minik8s.why.connections import diagnose_configured_addresses
 from minik8s.why.container_settings import ContainerContext
 from minik8s.why.diagnosis import Diagnosis
@@ -32,10 +32,10 @@ def _diagnose_clients(service: Document, objects: ClusterObjects) -> Diagnosis |
         (controller_of(pod) or pod["metadata"]).get("uid"): pod
         for pod in objects.list_objects("pods") or objects.list_objects("pods", namespace)
         if not pod["metadata"].get("deletionTimestamp")
-        and (pod["metadata"]["namespace"] == namespace or name in json.dumps(_containers_of(pod)))
+        and (pod["metadata"]["namespace"] == namespace or name in json.dumps(containers_of(pod)))
     }
     for pod in sorted(clients.values(), key=lambda pod: pod["metadata"]["namespace"] != namespace)[:_CLIENTS_MAX]:
-        for container in _containers_of(pod):
+        for container in containers_of(pod):
             if mistake := diagnose_configured_addresses(ContainerContext(pod, container["name"], objects), service):
                 return mistake.with_subject(f"but its client {display_name(pod)} cannot reach it")
     return None
@@ -44,7 +44,7 @@ def _diagnose_clients(service: Document, objects: ClusterObjects) -> Diagnosis |
 def _diagnose_servers(service: Document, objects: ClusterObjects) -> Diagnosis | None:
     selector = service["spec"].get("selector")
     for pod in objects.list_objects("pods", service["metadata"]["namespace"]) if selector else ():
-        if is_pod_active(pod) and has_labels(pod, selector) and is_condition_true(pod, "Ready"):
+        if is_active(pod) and has_labels(pod, selector) and is_ready(pod):
             is_governing = (
                 service["spec"].get("clusterIP") == "None"
                 or pod["spec"].get("subdomain") == service["metadata"]["name"]
@@ -54,7 +54,3 @@ def _diagnose_servers(service: Document, objects: ClusterObjects) -> Diagnosis |
             diagnosis = diagnose_pod(pod, objects)
             return unnamed or (diagnosis if diagnosis.is_problem or diagnosis.is_hint else None)
     return None
-
-
-def _containers_of(pod: Document) -> list[Document]:
-    return [*(pod["spec"].get("initContainers") or ()), *pod["spec"]["containers"]]

@@ -43,7 +43,7 @@ def declares_ports(pod: Document) -> bool:
 
 
 def _listening(pod: Document, objects: ClusterObjects) -> list[NetworkAddress]:
-    containers = (ContainerContext(pod, each["name"], objects) for each in _containers_of(pod))
+    containers = (ContainerContext(pod, each["name"], objects) for each in _serving_containers(pod))
     return [address for container in containers for address in listening_addresses(container)]
 
 
@@ -54,10 +54,12 @@ def _diagnose_listening(service: Document, at: int, pod: Document, objects: Clus
     if not target or target in _probed_ports(pod):
         return None
     owners = [
-        each for each in _containers_of(pod) if any(port["containerPort"] == target for port in each.get("ports") or ())
+        each
+        for each in _serving_containers(pod)
+        if any(port["containerPort"] == target for port in each.get("ports") or ())
     ]
     per_container = [
-        listening_addresses(ContainerContext(pod, each["name"], objects)) for each in owners or _containers_of(pod)
+        listening_addresses(ContainerContext(pod, each["name"], objects)) for each in owners or _serving_containers(pod)
     ]
     own = [each for addresses in per_container for each in addresses if each.port in (target, 0)]
     subject = f"{display_name(service)} sends to the port {target} of its pods"
@@ -101,18 +103,22 @@ def _diagnose_headless_port(service: Document, port: Document, pod: Document) ->
 
 def _probed_ports(pod: Document) -> list[int | str]:
     """Returns the ports of the probes of a pod. If it is ready, they are open."""
-    probes = [each.get(field) or {} for each in _containers_of(pod) for field in ("readinessProbe", "livenessProbe")]
+    probes = [
+        each.get(field) or {} for each in _serving_containers(pod) for field in ("readinessProbe", "livenessProbe")
+    ]
     ports = [handler.get("port") for probe in probes for handler in probe.values() if isinstance(handler, dict)]
     return [target_port({"port": port}, pod) for port in ports if port]
 
 
-def _containers_of(pod: Document) -> list[Document]:
+def _serving_containers(pod: Document) -> list[Document]:
     sidecars = [each for each in pod["spec"].get("initContainers") or () if each.get("restartPolicy") == "Always"]
     return [*pod["spec"]["containers"], *sidecars]
 
 
 def _ports_of(pod: Document) -> list[Document]:
-    return [{"protocol": "TCP"} | port for container in _containers_of(pod) for port in container.get("ports") or ()]
+    return [
+        {"protocol": "TCP"} | port for container in _serving_containers(pod) for port in container.get("ports") or ()
+    ]
 
 
 def _has_port(pod: Document, target: str | int, protocol: str) -> bool:

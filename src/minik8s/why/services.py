@@ -3,14 +3,8 @@
 import re
 from collections.abc import Sequence
 
-from minik8s.api.documents import Document
-from minik8s.why.cluster_objects import (
-    ClusterObjects,
-    display_name,
-    is_condition_true,
-    is_pod_active,
-    object_names,
-)
+from minik8s.api.documents import Document, is_active, is_ready, labels_of, namespace_of
+from minik8s.why.cluster_objects import ClusterObjects, display_name, object_names
 from minik8s.why.connections import target_port
 from minik8s.why.diagnosis import (
     DetailsTable,
@@ -21,7 +15,7 @@ from minik8s.why.diagnosis import (
     unknown_diagnosis,
 )
 from minik8s.why.event_log import event_messages
-from minik8s.why.label_selectors import find_nearly_selected_pods, has_labels, label_difference, labels_of
+from minik8s.why.label_selectors import find_nearly_selected_pods, has_labels, label_difference
 from minik8s.why.near_misses import nearest_object
 from minik8s.why.network_policies import POLICIES, diagnose_admitted_clients
 from minik8s.why.pod_template import template_of
@@ -41,14 +35,14 @@ def diagnose_service(service: Document, objects: ClusterObjects) -> Diagnosis:
         return _diagnose_external_name(service, objects)
     if not spec.get("selector"):
         return _diagnose_without_selector(service, objects)
-    pods = list(filter(is_pod_active, objects.list_or_raise("pods", service["metadata"]["namespace"])))
+    pods = list(filter(is_active, objects.list_or_raise("pods", service["metadata"]["namespace"])))
     selected = [pod for pod in pods if has_labels(pod, spec["selector"])]
-    is_down = not any(is_condition_true(pod, "Ready") for pod in selected)
+    is_down = not any(is_ready(pod) for pod in selected)
     if is_down and (revision := _diagnose_other_revision(service, objects)):
         return revision
     if not selected:
         return _diagnose_selector(service, pods, objects)
-    rows = tuple((pod["metadata"]["name"], str(is_condition_true(pod, "Ready"))) for pod in selected[:_SHOWN_MAX])
+    rows = tuple((pod["metadata"]["name"], str(is_ready(pod))) for pod in selected[:_SHOWN_MAX])
     return _diagnose_pods(service, selected, objects).with_details(
         DetailsTable("Selected pods", ("POD", "READY"), rows)
     )
@@ -56,8 +50,8 @@ def diagnose_service(service: Document, objects: ClusterObjects) -> Diagnosis:
 
 def _diagnose_pods(service: Document, pods: Sequence[Document], objects: ClusterObjects) -> Diagnosis:
     subject, spec = display_name(service), service["spec"]
-    ready = [pod for pod in pods if is_condition_true(pod, "Ready") or spec.get("publishNotReadyAddresses")]
-    waiting = [] if len(ready) == len(pods) else [pod for pod in pods if not is_condition_true(pod, "Ready")]
+    ready = [pod for pod in pods if is_ready(pod) or spec.get("publishNotReadyAddresses")]
+    waiting = [] if len(ready) == len(pods) else [pod for pod in pods if not is_ready(pod)]
     others = [diagnose_pod(pod, objects) for pod in waiting[:_SHOWN_MAX]]
     other = min(others, key=lambda diagnosis: (not diagnosis.is_problem, diagnosis.is_past), default=None)
     if other and not ready:
@@ -92,7 +86,7 @@ def _diagnose_pods(service: Document, pods: Sequence[Document], objects: Cluster
         state += ". With its sessionAffinity ClientIP, all connections of a client go to one pod"
     if spec.get("type") == "LoadBalancer" and spec.get("externalTrafficPolicy") == "Local":
         state += ". With its externalTrafficPolicy Local, only the nodes of these pods answer"
-    checked += ["NetworkPolicies for its pods"] if objects.is_readable(POLICIES, _namespace_of(service)) else []
+    checked += ["NetworkPolicies for its pods"] if objects.is_readable(POLICIES, namespace_of(service)) else []
     return healthy_diagnosis(state, *checked)
 
 
@@ -101,7 +95,7 @@ def _diagnose_external_name(service: Document, objects: ClusterObjects) -> Diagn
     if re.fullmatch(r"[\d.]+", name):
         why = f"{subject} is not resolved: its externalName {name} is an IP address, but DNS takes it for a name"
         return Diagnosis(why, advice="Use a Service without a selector, and an EndpointSlice with this address.")
-    first, namespace, *rest = [*str(name).rstrip(".").split("."), _namespace_of(service)]
+    first, namespace, *rest = [*str(name).rstrip(".").split("."), namespace_of(service)]
     target = objects.get("services", first, namespace) if len(rest) < 2 or rest[0] == "svc" else None
     if target and len(rest) < 3:
         full = f"{first}.{namespace}.svc.cluster.local"
@@ -200,13 +194,13 @@ def _diagnose_without_selector(service: Document, objects: ClusterObjects) -> Di
 
 def _unused_endpoints(service: Document, objects: ClusterObjects) -> str:
     """Returns a sentence about Endpoints or an EndpointSlice that belong to no Service; "" if there are none."""
-    name, namespace = service["metadata"]["name"], _namespace_of(service)
+    name, namespace = service["metadata"]["name"], namespace_of(service)
     scope = "" if objects.is_readable("services") else namespace
     if not objects.is_readable("services", scope):
         return ""
-    services = {(_namespace_of(each), each["metadata"]["name"]) for each in objects.list_objects("services", scope)}
+    services = {(namespace_of(each), each["metadata"]["name"]) for each in objects.list_objects("services", scope)}
     for each in objects.list_objects("endpoints", scope):
-        place, other = _namespace_of(each), each["metadata"]["name"]
+        place, other = namespace_of(each), each["metadata"]["name"]
         if (place, other) not in services and (place == namespace or other == name):
             return f"The {display_name(each)} belong to no Service, because none has their name there"
     for each in objects.list_objects("endpointslices.discovery.k8s.io", namespace):
@@ -234,7 +228,7 @@ def _diagnose_selector(service: Document, pods: Sequence[Document], objects: Clu
         if own and workload["metadata"]["name"] == service["metadata"]["name"]:
             fix = replace_field_command("service", service, "/spec/selector", own)
             return Diagnosis(why, fix, assumption=f"it is meant for {display_name(workload)}")
-    return Diagnosis(why, advice=f"Compare: kubectl get pods -n {_namespace_of(service)} --show-labels")
+    return Diagnosis(why, advice=f"Compare: kubectl get pods -n {namespace_of(service)} --show-labels")
 
 
 def _diagnose_other_revision(service: Document, objects: ClusterObjects) -> Diagnosis | None:
@@ -244,9 +238,9 @@ def _diagnose_other_revision(service: Document, objects: ClusterObjects) -> Diag
         own = workload["spec"]["selector"].get("matchLabels") or {}
         if not own or not own.items() < selector.items() or not has_labels(workload["spec"]["template"], selector):
             continue
-        for pod in objects.list_objects("pods", _namespace_of(service)):
+        for pod in objects.list_objects("pods", namespace_of(service)):
             is_own = has_labels(pod, own) and display_name(template_of(pod, objects).owner) == display_name(workload)
-            if is_own and is_pod_active(pod) and is_condition_true(pod, "Ready"):
+            if is_own and is_active(pod) and is_ready(pod):
                 why = (
                     f"{display_name(service)} has no ready endpoints: its selector only matches the new revision of "
                     f"{display_name(workload)}. The pods that are ready have {label_difference(selector, pod)}"
@@ -260,15 +254,11 @@ def _ready_slices(service: Document, objects: ClusterObjects) -> list[Document]:
     """Returns the EndpointSlices of a Service that have a ready endpoint."""
     return [
         each
-        for each in objects.list_or_raise("endpointslices.discovery.k8s.io", _namespace_of(service))
+        for each in objects.list_or_raise("endpointslices.discovery.k8s.io", namespace_of(service))
         if labels_of(each).get(_SERVICE_NAME) == service["metadata"]["name"]
         and any((end.get("conditions") or {}).get("ready") is not False for end in each.get("endpoints") or ())
     ]
 
 
 def _workloads_in_namespace(service: Document, objects: ClusterObjects) -> list[Document]:
-    return [workload for resource in _WORKLOADS for workload in objects.list_objects(resource, _namespace_of(service))]
-
-
-def _namespace_of(service: Document) -> str:
-    return str(service["metadata"]["namespace"])
+    return [workload for resource in _WORKLOADS for workload in objects.list_objects(resource, namespace_of(service))]

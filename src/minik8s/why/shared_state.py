@@ -3,9 +3,9 @@
 import re
 from collections.abc import Iterator
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, controller_of, is_active
 from minik8s.why.addresses import configured_addresses
-from minik8s.why.cluster_objects import controller_of, display_name, is_pod_active
+from minik8s.why.cluster_objects import display_name
 from minik8s.why.container_settings import ContainerContext, ContainerSetting
 from minik8s.why.diagnosis import Diagnosis, replace_field_command
 from minik8s.why.label_selectors import has_labels
@@ -21,7 +21,7 @@ def diagnose_locked_volume(container: ContainerContext) -> Diagnosis | None:
     pod, objects = container.pod, container.objects
     for claim in _claims_of(container) if container.reports(_LOCKED) else ():
         users = (each for each in pods_using(claim, objects) if each["metadata"]["name"] != pod["metadata"]["name"])
-        if not (other := next(filter(is_pod_active, users), None)):
+        if not (other := next(filter(is_active, users), None)):
             continue
         why = f"the pod {other['metadata']['name']} uses the same claim {claim['metadata']['name']}"
         owner = template_of(pod, objects).owner

@@ -12,7 +12,7 @@ from typing import Any, TypeVar, cast
 import msgspec
 
 from minik8s.api.core_v1 import Namespace, Node, PersistentVolume, PersistentVolumeClaim, Pod, Service
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, controller_of, is_active, is_ready
 from minik8s.api.patches.json_patch import apply_json_patch
 from minik8s.api.resource_v1 import DeviceClass, ResourceClaim, ResourceSlice
 from minik8s.api.storage_v1 import CSIDriver, CSINode, CSIStorageCapacity, StorageClass, VolumeAttachment
@@ -33,16 +33,7 @@ from minik8s.control.scheduler.pod_info import PodInfo, pod_info
 from minik8s.control.scheduler.profile import Profile, build_profiles
 from minik8s.control.scheduler.scheduling_cycle import Filter
 from minik8s.control.scheduler.snapshot import NodeInfo, Snapshot, build_snapshot
-from minik8s.why.cluster_objects import (
-    ClusterObjects,
-    controller_of,
-    display_name,
-    find_condition,
-    is_condition_true,
-    is_pod_active,
-    owned_by,
-    to_model,
-)
+from minik8s.why.cluster_objects import ClusterObjects, condition_or_empty, display_name, owned_by, to_model
 from minik8s.why.diagnosis import DetailsTable, Diagnosis, ShellCommand, kubectl_command, unknown_diagnosis
 from minik8s.why.node_remedies import STATE_TAINTS, NodeRejection, SchedulingRemedy, find_remedy
 from minik8s.why.nodes import diagnose_node
@@ -133,7 +124,7 @@ class _RemedyPlan(msgspec.Struct, frozen=True):
 def diagnose_unscheduled(pod: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns why a pod has no node."""
     spec, subject = pod["spec"], display_name(pod)
-    scheduled = find_condition(pod, "PodScheduled")
+    scheduled = condition_or_empty(pod, "PodScheduled")
     if gates := spec.get("schedulingGates"):
         names = ", ".join(gate["name"] for gate in gates)
         patch = '[{"op":"remove","path":"/spec/schedulingGates"}]'
@@ -173,7 +164,7 @@ def _diagnose_no_fitting_node(
     objects: ClusterObjects,
 ) -> Diagnosis:
     subject = display_name(pod)
-    scheduled = find_condition(pod, "PodScheduled")
+    scheduled = condition_or_empty(pod, "PodScheduled")
     if any(not result.plugin for result in results):
         # The scheduler nominates the node of a pod while it waits for the pod's volumes.
         if (pod.get("status") or {}).get("nominatedNodeName") and (volume := diagnose_claims_of(pod, objects)):
@@ -266,7 +257,7 @@ def _is_out_of_service(node: Document) -> bool:
 
 def _leaving_pods(pod: Document, node: Document, objects: ClusterObjects) -> list[Document]:
     """Returns the pods of a node that are being deleted, or that `pod` replaces because the node is lost."""
-    owner, is_lost = controller_of(pod), not is_condition_true(node, "Ready")
+    owner, is_lost = controller_of(pod), not is_ready(node)
     return [
         other
         for other in objects.list_objects("pods")
@@ -287,9 +278,7 @@ def _diagnose_rollout(
     if template.kind != "Deployment" or not _is_max_unavailable_zero(deployment):
         return None
     newest, *earlier = replicasets_of(deployment, objects) or [deployment]
-    old = [
-        other for owner in earlier for other in owned_by(owner, objects.list_objects("pods")) if is_pod_active(other)
-    ]
+    old = [other for owner in earlier for other in owned_by(owner, objects.list_objects("pods")) if is_active(other)]
     old = [other for other in old if other["spec"].get("nodeName")]
     if not owned_by(newest, [pod]) or not any(
         scheduling.fits_without_other_pod(pod, other) for other in old[:_TRIED_MAX]
@@ -377,7 +366,7 @@ def _scheduled_pod_count(template: PodTemplate, objects: ClusterObjects) -> int:
     namespace = template.owner["metadata"].get("namespace", "")
     owners = [template.owner, *owned_by(template.owner, objects.list_objects("replicasets.apps", namespace))]
     pods = objects.list_objects("pods", namespace)
-    return sum(is_pod_active(pod) and "nodeName" in pod["spec"] for owner in owners for pod in owned_by(owner, pods))
+    return sum(is_active(pod) and "nodeName" in pod["spec"] for owner in owners for pod in owned_by(owner, pods))
 
 
 def _missing_claim_template(pod: Document, objects: ClusterObjects) -> str:

@@ -1,16 +1,9 @@
 """Finds out why a pod cannot have its volume on a node: another node has it, or it is only in some zones. Pure."""
 
 from minik8s.api.core_v1 import Node, PersistentVolume
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, controller_of, has_ended, is_active, is_ready
 from minik8s.api.nodes.node_selectors import term_matches
-from minik8s.why.cluster_objects import (
-    ClusterObjects,
-    controller_of,
-    display_name,
-    is_condition_true,
-    is_pod_active,
-    to_model,
-)
+from minik8s.why.cluster_objects import ClusterObjects, display_name, to_model
 from minik8s.why.diagnosis import Diagnosis, kubectl_command, replace_field_command, unknown_diagnosis
 from minik8s.why.event_log import event_messages
 from minik8s.why.pod_template import template_of
@@ -36,8 +29,7 @@ def diagnose_attachments(pod: Document, objects: ClusterObjects) -> Diagnosis | 
         users = [
             other
             for other in pods_using(claim, objects)
-            if other["spec"].get("nodeName", own) != own
-            and (other.get("status") or {}).get("phase") not in ("Succeeded", "Failed")
+            if other["spec"].get("nodeName", own) != own and not has_ended(other)
         ]
         if not nodes and any("Multi-Attach" in text for text in event_messages(pod, objects, "FailedAttachVolume")):
             nodes = {other["spec"]["nodeName"] for other in users if other["status"].get("phase") == "Running"}
@@ -54,11 +46,11 @@ def diagnose_attachments(pod: Document, objects: ClusterObjects) -> Diagnosis | 
 def _diagnose_holder(pod: Document, node_name: str, user: Document | None, objects: ClusterObjects) -> Diagnosis:
     """Returns why a node keeps the volume that `pod` waits for. `user` is the pod that has it there."""
     node = objects.get("nodes", node_name)
-    if node and not is_condition_true(node, "Ready"):
+    if node and not is_ready(node):
         fix = kubectl_command("taint", "node", node_name, _OUT_OF_SERVICE)
         why = f"the node {node_name} is not ready, so it does not release the volume"
         return Diagnosis(why, fix, assumption="that machine is off, so that nothing writes to its volumes")
-    if user is None or not is_pod_active(user):
+    if user is None or not is_active(user):
         return unknown_diagnosis("it is detached once its last pod there has ended")
     name, owner = user["metadata"]["name"], template_of(pod, objects).owner
     if display_name(template_of(user, objects).owner) != display_name(owner):

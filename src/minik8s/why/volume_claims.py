@@ -9,19 +9,12 @@ from typing import Any
 import msgspec
 
 from minik8s.api.core_v1 import PersistentVolume, PersistentVolumeClaim
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, is_active
 from minik8s.api.syntax import quantity
 from minik8s.api.syntax.selectors import format_label_selector, format_labels, label_selector_matches
 from minik8s.api.volumes import volume_matching
 from minik8s.api.volumes.volume_matching import NO_PROVISIONER
-from minik8s.why.cluster_objects import (
-    ClusterObjects,
-    display_name,
-    is_pod_active,
-    object_names,
-    similar_name,
-    to_model,
-)
+from minik8s.why.cluster_objects import ClusterObjects, display_name, object_names, similar_name, to_model
 from minik8s.why.conditions import conditions_of
 from minik8s.why.diagnosis import (
     DetailsTable,
@@ -220,7 +213,7 @@ def _diagnose_named_volume(claim: Document, objects: ClusterObjects) -> Diagnosi
 
 def _diagnose_first_consumer_wait(claim: Document, objects: ClusterObjects) -> Diagnosis:
     """The claim is bound when the scheduler selects a node for one of its pods."""
-    subject, pods = display_name(claim), list(filter(is_pod_active, pods_using(claim, objects)))
+    subject, pods = display_name(claim), list(filter(is_active, pods_using(claim, objects)))
     if not pods:
         state = f"{subject} is bound when the first pod that uses it is scheduled, and no pod uses it"
         return healthy_diagnosis(state, "its StorageClass", "the pods of its namespace")

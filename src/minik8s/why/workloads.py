@@ -7,17 +7,14 @@ from typing import Any
 import msgspec
 
 from minik8s.api.core_v1 import Node, PodSpec, Taint
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, controller_of, is_active, is_condition_true, is_ready
 from minik8s.api.nodes import node_selectors
 from minik8s.api.nodes.taints import tolerates
 from minik8s.api.syntax.selectors import format_labels, label_selector_matches
 from minik8s.why.cluster_objects import (
     ClusterObjects,
-    controller_of,
+    condition_or_empty,
     display_name,
-    find_condition,
-    is_condition_true,
-    is_pod_active,
     is_spec_observed,
     owned_by,
     to_model,
@@ -68,7 +65,7 @@ def _diagnose_working_workload(workload: Document, pods: list[Document], objects
     broken = _diagnose_shared_claim(workload, objects) or diagnose_references_of(workload, objects, is_required=False)
     if broken and broken.is_problem:
         return broken
-    ready = [pod for pod in pods if is_pod_active(pod) and is_condition_true(pod, "Ready")]
+    ready = [pod for pod in pods if is_active(pod) and is_ready(pod)]
     ready = ready or [pod for pod in pods if (pod.get("status") or {}).get("phase") == "Succeeded"]
     mistake = diagnose_pod(ready[0], objects).with_subject(display_name(workload)) if ready else None
     if mistake and mistake.is_problem:
@@ -141,12 +138,12 @@ def _find_workload_problem(workload: Document, objects: ClusterObjects) -> Diagn
         return problem.with_subject(subject)
     if outdated := _diagnose_update_strategy(workload):
         return outdated
-    if (failed := find_condition(workload, "Progressing")).get("status") == "False":
+    if (failed := condition_or_empty(workload, "Progressing")).get("status") == "False":
         return Diagnosis(f"{subject}: {failed.get('message')}", advice="See its pods and events below.")
     if problem:
         return problem.with_subject(subject)
-    ready = sum(is_pod_active(pod) and is_condition_true(pod, "Ready") for pod in _pods_of(current, objects))
-    if {ready, _updated_replicas(workload), sum(map(is_pod_active, _pods_of(workload, objects)))} != {wanted}:
+    ready = sum(is_active(pod) and is_ready(pod) for pod in _pods_of(current, objects))
+    if {ready, _updated_replicas(workload), sum(map(is_active, _pods_of(workload, objects)))} != {wanted}:
         state = f"{subject} is not complete: {ready} of {wanted} pods are ready"
         if seconds := spec.get("minReadySeconds"):
             state += f", and each counts after its minReadySeconds of {seconds}"
@@ -158,16 +155,14 @@ def _find_workload_problem(workload: Document, objects: ClusterObjects) -> Diagn
 def _diagnose_pods(workload: Document, current: Document, wanted: int, objects: ClusterObjects) -> Diagnosis | None:
     """Returns why pods are missing or do not work; None if no cause is known. `current` owns the newest pods."""
     pods = _pods_of(current, objects)
-    active = sorted(
-        filter(is_pod_active, pods), key=lambda pod: (is_condition_true(pod, "Ready"), pod["metadata"]["name"])
-    )
+    active = sorted(filter(is_active, pods), key=lambda pod: (is_ready(pod), pod["metadata"]["name"]))
     missing, refused = wanted - len(active), None
     if missing > 0 and (message := _pod_refusal_message(current, objects)):
         refused = diagnose_refusal(PodCreationRejection(message, template_of(workload, objects), missing, objects))
         if refused.is_problem:
             return refused
     # A pod that has ended is only a problem until another one has taken its place.
-    ended = [pod for pod in _pods_of(workload, objects) if not is_pod_active(pod)] if missing > 0 or not active else []
+    ended = [pod for pod in _pods_of(workload, objects) if not is_active(pod)] if missing > 0 or not active else []
     ended.sort(key=lambda pod: pod["metadata"].get("creationTimestamp") or "", reverse=True)
     suspects = [
         *filter(_is_pod_unhealthy_or_resizing, active),
@@ -182,14 +177,12 @@ def _is_pod_unhealthy_or_resizing(pod: Document) -> bool:
     status = pod.get("status") or {}
     containers = (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ()))
     has_restarted = any(container.get("restartCount") for container in containers)
-    return has_restarted or not is_condition_true(pod, "Ready") or is_condition_true(pod, "PodResizePending")
+    return has_restarted or not is_ready(pod) or is_condition_true(pod, "PodResizePending")
 
 
 def _unknown_cause_diagnosis(state: str, owner: Document, objects: ClusterObjects) -> Diagnosis:
     """Returns the answer without a cause, with the details of a pod that is not ready."""
-    pod = next(
-        (pod for pod in _pods_of(owner, objects) if is_pod_active(pod) and not is_condition_true(pod, "Ready")), None
-    )
+    pod = next((pod for pod in _pods_of(owner, objects) if is_active(pod) and not is_ready(pod)), None)
     if pod is None:
         return unknown_diagnosis(state)
     diagnosis = diagnose_pod(pod, objects)
@@ -244,7 +237,7 @@ def _diagnose_job(job: Document, objects: ClusterObjects) -> Diagnosis:
     if is_condition_true(job, "Complete"):
         return healthy_diagnosis(f"{subject} has completed", "its conditions")
     if failed := next(
-        (find_condition(job, type_) for type_ in ("Failed", "FailureTarget") if is_condition_true(job, type_)), None
+        (condition_or_empty(job, type_) for type_ in ("Failed", "FailureTarget") if is_condition_true(job, type_)), None
     ):
         why = f"{subject} has failed: {failed.get('message')}"
         is_limit = failed.get("reason") == "BackoffLimitExceeded"
@@ -267,8 +260,8 @@ def _diagnose_job(job: Document, objects: ClusterObjects) -> Diagnosis:
     remaining = (spec.get("completions") or 1) - (job.get("status") or {}).get("succeeded", 0)
     if problem := _diagnose_pods(job, job, min(spec.get("parallelism", 1), remaining), objects):
         return problem.with_subject(subject)
-    active = list(filter(is_pod_active, _pods_of(job, objects)))
-    if active and all(is_condition_true(pod, "Ready") for pod in active):
+    active = list(filter(is_active, _pods_of(job, objects)))
+    if active and all(is_ready(pod) for pod in active):
         if endless := endless_program_text(active[0], objects):
             why = f"{subject} only completes when all containers of its pods end, but {endless}"
             return Diagnosis(why, advice="Let the program end, or make it a sidecar. A Deployment is for servers.")
@@ -338,7 +331,7 @@ def _pod_refusal_message(owner: Document, objects: ClusterObjects) -> str:
         # The condition keeps the message of the first refusal.
         refusals = [
             *event_messages(owner, objects, "FailedCreate"),
-            find_condition(owner, "ReplicaFailure").get("message") or "",
+            condition_or_empty(owner, "ReplicaFailure").get("message") or "",
         ]
         return refusals[0] if is_condition_true(owner, "ReplicaFailure") else ""
     created = [last_seen(event) for event in events_of(owner, objects) if event.get("reason") == "SuccessfulCreate"]
@@ -381,7 +374,7 @@ def _diagnose_update_strategy(workload: Document) -> Diagnosis | None:
 
 def _ready_column_text(pod: Document) -> str:
     is_done = (pod.get("status") or {}).get("phase") == "Succeeded"
-    return "yes" if is_done or find_condition(pod, "Ready").get("status") == "True" else "no"
+    return "yes" if is_done or is_ready(pod) else "no"
 
 
 def matching_pods(selector: Any, namespace: str, objects: ClusterObjects) -> Iterable[Document]:

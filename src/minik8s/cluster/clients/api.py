@@ -6,7 +6,7 @@ import json
 from collections.abc import Iterator, Mapping
 from urllib.parse import quote, urlsplit
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, is_ready
 from minik8s.kit.crypto.tls import Identity, client_context
 from minik8s.kit.net.blocking_client import BlockingClient
 
@@ -145,13 +145,7 @@ def read_node_readiness(api: ApiClient, timeout_s: float = 5.0) -> tuple[dict[st
     query = ""
     while True:
         page = api.get(f"/api/v1/nodes?limit={_PAGE_NODES}{query}", timeout_s)
-        readiness |= {node["metadata"]["name"]: is_node_ready(node) for node in page["items"]}
+        readiness |= {node["metadata"]["name"]: is_ready(node) for node in page["items"]}
         if not (token := page["metadata"].get("continue")):
             return readiness, page["metadata"]["resourceVersion"]
         query = f"&continue={quote(token, safe='')}"
-
-
-def is_node_ready(node: Document) -> bool:
-    """Whether a Node's Ready condition is True."""
-    conditions = node.get("status", {}).get("conditions") or []
-    return any(condition["type"] == "Ready" and condition["status"] == "True" for condition in conditions)

@@ -13,8 +13,9 @@ from pathlib import Path
 
 import msgspec
 
+from minik8s.api import documents
 from minik8s.cluster.clients import health
-from minik8s.cluster.clients.api import ApiClient, is_node_ready
+from minik8s.cluster.clients.api import ApiClient
 from minik8s.cluster.directory.kubelet_directories import claim_custom_root_directory
 from minik8s.cluster.directory.node_record import NodeRecord, node_client_identity
 from minik8s.cluster.plan import nodes
@@ -130,7 +131,7 @@ def is_ready(joined: NodeRecord, api: ApiClient) -> bool:
     if health.check_readyz(KUBELET_HEALTH_PORT) != "ok":  # The status of the Node may be old.
         return False
     try:
-        return is_node_ready(api.get(f"/api/v1/nodes/{joined.node}"))
+        return documents.is_ready(api.get(f"/api/v1/nodes/{joined.node}"))
     except (OSError, http.client.HTTPException):
         return False
 

@@ -20,6 +20,7 @@ import yaml
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
+from minik8s.api.conditions import is_ready
 from minik8s.api.core_v1 import CONFIGMAPS, NODES, SECRETS, Node
 from minik8s.api.discovery_v1 import ENDPOINTSLICES
 from minik8s.api.errors import StatusError
@@ -225,10 +226,7 @@ async def _check_node_name_unused(client: Client, node: str) -> None:
         if error.reason == "NotFound":
             return
         raise
-    if any(
-        condition.type == "Ready" and condition.status == "True"
-        for condition in (existing.status and existing.status.conditions) or ()
-    ):
+    if is_ready(existing):
         raise DiscoveryError(
             f'a Node with name "{node}" and status "Ready" already exists in the cluster. You must delete the existing '
             "Node or change the name of this new joining Node (--node-name). If this machine was that Node, as before "

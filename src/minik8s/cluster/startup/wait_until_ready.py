@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from time import sleep
 
+from minik8s.api import documents
 from minik8s.cluster.addons.default_objects import (
     delete_obsolete_metrics_objects,
     ensure_default_classes,
@@ -21,7 +22,7 @@ from minik8s.cluster.addons.default_objects import (
     ensure_metrics_server_rbac,
     is_metrics_api_provided,
 )
-from minik8s.cluster.clients.api import ApiClient, is_node_ready, read_node_readiness
+from minik8s.cluster.clients.api import ApiClient, read_node_readiness
 from minik8s.cluster.clients.health import check_readyz
 from minik8s.cluster.directory.cluster import Cluster
 from minik8s.cluster.processes.component_process import STEADY_S
@@ -208,7 +209,7 @@ class StartupWaiter:
                     self._nodes_revision = ""
                     return False
                 self._nodes_revision = node["metadata"]["resourceVersion"]
-                is_ready = event["type"] != "DELETED" and is_node_ready(node)
+                is_ready = event["type"] != "DELETED" and documents.is_ready(node)
                 (ready.add if is_ready else ready.discard)(node["metadata"]["name"])
                 if expected <= ready:
                     return True

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from datetime import datetime
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import ROLLED_OUT_KINDS, Document
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, go_quote
 from minik8s.kubectl.connection.rest import JSON_PATCH, MERGE_PATCH, STRATEGIC_PATCH
@@ -21,7 +21,6 @@ from minik8s.kubectl.rollouts import (
 from minik8s.kubectl.wait_for_object import Deadline, WaitTimeout, watch_object_states
 from minik8s.kubectl.write_requests import field_manager_flag, patch
 
-_KINDS = ("Deployment", "DaemonSet", "StatefulSet")
 _HASH = "pod-template-hash"
 
 
@@ -164,7 +163,7 @@ def _revisions_by_number(kubectl: CommandContext, item: ResourceArgument) -> dic
 
 
 def _check_kind_supported(item: ResourceArgument, part: str) -> None:
-    if item.resource.kind not in _KINDS:
+    if item.resource.kind not in ROLLED_OUT_KINDS:
         raise CommandError(f"no {part} has been implemented for {item.resource.kind}")
 
 

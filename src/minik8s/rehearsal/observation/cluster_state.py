@@ -3,9 +3,8 @@
 from collections.abc import Callable, Collection, Hashable, Iterator, Mapping
 from typing import NamedTuple, TypeVar, cast
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, controller_of
 from minik8s.install.manifest_lookup import is_built_in
-from minik8s.why.cluster_objects import controller_of
 
 Changes = Mapping[str, Document | None]
 """The key of an object in the store → its new version, or None if it was deleted."""

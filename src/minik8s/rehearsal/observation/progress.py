@@ -2,10 +2,9 @@
 
 from collections.abc import Hashable, Iterable
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, is_condition_true
 from minik8s.rehearsal.observation.cluster_state import ClusterState, ObjectVersions, node_of
 from minik8s.rehearsal.observation.workloads import Workload, has_ended, is_terminating, workload_of
-from minik8s.why.cluster_objects import is_condition_true
 
 _KUBERNETES_TIMEOUTS_S = 420.0
 """More than the longest that Kubernetes waits by default: six minutes, until it detaches a volume by force."""

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, is_condition_true
 from minik8s.api.nodes.simulation import LOST
 from minik8s.rehearsal.observation.cluster_state import (
     ClusterState,
@@ -13,7 +13,7 @@ from minik8s.rehearsal.observation.cluster_state import (
     owner_of,
     reference_to,
 )
-from minik8s.why.cluster_objects import find_condition, is_condition_true, is_spec_observed
+from minik8s.why.cluster_objects import condition_or_empty, is_spec_observed
 
 ROLLED_OUT_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
 WORKLOAD_KINDS = (*ROLLED_OUT_KINDS, "ReplicaSet", "ReplicationController", "Job")
@@ -115,7 +115,7 @@ def is_ready(pod: Document, lost: Collection[str]) -> bool:
 
 def scheduling_failure(pod: Document) -> str:
     """Return the message with which the scheduler has found no node for a pod; "" if it has not said so."""
-    condition = find_condition(pod, "PodScheduled")
+    condition = condition_or_empty(pod, "PodScheduled")
     return str(condition.get("message") or "") if condition.get("reason") == "Unschedulable" else ""
 
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from queue import Empty
 from time import monotonic
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, is_condition_true
 from minik8s.install.helm_charts import HELM_VARIABLES, find_helm, helm_hooks, write_helm_kubeconfig
 from minik8s.install.manifest_lookup import CRD, WEBHOOK_CONFIGURATIONS, is_built_in
 from minik8s.rehearsal.errors import RehearsalError
@@ -24,7 +24,6 @@ from minik8s.rehearsal.runs.helm_proxy import JSON, HelmProxy, HelmRequest, Helm
 from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
 from minik8s.rehearsal.setup.outside_servers import called_services, confine_to_cluster
 from minik8s.rehearsal.setup.versions import SourceVersion, adapt_to_simulation
-from minik8s.why.cluster_objects import is_condition_true
 from minik8s.why.missing_references import references_of
 
 BETWEEN_RELEASES_S = 86400

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, controller_of, is_condition_true
 from minik8s.api.nodes.simulation import LOST
 from minik8s.rehearsal.errors import RehearsalError
 from minik8s.rehearsal.observation.cluster_state import ObjectName, reference_to
@@ -11,7 +11,6 @@ from minik8s.rehearsal.observation.workloads import has_ended, is_mirror_pod, is
 from minik8s.rehearsal.runs.object_writer import require_success
 from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
 from minik8s.rehearsal.setup.nodes import node_like, nodes_for
-from minik8s.why.cluster_objects import controller_of, is_condition_true
 
 NODE_START_S = 120.0
 """How long a new machine takes until it is a node."""

@@ -5,7 +5,7 @@ from math import inf
 
 from msgspec.structs import replace
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, is_condition_true
 from minik8s.install.manifest_lookup import WEBHOOK_CONFIGURATIONS
 from minik8s.rehearsal.observation.cluster_state import annotation_of, reference_to
 from minik8s.rehearsal.observation.recording import FailedAction, StepKind
@@ -15,7 +15,6 @@ from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
 from minik8s.rehearsal.setup.chart import fields_of
 from minik8s.rehearsal.setup.versions import SourceVersion
 from minik8s.rehearsal.verdict.leftovers import RESOURCE_POLICY
-from minik8s.why.cluster_objects import is_condition_true
 
 _NOTHING = SourceVersion(())
 _IMMUTABLE_OF_STATEFULSETS = ("spec.selector", "spec.serviceName", "spec.podManagementPolicy", "spec.volumeClaim")

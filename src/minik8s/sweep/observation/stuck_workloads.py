@@ -3,10 +3,10 @@
 from collections.abc import Sequence
 from contextlib import suppress
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, controller_of
 from minik8s.sweep.observation.end_state_problems import is_ready
 from minik8s.sweep.observation.workloads import WORKLOADS
-from minik8s.why.cluster_objects import cluster_objects_from_documents, controller_of, resource_of
+from minik8s.why.cluster_objects import cluster_objects_from_documents, resource_of
 
 _ANSWERS_MAX = 3
 

@@ -3,6 +3,7 @@
 import http.client
 from typing import Any
 
+from minik8s.api.documents import is_condition_true
 from minik8s.cluster.addons.gateway_api.definitions import gateway_api_crds
 from minik8s.cluster.clients.api import ApiClient
 from minik8s.node.ingress.gateway.kinds import GROUP
@@ -34,8 +35,7 @@ def has_accepted_gateway_class(api: ApiClient) -> bool:
         classes = api.get(f"/apis/{GROUP}/v1/gatewayclasses")["items"]
     except (OSError, http.client.HTTPException):
         return False
-    conditions = [condition for each in classes for condition in each["status"]["conditions"]]
-    return any(each["type"] == "Accepted" and each["status"] == "True" for each in conditions)
+    return any(is_condition_true(gateway_class, "Accepted") for gateway_class in classes)
 
 
 def _crd_bundle_version(metadata: dict[str, Any]) -> list[int]:
