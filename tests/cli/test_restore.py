@@ -33,3 +33,4 @@ def test_default_name_is_kept_and_the_saved_one_is_told(
     assert done.exit_code == 0, done.output
     assert (tmp_path / "clusters/default/cluster.json").exists()
     assert ("restore it with --name a" in done.output) == is_told
+    assert (f"minik8s down --name default --data-dir {tmp_path}/clusters --delete" in done.output) == is_told

@@ -100,7 +100,7 @@ def command(
 
     def report_saved_name(saved_name: str) -> None:
         if saved_name != name and not is_name_chosen:
-            notes.append(restore_notes.name_note(saved_name, name))
+            notes.append(restore_notes.name_note(saved_name, name, data_dir))
 
     with exit_with_message_on_error(*BACKUP_ERRORS, StartupError, KubeconfigError):
         directory = (data_dir or default_data_directory()).absolute() / name

@@ -1,6 +1,7 @@
 """What `minik8s restore` tells of a restored cluster that differs from the saved one: its name, and lost volumes."""
 
 import http.client
+import shlex
 from collections.abc import Collection, Iterable
 from pathlib import Path
 
@@ -13,11 +14,15 @@ from minik8s.cluster.directory.cluster import Cluster
 _NAMED_MAX = 20
 
 
-def name_note(saved_name: str, name: str) -> str:
-    """Return how to get the name that the cluster has in the backup."""
+def name_note(saved_name: str, name: str, data_dir: Path | None) -> str:
+    """Return how to get the name that the cluster has in the backup.
+
+    The command names a chosen `data_dir`. Without it, it would delete another cluster of this name.
+    """
+    place = f" --data-dir {shlex.quote(str(data_dir.absolute()))}" if data_dir else ""
     return (
         f"the backup is of the cluster {saved_name}, and this one is called {name}. To keep the name, run "
-        f"minik8s down --name {name} --delete, and restore it with --name {saved_name}"
+        f"minik8s down --name {name}{place} --delete, and restore it with --name {saved_name}"
     )
 
 
