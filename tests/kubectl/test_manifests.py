@@ -42,6 +42,12 @@ def test_files_after_a_bad_one_are_read_and_all_errors_are_printed(
     assert names(server) == ["a", "b", "last"]
 
 
+def test_watch_names_a_bad_file(server: Server, file: Path, capsys: pytest.CaptureFixture[str]):
+    file.write_text("a: [")
+    assert run(server, "get", "--watch", "-f", str(file)) == 1
+    assert f"error parsing {file}" in capsys.readouterr().err
+
+
 def test_nothing_is_changed_if_a_path_does_not_exist(server: Server, file: Path):
     file.write_text(json.dumps(configmap(name="a")))
     assert run(server, "delete", "-f", str(file), "-f", f"{file}.absent") == 1

@@ -36,6 +36,7 @@ def run(kubectl: CommandContext, words: PositionalArguments, flags: FlagValues) 
     if write and flags.show_labels:
         raise CommandError(f"--show-labels option cannot be used with {flags.output.partition('=')[0]} printer")
     if flags.watch or flags.watch_only:
+        errors.raise_collected()  # A watch may never end.
         _watch_and_print(kubectl, selected, flags, write)
     elif write is None:
         _print_tables(kubectl, selected, flags, errors)
