@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.kubectl.apply_patch import MergeSchema, apply_merge_patch, merge_patch, strategic_patch
+from minik8s.kubectl.apply_patch import MergeSchema, apply_merge_patch, merge_patch, overwritten_fields, strategic_patch
 
 Document = dict[str, Any]
 
@@ -77,3 +77,18 @@ def test_json_merge_patch_removes_null_keys_and_replaces_lists():
         "a": {"c": 2},
         "d": [2],
     }
+
+
+@pytest.mark.parametrize(
+    ("live", "paths"),
+    [
+        ([container("a", image="1", pull="Always"), container("injected")], []),
+        ([container("a", image="2")], []),
+        ([container("a", image="3")], [["containers", "a", "image"]]),
+        ([container("injected")], [["containers", "a"]]),
+    ],
+)
+def test_only_values_that_both_sides_change_are_overwritten(live: list[Document], paths: list[list[str]]):
+    original = {"containers": [container("a", image="1")], "finalizers": ["a"]}
+    modified = {"containers": [container("a", image="2")], "finalizers": ["b"]}
+    assert overwritten_fields(original, modified, {"containers": live, "finalizers": ["c"]}, POD) == paths

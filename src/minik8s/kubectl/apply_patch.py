@@ -120,6 +120,32 @@ def _scalar_list_patch(key: str, original: list[Any], modified: list[Any], curre
     return patch | {f"{_ORDER}/{key}": modified} if patch else {}
 
 
+def overwritten_fields(original: object, modified: object, current: object, schema: MergeSchema) -> list[list[str]]:
+    """Returns the paths of the values that somebody has changed since the last apply, and that a patch would change."""
+    if current in (original, modified) or (original is None and modified is None):
+        return []
+    is_merged_list = isinstance(modified, list) and isinstance(current, list) and "merge" in schema.strategies
+    if is_merged_list:
+        original = _items_by_merge_key(original, schema.merge_key)
+        modified = _items_by_merge_key(modified, schema.merge_key)
+        current = _items_by_merge_key(current, schema.merge_key)
+    if not (isinstance(modified, dict) and isinstance(current, dict)):
+        return [[]]
+    before, paths = _dict_or_empty(original), []
+    for key in before | modified:
+        below = schema.item_schema() if is_merged_list else schema.field_schema(key)
+        for path in overwritten_fields(before.get(key), modified.get(key), current.get(key), below):
+            paths.append([key, *path])
+    return paths
+
+
+def _items_by_merge_key(items: object, merge_key: str) -> Document:
+    """Scalars have no key, and are left out: they merge as a set."""
+    if not isinstance(items, list):
+        return {}
+    return {str(item.get(merge_key)): item for item in items if isinstance(item, dict)}
+
+
 def _dict_or_empty(value: Any) -> Document:
     return value if isinstance(value, dict) else {}
 

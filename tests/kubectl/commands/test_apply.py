@@ -49,3 +49,26 @@ def test_dry_run_with_force_deletes_nothing(server: Server, file: Path, line: st
     file.write_text(json.dumps(configmap(name="a")))
     assert run(server, *line.split(), "-f", str(file)) == 1
     assert names(server) == ["a", "b"]
+
+
+def test_overwrite_false_keeps_what_somebody_else_has_changed(
+    server: Server, file: Path, capsys: pytest.CaptureFixture[str]
+):
+    patch = {"requestBody": {"content": {"application/strategic-merge-patch+json": {}}}}
+    kind = {"x-kubernetes-group-version-kind": [{"group": "", "version": "v1", "kind": "ConfigMap"}]}
+    server.objects["/openapi/v3"] = {"paths": {"api/v1": {"serverRelativeURL": "/core"}}}
+    server.objects["/core"] = {
+        "paths": {"/api/v1/namespaces/{namespace}/configmaps/{name}": {"patch": patch}},
+        "components": {"schemas": {"ConfigMap": kind}},
+    }
+
+    def apply(**data: str) -> int:
+        file.write_text(json.dumps(configmap(name="new") | {"data": data}))
+        return run(server, "apply", "--overwrite=false", "--force", "-f", str(file))
+
+    assert apply(size="1") == 0
+    assert apply(size="2") == 0
+    server.objects[f"{PLACE}/new"]["data"]["size"] = "3"
+    assert apply(size="4") == 1
+    assert "somebody else has changed data.size" in capsys.readouterr().err
+    assert server.objects[f"{PLACE}/new"]["data"] == {"size": "3"}

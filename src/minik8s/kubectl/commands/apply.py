@@ -5,10 +5,11 @@ import sys
 
 from minik8s.api.documents import Document
 from minik8s.kubectl import last_applied
-from minik8s.kubectl.apply_patch import without_nulls
+from minik8s.kubectl.apply_patch import MergeSchema, overwritten_fields, without_nulls
+from minik8s.kubectl.connection import openapi
 from minik8s.kubectl.connection.command_line import CommandSpec, FlagDefinition, FlagValues, PositionalArguments
 from minik8s.kubectl.connection.errors import CommandError, ErrorCollector, ServerStatusError
-from minik8s.kubectl.connection.rest import APPLY_PATCH
+from minik8s.kubectl.connection.rest import APPLY_PATCH, STRATEGIC_PATCH
 from minik8s.kubectl.connection.session import CommandContext
 from minik8s.kubectl.delete_flags import ALWAYS_WAIT, CASCADE, GRACE_PERIOD, TIMEOUT, cascade_and_grace_options
 from minik8s.kubectl.force_apply import delete_and_create
@@ -140,11 +141,27 @@ def _patch_with_retries(kubectl: CommandContext, item: ResourceArgument, desired
 
 def _patch_to_desired(kubectl: CommandContext, item: ResourceArgument, desired: Document, flags: FlagValues) -> str:
     noted = (item.document["metadata"].get("annotations") or {}).get(LAST_APPLIED)
-    change, content_type = compute_patch(kubectl, item, json.loads(noted or "{}"), desired, item.document)
+    original = json.loads(noted or "{}")
+    change, content_type = compute_patch(kubectl, item, original, desired, item.document)
     if not change:
         return "unchanged"
+    if not flags.overwrite and content_type == STRATEGIC_PATCH:  # As in kubectl, custom objects are not checked.
+        _refuse_to_overwrite(kubectl, item, original, desired)
     patch(kubectl, item, change, flags, content_type)
     return "configured"
+
+
+def _refuse_to_overwrite(
+    kubectl: CommandContext, item: ResourceArgument, original: Document, desired: Document
+) -> None:
+    described = openapi.fetch_openapi(kubectl.rest, item.resource)
+    schema = MergeSchema(described, openapi.kind_schema(described, item.resource))
+    paths = overwritten_fields(original, desired, item.document, schema)
+    if fields := [".".join(path) for path in paths if LAST_APPLIED not in path]:
+        raise CommandError(
+            f"{item.qualified_name}: somebody else has changed {', '.join(fields)} since the last apply,"
+            " and --overwrite is false"
+        )
 
 
 def _apply_on_server(kubectl: CommandContext, item: ResourceArgument, flags: FlagValues) -> str:
@@ -202,7 +219,8 @@ COMMAND = CommandSpec(
         FlagDefinition("force-conflicts", kind="bool",
                        help="With --server-side: take over fields that other managers own."),
         FlagDefinition("openapi-patch", kind="bool", default=True, help="Accepted for compatibility."),
-        FlagDefinition("overwrite", kind="bool", default=True, help="Accepted for compatibility."),
+        FlagDefinition("overwrite", kind="bool", default=True,
+                       help="If false, do not replace values that others have changed in a built-in kind."),
         FlagDefinition("prune", kind="bool",
                        help="Delete objects that were applied before and are missing in the manifests."),
         FlagDefinition("prune-allowlist", kind="array", help="With --prune: kinds to delete, as <group/version/kind>."),
