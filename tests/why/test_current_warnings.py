@@ -111,3 +111,15 @@ def test_server_that_has_taken_the_port_of_its_service_is_told_of_pod_ip() -> No
     web = service(ports="port: 8080")
     diagnosis = ask([*web, pod(), warning(web[0], "FailedToServe", f"10.0.0.7:8080/TCP: {TAKEN}")])
     assert diagnosis.is_problem and "POD_IP" in diagnosis.advice
+
+
+def test_taken_port_is_named_when_the_warnings_of_many_nodes_are_combined() -> None:
+    web = service(ports="port: 8080, nodePort: 30080")
+    combined = warning(web[0], "FailedToServe", f"(combined from similar events): 127.0.0.9:30080/TCP: {TAKEN}")
+    assert "another program has the node port 30080" in ask([*web, pod(), combined]).cause
+
+
+def test_another_node_port_is_no_advice_for_sctp() -> None:
+    web = service(ports="port: 8080, nodePort: 30080, protocol: SCTP")
+    diagnosis = ask([*web, pod(), warning(web[0], "FailedToServe", "127.0.0.1:30080/SCTP: only TCP and UDP")])
+    assert diagnosis.advice == "Use TCP or UDP, or `minik8s up --engine oci`."

@@ -39,7 +39,7 @@ def diagnose_unserved_port(service: Document, objects: ClusterObjects, now_s: fl
     if (service["apiVersion"], service["kind"]) != ("v1", "Service"):
         return None
     for event in events_of(service, objects):
-        frontend = _FRONTEND.match(event.get("message") or "") if event.get("reason") == "FailedToServe" else None
+        frontend = _FRONTEND.search(event.get("message") or "") if event.get("reason") == "FailedToServe" else None
         if frontend is None:
             continue
         number, protocol = int(frontend["port"]), frontend["protocol"]
@@ -49,12 +49,16 @@ def diagnose_unserved_port(service: Document, objects: ClusterObjects, now_s: fl
             continue
         ports = [port for port in service["spec"].get("ports") or () if port.get("protocol", "TCP") == protocol]
         why = f"{display_name(service)} is not served to the programs of this machine at {event['message']}"
-        if any(port.get("nodePort") == number for port in ports):
+        is_node_port = any(port.get("nodePort") == number for port in ports)
+        if not is_node_port and not any(port["port"] == number for port in ports):
+            continue
+        if protocol == "SCTP":
+            return Diagnosis(why, advice="Use TCP or UDP, or `minik8s up --engine oci`.")
+        if is_node_port:
             why += f"; another program has the node port {number}" if is_taken else ""
             return Diagnosis(why, advice=f"Choose another nodePort, or free this one. {_RETRIED}")
-        if any(port["port"] == number for port in ports):
-            advice = _TAKEN_PORT if is_taken else f"Change the port {number}/{protocol} of the Service."
-            return Diagnosis(why, advice=advice)
+        advice = _TAKEN_PORT if is_taken else f"Change the port {number}/{protocol} of the Service."
+        return Diagnosis(why, advice=advice)
     return None
 
 
