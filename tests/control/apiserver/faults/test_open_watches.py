@@ -172,5 +172,10 @@ async def test_faults_reach_clients_over_grpc_and_open_connections_over_rest(tmp
         response = await session.get(MAPS, params={"watch": "1"})
         with activate_fault(Fault("cut"), folder, "d"), pytest.raises(aiohttp.ClientPayloadError):
             await response.read()
+        socket = await session.ws_connect(MAPS, params={"watch": "1"})
+        with activate_fault(Fault("cut"), folder, "e"):
+            async for _ in socket:
+                pass
+        assert socket.close_code == aiohttp.WSCloseCode.ABNORMAL_CLOSURE
         await admin.close()
         await scheduler.close()

@@ -12,6 +12,7 @@ import msgspec
 from aiohttp import web
 
 from minik8s.control.apiserver.bodies.protobuf_responses import FRAME_LENGTH
+from minik8s.control.apiserver.faults.failures import DropConnection
 from minik8s.control.apiserver.streams import subprotocols
 from minik8s.control.apiserver.streams.relay import run_until_first_ends
 from minik8s.control.apiserver.streams.websocket import WebSocketStream
@@ -51,6 +52,9 @@ async def stream_over_websocket(
         await run_until_first_ends(run_until_first_ends(send(), listen()), ending.wait())
     except* ConnectionError:
         pass  # The client has disconnected.
+    except* DropConnection:
+        if http.transport:
+            http.transport.abort()
     finally:
         await client.close()
     return client.answer
