@@ -13,6 +13,7 @@ from minik8s.api.conditions import condition_status
 from minik8s.api.core_v1 import PODS, Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.nodes.simulation import CopiedState, copied_state
+from minik8s.api.pod_phases import has_ended
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.client import Client
 from minik8s.client.victims import Victim
@@ -20,7 +21,6 @@ from minik8s.kit.data.backoff import Backoff
 from minik8s.kit.time import cluster_timers
 from minik8s.kit.time.clock import Clock, timestamp
 from minik8s.node.kubelet.lifecycle.launch_error import LaunchError
-from minik8s.node.kubelet.lifecycle.pod_actions import FINAL_PHASES
 from minik8s.node.kubelet.pods.simulated_delays import PodDelays, pod_ending_seconds
 from minik8s.node.kubelet.pods.simulated_launcher import SimulatedLauncher
 from minik8s.node.kubelet.pods.status_manager import RESEND_S
@@ -53,7 +53,7 @@ class CopiedPods:
             self._steps.put_nowait((self._release_volumes, pod))
             return True
         self.pods[uid] = pod
-        if is_new and not _has_ended(pod):
+        if is_new and not has_ended(pod):
             self._steps.put_nowait((self._use_volumes, pod))
         if pod.metadata.deletionGracePeriodSeconds and uid not in self._ending:
             self._ending.add(uid)
@@ -92,9 +92,9 @@ class CopiedPods:
 
     async def _end(self, pod: Pod) -> None:
         meta = pod.metadata
-        if not _has_ended(pod):
-            assert meta.deletionTimestamp is not None
-            deleted_s = meta.deletionTimestamp.timestamp() - (meta.deletionGracePeriodSeconds or 0)
+        if not has_ended(pod):
+            assert meta.deletionTimestamp and meta.deletionGracePeriodSeconds, "`take` ends no other pod"
+            deleted_s = meta.deletionTimestamp.timestamp() - meta.deletionGracePeriodSeconds
             await cluster_timers.sleep(max(0, deleted_s + pod_ending_seconds(pod, self._delays) - self._clock.now_s()))
             if meta.finalizers:  # The pod stays in the API, where its Job may wait for this phase.
                 await self._report(pod, is_ready=False, phase="Failed")
@@ -117,11 +117,7 @@ class CopiedPods:
         )
 
 
-def _has_ended(pod: Pod) -> bool:
-    return pod.status is not None and pod.status.phase in FINAL_PHASES
-
-
 def _has_lost_readiness(pod: Pod) -> bool:
-    if copied_state(pod) != CopiedState.READY or pod.metadata.deletionTimestamp or _has_ended(pod):
+    if copied_state(pod) != CopiedState.READY or pod.metadata.deletionTimestamp or has_ended(pod):
         return False
     return condition_status(pod, "Ready") not in (None, "True")
