@@ -55,7 +55,7 @@ class NamespacedObject(Protocol):
         """The object's metadata, with its namespace."""
 
 
-def key_of(obj: Any) -> str:
+def key_of(obj: ObjectWithMetadata) -> str:
     """The key of an object in caches and work queues: `namespace/name`, or `name` for cluster-scoped objects."""
     meta = obj.metadata
     return f"{meta.namespace}/{meta.name}" if meta.namespace else meta.name

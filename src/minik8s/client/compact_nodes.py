@@ -42,7 +42,7 @@ class CompactNode(Node):
             meta, spec = _metadata_from_fields(*astuple(parts.metadata)), parts.spec
             status = _decode_status(parts.status) if parts.status else None
         except msgspec.ValidationError:  # A required field is missing, which is rare.
-            node = model_decoder(Node)(text)
+            node: Node = model_decoder(Node)(text)
             meta, spec, status = node.metadata and replace(node.metadata, managedFields=None), node.spec, node.status
         return CompactNode(metadata=meta, spec=spec, status=status)
 

@@ -44,6 +44,7 @@ class CompactPod(Pod):
     @staticmethod
     def from_json(text: bytes | Raw) -> "CompactPod":
         """Decodes a pod, for `decoding.model_decoder`. Raises msgspec.ValidationError for values of a wrong type."""
+        status: PodStatus | None
         try:
             parts = _decode_parts(text)
             meta, spec, status = (
@@ -52,7 +53,7 @@ class CompactPod(Pod):
                 _decode_status(parts.status),
             )
         except msgspec.ValidationError:  # A required field is missing, which is rare.
-            pod = model_decoder(Pod)(text)
+            pod: Pod = model_decoder(Pod)(text)
             meta, spec, status = pod.metadata and replace(pod.metadata, managedFields=None), pod.spec, pod.status
         return CompactPod(metadata=meta, spec=spec, status=status)
 

@@ -7,10 +7,11 @@ the same time.
 """
 
 import asyncio
-from typing import Any
+from typing import Any, Protocol
 
 from minik8s.api.core_v1 import EVENTS
 from minik8s.api.errors import StatusError
+from minik8s.api.meta_v1 import ObjectWithMetadata
 from minik8s.client.client import Client
 from minik8s.client.event_correlator import CorrelatedEvent, EventCorrelator, EventKey
 from minik8s.kit.data.lightweight_queue import LightweightAsyncQueue
@@ -27,6 +28,18 @@ NORMAL = "Normal"
 WARNING = "Warning"
 
 
+class InvolvedObject(ObjectWithMetadata, Protocol):
+    """An object of any kind that an event is about."""
+
+    @property
+    def apiVersion(self) -> str | None:
+        """The group and version of the object's kind."""
+
+    @property
+    def kind(self) -> str | None:
+        """The name of the object's kind."""
+
+
 class EventRecorder:
     """Writes Events to the API for the component `component`."""
 
@@ -40,7 +53,7 @@ class EventRecorder:
         self.dropped = 0
 
     def event(
-        self, obj: Any, type_: str, reason: str, message: str, *, component: str = "", field_path: str = ""
+        self, obj: InvolvedObject, type_: str, reason: str, message: str, *, component: str = "", field_path: str = ""
     ) -> None:
         """Record an event about `obj`, or about the part of it at `field_path`. `type_` is NORMAL or WARNING.
 
@@ -48,8 +61,8 @@ class EventRecorder:
         """
         meta = obj.metadata
         note = EventKey(
-            obj.apiVersion,
-            obj.kind,
+            obj.apiVersion or "",
+            obj.kind or "",
             meta.namespace or "",
             meta.name,
             meta.uid or "",

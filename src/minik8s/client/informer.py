@@ -78,7 +78,7 @@ class Store(Generic[T]):
 
     def replace_in_steps(self, items: Iterable[T], revision: int) -> Iterator[list[Change[T]]]:
         """Do as `replace`, and yield the changes of each step. The store reaches `revision` with the last one."""
-        listed = {key_of(obj): obj for obj in items}
+        listed = {_object_key(obj): obj for obj in items}
         changes = [Change("DELETED", key, old, old) for key, old in self.items.items() if key not in listed]
         for key, new in listed.items():
             old = self.items.get(key)
@@ -101,7 +101,7 @@ class Store(Generic[T]):
         """Apply a watch event. Returns None if it changes nothing."""
         if revision <= self.complete_revision:
             return None
-        key = key_of(obj)
+        key = _object_key(obj)
         old = self.items.get(key)
         if revision == self.revision and old is not None and _object_revision(old) == revision:
             return None  # A resumed watch repeats the events of an incomplete revision.
@@ -396,6 +396,10 @@ def stale_watches_error(informers: Iterable[Informer[Any]]) -> str | None:
         return None
     kinds = stale[0].kind.plural + (f" and {len(stale) - 1} more" if len(stale) > 1 else "")
     return f"the watches of {kinds} are stale: {stale[0].stale_reason}"
+
+
+# The models of kinds have no common base with metadata, so a cache reads it through these three.
+_object_key: Callable[[Any], str] = key_of
 
 
 def _object_uid(obj: Any) -> str | None:

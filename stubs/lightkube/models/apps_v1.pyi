@@ -167,7 +167,7 @@ class StatefulSetSpec(Model, kw_only=True):
     revisionHistoryLimit: int | None = None
     serviceName: str | None = None
     updateStrategy: StatefulSetUpdateStrategy | None = None
-    volumeClaimTemplates: list[core_v1.PersistentVolumeClaim] | None = None
+    volumeClaimTemplates: list[core_v1.PersistentVolumeClaimTemplate] | None = None
 class StatefulSetStatus(Model, kw_only=True):
     replicas: int
     availableReplicas: int | None = None

@@ -1,9 +1,30 @@
 """Matches nodes against a pod's nodeSelector and required node affinity. Pure."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
+from typing import Protocol
 
 from minik8s.api.core_v1 import Node, PodSpec
+
+
+class _Requirement(Protocol):
+    @property
+    def key(self) -> str: ...
+
+    @property
+    def operator(self) -> str: ...
+
+    @property
+    def values(self) -> Sequence[str] | None: ...
+
+
+class _Term(Protocol):
+    """A NodeSelectorTerm of the API, or of the scheduler's configuration."""
+
+    @property
+    def matchExpressions(self) -> Sequence[_Requirement] | None: ...
+
+    @property
+    def matchFields(self) -> Sequence[_Requirement] | None: ...
 
 
 def pod_matches_node(spec: PodSpec, node: Node) -> bool:
@@ -15,7 +36,7 @@ def pod_matches_node(spec: PodSpec, node: Node) -> bool:
     return required is None or any(term_matches(term, node) for term in required.nodeSelectorTerms)
 
 
-def term_matches(term: Any, node: Node) -> bool:
+def term_matches(term: _Term, node: Node) -> bool:
     """Whether a node meets all requirements of a NodeSelectorTerm. A term without requirements matches no node."""
     if not term.matchExpressions and not term.matchFields:
         return False
@@ -25,7 +46,7 @@ def term_matches(term: Any, node: Node) -> bool:
     )
 
 
-def _matches_all_requirements(requirements: Iterable[Any], labels: Mapping[str, str]) -> bool:
+def _matches_all_requirements(requirements: Iterable[_Requirement], labels: Mapping[str, str]) -> bool:
     return all(
         _matches_requirement(requirement.operator, requirement.values or [], labels.get(requirement.key))
         for requirement in requirements

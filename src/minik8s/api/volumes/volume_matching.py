@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from typing import Any, NamedTuple
 
 from minik8s.api.core_v1 import Node, PersistentVolume, PersistentVolumeClaim, Pod, Volume
-from minik8s.api.meta_v1 import controller_of, key_of
+from minik8s.api.meta_v1 import ObjectWithMetadata, controller_of, key_of
 from minik8s.api.nodes.node_selectors import term_matches
 from minik8s.api.storage_v1 import StorageClass
 from minik8s.api.syntax.quantity import parse
@@ -27,9 +27,9 @@ NO_PROVISIONER = "kubernetes.io/no-provisioner"
 _OLD_CLASS = "volume.beta.kubernetes.io/storage-class"
 
 
-def get_annotation(obj: Any, name: str) -> str:
+def get_annotation(obj: ObjectWithMetadata, name: str) -> str:
     """Returns an annotation of an object; "" if it is missing."""
-    return str((obj.metadata.annotations or {}).get(name, ""))
+    return (obj.metadata.annotations or {}).get(name, "")
 
 
 def storage_class_name(obj: PersistentVolume | PersistentVolumeClaim) -> str:
@@ -141,7 +141,7 @@ def claim_ref_patch(claim: PersistentVolumeClaim, volume: PersistentVolume) -> d
     return change
 
 
-def patch_with_precondition(obj: Any, change: dict[str, Any]) -> dict[str, Any]:
+def patch_with_precondition(obj: ObjectWithMetadata, change: dict[str, Any]) -> dict[str, Any]:
     """Returns a merge patch that fails with Conflict if the object has changed since it was read."""
     meta = {"uid": obj.metadata.uid, "resourceVersion": obj.metadata.resourceVersion}
     return change | {"metadata": meta | change.get("metadata", {})}

@@ -1,10 +1,12 @@
 """A cache of claims or volumes that also shows the changes that the scheduler is about to write."""
 
-from typing import Generic
+from typing import Generic, TypeVar
 
-from minik8s.api.kind import T
+from minik8s.api.core_v1 import PersistentVolume, PersistentVolumeClaim
 from minik8s.api.meta_v1 import key_of
 from minik8s.client.informer import Informer
+
+T = TypeVar("T", bound=PersistentVolume | PersistentVolumeClaim)
 
 
 class AssumeCache(Generic[T]):

@@ -10,7 +10,7 @@ does. If an extender fails and is not `ignorable`, the scheduling attempt fails.
 import asyncio
 import ssl
 import tempfile
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -259,7 +259,7 @@ def _raise_unless_ignorable(extender: ExtenderClient, error: SchedulingError) ->
     log.info("ignoring an extender that failed", extender=extender.settings.urlPrefix, error=str(error))
 
 
-def _victims_by_node(candidates: Iterable[PreemptionCandidate], shown: Any) -> dict[str, Any]:
+def _victims_by_node(candidates: Iterable[PreemptionCandidate], shown: Callable[[PodInfo], object]) -> dict[str, Any]:
     return {
         candidate.node: {
             "Pods": [shown(victim) for victim in candidate.victims],

@@ -7,7 +7,7 @@ import msgspec
 
 from minik8s.api.compute_resources.resource_lists import is_pod_level_resource
 from minik8s.api.conditions import conditions_of
-from minik8s.api.core_v1 import Node, Pod
+from minik8s.api.core_v1 import Container, ContainerStatus, Node, Pod
 from minik8s.api.meta_v1 import controller_of
 from minik8s.api.syntax import quantity
 from minik8s.control.scheduler.affinity import Affinity, affinity_of
@@ -183,16 +183,18 @@ def _pod_level_requests(pod: Pod) -> Amounts:
     return requests
 
 
-def _statuses_with_allocation(pod: Pod) -> Mapping[str, Any]:
+def _statuses_with_allocation(pod: Pod) -> Mapping[str, ContainerStatus]:
     """Returns the container statuses that have allocated resources, by container name."""
     status = pod.status
     if status is None or not (status.containerStatuses or status.initContainerStatuses):
         return {}
-    statuses = (*(status.containerStatuses or ()), *(status.initContainerStatuses or ()))
+    statuses = [*(status.containerStatuses or []), *(status.initContainerStatuses or [])]
     return {status.name: status for status in statuses if status.resources}
 
 
-def _container_requests(pod: Pod, container: Any, statuses: Mapping[str, Any], least: Amounts | None) -> Amounts:
+def _container_requests(
+    pod: Pod, container: Container, statuses: Mapping[str, ContainerStatus], least: Amounts | None
+) -> Amounts:
     requests = parse_amounts((container.resources and container.resources.requests) or {})
     if status := statuses.get(container.name):
         has = (

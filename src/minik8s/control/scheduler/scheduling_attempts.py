@@ -21,6 +21,7 @@ from minik8s.api.syntax.duration import parse_duration_ns
 from minik8s.client.events import NORMAL, WARNING, EventRecorder
 from minik8s.client.victims import Victim
 from minik8s.control.scheduler import queueing_hints, scheduling_cycle
+from minik8s.control.scheduler.config.plugin_args import DefaultPreemptionArgs, DynamicResourcesArgs, VolumeBindingArgs
 from minik8s.control.scheduler.device_binder import PodDeviceBinder
 from minik8s.control.scheduler.extenders import Extenders
 from minik8s.control.scheduler.metrics import SchedulerMetrics
@@ -243,7 +244,7 @@ class SchedulingAttemptRunner:
 
     async def _preempt(self, profile: Profile, info: PodInfo, decision: ScheduleResult) -> PreemptionResult:
         """Selects pods to preempt, and treats them as terminating from now on."""
-        args = profile.args[defaultpreemption.NAME]
+        args: DefaultPreemptionArgs = profile.args[defaultpreemption.NAME]
         with self._nominations.hide_own_and_lower_nominations(info):
             search = defaultpreemption.find_candidates(
                 info,
@@ -321,7 +322,8 @@ class SchedulingAttemptRunner:
         """Has the pod's claims bound, and waits for that. Raises PodRejected, SchedulingError and StatusError."""
         await self._announce_node(info, node)
         await self._volumes.write_choices(info, node)
-        timeout_s = profile.args[volumebinding.NAME].bindTimeoutSeconds
+        args: VolumeBindingArgs = profile.args[volumebinding.NAME]
+        timeout_s = args.bindTimeoutSeconds
         find_node = functools.partial(self._nodes.get, node)
         bound = self._volumes.wait_until_bound(info, find_node, timeout_s)
         await self._wait_without_slot(self._waiting.wait(info.uid, bound))
@@ -472,7 +474,8 @@ def _requeue_triggers(profile: Profile, plugins: frozenset[str]) -> frozenset[st
 
 def _binding_timeout_s(profile: Profile) -> float:
     """Returns how long drivers may take to prepare devices."""
-    return parse_duration_ns(profile.args[dynamicresources.NAME].bindingTimeout) / 1e9
+    args: DynamicResourcesArgs = profile.args[dynamicresources.NAME]
+    return parse_duration_ns(args.bindingTimeout) / 1e9
 
 
 def _all_nodes_rejected_result(nodes: Sequence[NodeInfo], refusal: str, plugin: str) -> ScheduleResult:

@@ -176,7 +176,9 @@ class PodVolumeBinder:
             raise SchedulingError(f'binding volumes: provisioning failed for PVC "{meta.name}"')
         return False
 
-    async def _patch_object(self, kind: Kind[Any], obj: Any, change: dict[str, Any]) -> None:
+    async def _patch_object(
+        self, kind: Kind[Any], obj: PersistentVolume | PersistentVolumeClaim, change: dict[str, Any]
+    ) -> None:
         name, namespace = obj.metadata.name, obj.metadata.namespace or ""
         await self._client.patch(kind, name, volume_matching.patch_with_precondition(obj, change), namespace=namespace)
 

@@ -19,7 +19,7 @@ from minik8s.api.core_v1 import (
     PersistentVolumeClaim,
 )
 from minik8s.api.errors import StatusError, internal
-from minik8s.api.meta_v1 import ObjectWithMetadata, key_of
+from minik8s.api.meta_v1 import key_of
 from minik8s.api.storage_v1 import CSINODES, STORAGECLASSES, VOLUMEATTACHMENTS, VOLUMEATTRIBUTESCLASSES, StorageClass
 from minik8s.api.syntax import quantity
 from minik8s.api.volumes import provisioning, volume_matching
@@ -28,7 +28,7 @@ from minik8s.client.controller import Writes
 from minik8s.client.csi_capability import build_volume_capability
 from minik8s.client.csi_connection import CsiConnectionError
 from minik8s.client.csi_secrets import read_secret
-from minik8s.client.events import NORMAL, WARNING
+from minik8s.client.events import NORMAL, WARNING, InvolvedObject
 from minik8s.client.victims import Victim, catch_up, read_again, read_live
 from minik8s.control.storage import storage_class_parameters, topology
 from minik8s.control.storage.context import Can, Context, Watch
@@ -346,7 +346,7 @@ class Provisioner:
         else:
             await victim.delete(writes)
 
-    def _emit_event(self, obj: ObjectWithMetadata, type_: str, reason: str, message: str) -> None:
+    def _emit_event(self, obj: InvolvedObject, type_: str, reason: str, message: str) -> None:
         self._events.event(obj, type_, reason, message, component=self._driver.name)
 
 

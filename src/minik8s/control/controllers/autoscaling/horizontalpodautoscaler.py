@@ -247,7 +247,8 @@ class HorizontalPodAutoscalerController:
     def _calculator_settings(self, behavior: HorizontalPodAutoscalerBehavior | None) -> ReplicaCalculatorSettings:
         """Returns the rules from the flags, with the tolerances from the autoscaler's own behavior."""
         rules = self._context.config.autoscaling.rules
-        up, down = ((behavior and getattr(behavior, side).tolerance) for side in ("scaleUp", "scaleDown"))
+        up = behavior and behavior.scaleUp and behavior.scaleUp.tolerance
+        down = behavior and behavior.scaleDown and behavior.scaleDown.tolerance
         return replace(
             rules,
             up_tolerance=rules.up_tolerance if up is None else float(parse(up)),

@@ -30,7 +30,7 @@ from minik8s.api.errors import StatusError
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import ObjectWithMetadata, OwnerReference, key_of
 from minik8s.client.controller import Writes
-from minik8s.client.events import WARNING
+from minik8s.client.events import WARNING, InvolvedObject
 from minik8s.client.informer import Informer
 from minik8s.client.unstructured import PartialObject, list_metadata, metadata_kind
 from minik8s.client.victims import Victim, read_again
@@ -57,7 +57,7 @@ _LOOK_AGAIN_S = 2.0  # for blocking dependents whose end has no event
 _ORPHAN_PATIENCE_S = 10.0  # A dependent that is not orphaned is deleted later, so a short failure must not hide it.
 _COMPONENT = "garbage-collector-controller"
 
-Dependents = list[tuple[Kind[Any], ObjectWithMetadata]]
+Dependents = list[tuple[Kind[Any], InvolvedObject]]
 """Objects, each with its kind."""
 
 SOLID, WAITING, ABSENT = "solid", "waiting", "absent"
@@ -118,8 +118,8 @@ class GarbageCollector:
             plural: context.informer(kind) for plural, kind in self._kinds.items()
         }
         # UID → plural and key → object: one look-up for all kinds, as there can be hundreds of custom ones.
-        self._by_own_uid: dict[str, dict[str, Any]] = {}
-        self._by_owner_uid: dict[str, dict[str, Any]] = {}
+        self._by_own_uid: dict[str, dict[str, ObjectWithMetadata]] = {}
+        self._by_owner_uid: dict[str, dict[str, InvolvedObject]] = {}
         for plural in self._informers:
             self._add_indexes(plural)
         self._context = context
@@ -171,7 +171,7 @@ class GarbageCollector:
         obj = self._informers[plural].get(place)
         return None if obj is None else await self._check_object(self._kinds[plural], obj)
 
-    async def _check_object(self, kind: Kind[Any], obj: ObjectWithMetadata) -> float | None:
+    async def _check_object(self, kind: Kind[Any], obj: InvolvedObject) -> float | None:
         meta = obj.metadata
         if meta.deletionTimestamp is None:
             if meta.ownerReferences:
@@ -203,7 +203,7 @@ class GarbageCollector:
         self._aggregated = {(kind.group, kind.name): kind for kind in [*kept, *discovered.kinds]}
         return discovered.kinds
 
-    def _dependents_of_kind(self, kind: Kind[Any], living: set[str]) -> Iterable[tuple[Kind[Any], ObjectWithMetadata]]:
+    def _dependents_of_kind(self, kind: Kind[Any], living: set[str]) -> Iterable[tuple[Kind[Any], InvolvedObject]]:
         """Yields the cached objects that name an owner of an uncached kind which is not among the `living` UIDs."""
         for uid in self._by_owner_uid:
             if uid in living or uid in self._by_own_uid:
@@ -220,7 +220,7 @@ class GarbageCollector:
             meta = obj.metadata
             if meta.finalizers if meta.deletionTimestamp is not None else not self._has_solid_owners(obj):
                 yield f"{plural}/{key_of(obj)}"
-            current = self._informers[plural].get(key_of(obj))
+            current: ObjectWithMetadata | None = self._informers[plural].get(key_of(obj))
             is_gone = current is None or current.metadata.uid != meta.uid
             if is_gone and meta.uid:
                 self._gone.put(meta.uid, kind)
@@ -243,7 +243,7 @@ class GarbageCollector:
                 return False
         return True
 
-    async def _collect_if_ownerless(self, kind: Kind[Any], obj: ObjectWithMetadata) -> None:
+    async def _collect_if_ownerless(self, kind: Kind[Any], obj: InvolvedObject) -> None:
         self._warn_of_owner_namespace(obj)
         states: dict[str, str] = {}
         for reference in obj.metadata.ownerReferences or ():
@@ -301,7 +301,7 @@ class GarbageCollector:
         if place is None:
             return None
         key = f"{namespace}/{owner.name}" if namespace and self._kinds[place].namespaced else owner.name
-        cached = self._informers[place].get(key)
+        cached: ObjectWithMetadata | None = self._informers[place].get(key)
         return cached if cached is not None and cached.metadata.uid == owner.uid else None
 
     def _unreadable_owner_state(self, owner: OwnerReference) -> str:
@@ -309,7 +309,7 @@ class GarbageCollector:
         gone = self._gone.get(owner.uid)
         return ABSENT if gone and _names_kind(owner, gone) else SOLID
 
-    def _warn_of_owner_namespace(self, obj: ObjectWithMetadata) -> None:
+    def _warn_of_owner_namespace(self, obj: InvolvedObject) -> None:
         """Emits a warning event if an owner exists, but in another namespace."""
         place = obj.metadata.namespace or ""
         for reference in obj.metadata.ownerReferences or ():
@@ -387,7 +387,7 @@ class GarbageCollector:
 
     def _add_indexes(self, plural: str) -> None:
         store, prefix = self._informers[plural].store, f"{plural}/"
-        store.add_index("uid", lambda obj: [obj.metadata.uid], buckets=self._by_own_uid, prefix=prefix)
+        store.add_index("uid", _own_uids, buckets=self._by_own_uid, prefix=prefix)
         store.add_index("owner", _owner_uids, buckets=self._by_owner_uid, prefix=prefix)
 
     def _dependents_of(self, uid: str) -> Dependents:
@@ -409,6 +409,10 @@ def _can_change_ownership(type_: str, old: ObjectWithMetadata | None, new: Objec
         or before.finalizers != after.finalizers
         or before.deletionTimestamp != after.deletionTimestamp
     )
+
+
+def _own_uids(obj: ObjectWithMetadata) -> list[str]:
+    return [obj.metadata.uid]
 
 
 def _owner_uids(obj: ObjectWithMetadata) -> list[str]:

@@ -76,7 +76,8 @@ def _usage_inputs_by_resource_claim(
 ) -> dict[str, ClaimUsageInputs]:
     """Returns the objects on which the usage of each ResourceClaim of a namespace depends, by its key."""
     by_kind = {kind.plural: items for kind, items in objects if kind in (PODS, COMPACT_PODS, RESOURCECLAIMS)}
-    pods = {pod.metadata.uid: pod for pod in by_kind.get(PODS.plural, ())}
+    listed_pods: Iterable[Pod] = by_kind.get(PODS.plural, ())
+    pods = {pod.metadata.uid: pod for pod in listed_pods}
     relations = {}
     earlier: dict[str, list[Any]] = {}  # claims by the UID of their pod
     for claim in sorted(by_kind[RESOURCECLAIMS.plural], key=_creation_order_key):
@@ -119,8 +120,8 @@ def _quota_relevant_fields(item: object) -> Any:
 
 def _pod_quota_fields(pod: Pod) -> tuple[Any, ...]:
     meta, spec, status = pod.metadata, pod.spec, pod.status
-    containers = [*(spec.containers or ()), *(spec.initContainers or ())] if spec else []
-    statuses = [*(status.containerStatuses or ()), *(status.initContainerStatuses or ())] if status else []
+    containers = [*spec.containers, *(spec.initContainers or [])]
+    statuses = [*(status.containerStatuses or []), *(status.initContainerStatuses or [])] if status else []
     conditions = (status and status.conditions) or ()
     return (
         [(container.name, container.resources, container.restartPolicy) for container in containers],
@@ -219,20 +220,19 @@ def _namespace_index_keys(obj: ObjectWithMetadata) -> Iterable[str]:
     return [obj.metadata.namespace or ""]
 
 
-def _can_free_quota(type_: str, old: Any, new: Any) -> bool:
+def _can_free_quota(type_: str, old: object, new: object) -> bool:
     """Whether an event can lower the usage, as upstream's update filter.
 
     The API server has already charged whatever raises it.
     """
     if type_ != "MODIFIED":
         return type_ == "DELETED"
-    match new:
-        case Pod():
-            return _pod_quota_fields(old) != _pod_quota_fields(new)
-        case PersistentVolumeClaim():
-            return _claim_quota_fields(old) != _claim_quota_fields(new)
-        case Service():
-            return bool(old.spec != new.spec)
+    if isinstance(old, Pod) and isinstance(new, Pod):
+        return _pod_quota_fields(old) != _pod_quota_fields(new)
+    if isinstance(old, PersistentVolumeClaim) and isinstance(new, PersistentVolumeClaim):
+        return _claim_quota_fields(old) != _claim_quota_fields(new)
+    if isinstance(old, Service) and isinstance(new, Service):
+        return old.spec != new.spec
     return False
 
 

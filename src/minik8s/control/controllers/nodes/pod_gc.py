@@ -64,7 +64,7 @@ class PodGarbageCollector:
         self._pods = context.informer(COMPACT_PODS)
         self._pods.add_index("node", lambda pod: [pod.spec.nodeName] if pod.spec and pod.spec.nodeName else [])
         self._pods.add_index("unplaced", lambda pod: [_UNPLACED] if _is_unscheduled_terminating(pod) else [])
-        self._pods.add_index("ended", lambda pod: [_ENDED] if _has_ended(pod) else [])
+        self._pods.add_index("ended", lambda pod: [_ENDED] if has_ended(pod) else [])
         self._pacing = ReconcilePacing(context.clock, pause_per_object_s=100e-6)
         self._missing: dict[str, float] = {}  # node → since when it has been missing
 
@@ -133,7 +133,7 @@ class PodGarbageCollector:
 
     async def _force_delete_pod(self, victim: Victim[Pod], writes: Writes, *, message: str = "") -> None:
         """Marks the pod as Failed, because no kubelet will, and deletes it without a grace period."""
-        if not _has_ended(victim.obj):
+        if not has_ended(victim.obj):
             observed = {"observedGeneration": victim.obj.metadata.generation or 0}
             status: dict[str, Any] = {"phase": "Failed"} | observed
             if message:
@@ -151,13 +151,9 @@ class PodGarbageCollector:
             yield name
         if _is_unscheduled_terminating(pod):
             yield _UNPLACED
-        if _has_ended(pod) and len(self._pods.store.indexed("ended", _ENDED)) > self._ended_max:
+        if has_ended(pod) and len(self._pods.store.indexed("ended", _ENDED)) > self._ended_max:
             yield _ENDED
 
 
 def _is_unscheduled_terminating(pod: Pod) -> bool:
     return not (pod.spec and pod.spec.nodeName) and pod_rules.is_terminating_unfinished(pod)
-
-
-def _has_ended(pod: Pod) -> bool:
-    return has_ended(pod)

@@ -229,7 +229,9 @@ class ClaimBinder:
         ]
 
 
-async def patch_claim_or_volume(writes: Writes, obj: Any, change: dict[str, Any], *, subresource: str = "") -> None:
+async def patch_claim_or_volume(
+    writes: Writes, obj: PersistentVolume | PersistentVolumeClaim, change: dict[str, Any], *, subresource: str = ""
+) -> None:
     """Patches a claim or volume. Raises StatusError Conflict if it has changed since it was read."""
     kind: Kind[Any] = PERSISTENTVOLUMES if isinstance(obj, PersistentVolume) else PERSISTENTVOLUMECLAIMS
     name, namespace = obj.metadata.name, obj.metadata.namespace or ""

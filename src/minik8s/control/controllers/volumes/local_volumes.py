@@ -20,12 +20,12 @@ from minik8s.api.core_v1 import (
     PersistentVolumeClaim,
 )
 from minik8s.api.errors import internal
-from minik8s.api.meta_v1 import ObjectWithMetadata, key_of
+from minik8s.api.meta_v1 import key_of
 from minik8s.api.storage_v1 import STORAGECLASSES, StorageClass
 from minik8s.api.volumes import provisioning, volume_matching
 from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.controller import Writes
-from minik8s.client.events import NORMAL, WARNING
+from minik8s.client.events import NORMAL, WARNING, InvolvedObject
 from minik8s.client.victims import Victim, read_again, read_live
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.volumes.claim_binder import patch_claim_or_volume
@@ -210,5 +210,5 @@ class LocalVolumeProvisioner:
         message = f'failed to provision volume with StorageClass "{storageclass.metadata.name}": {why}'
         self._emit_event(claim, WARNING, "ProvisioningFailed", message)
 
-    def _emit_event(self, obj: ObjectWithMetadata, type_: str, reason: str, message: str) -> None:
+    def _emit_event(self, obj: InvolvedObject, type_: str, reason: str, message: str) -> None:
         self._events.event(obj, type_, reason, message, component=PROVISIONER)

@@ -18,6 +18,7 @@ from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import ObjectWithMetadata, controller_of, key_of
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
+from minik8s.client.informer import Informer
 from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.controller_refs import claim_objects, selector_of
@@ -107,7 +108,7 @@ class ReplicaSetController:
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._replicasets = context.informer(self.kind)
+        self._replicasets: Informer[ReplicaSet] = context.informer(self.kind)
         self._pods = context.informer(COMPACT_PODS)
         self._pods.add_handler(self._update_pod_counts)
         self._owners = OwnerIndex(self._replicasets, self._pods)

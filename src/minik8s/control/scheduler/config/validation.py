@@ -19,6 +19,7 @@ from minik8s.control.scheduler.config.schema import (
     Configuration,
     Extender,
     LeaderElection,
+    PluginSet,
     Profile,
 )
 
@@ -80,7 +81,8 @@ def _validate_profile(profile: Profile, path: str) -> Iterator[Cause]:
     yield from _validate_percentage(f"{path}.percentageOfNodesToScore", profile.percentageOfNodesToScore or 0)
     gone = f'was invalid in version "v1" (KubeSchedulerConfiguration is version "{API_VERSION}")'
     for point in msgspec.structs.fields(profile.plugins):
-        for at, plugin in enumerate(getattr(profile.plugins, point.name).enabled):
+        plugins: PluginSet = getattr(profile.plugins, point.name)
+        for at, plugin in enumerate(plugins.enabled):
             if plugin.name in _GONE:
                 yield invalid(f"{path}.plugins.{point.name}.enabled[{at}]", plugin.name, gone)
     seen = set()

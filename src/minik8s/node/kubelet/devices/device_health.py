@@ -4,7 +4,7 @@ driver ──NodeWatchResources──▶ HealthMonitor ─▶ DeviceHealthCache 
 """
 
 import asyncio
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import AsyncIterator, Callable, Collection, Iterable
 
 import msgspec
 
@@ -97,7 +97,10 @@ class HealthMonitor:
         """Takes the reports of one instance of a driver until it is gone."""
         while any(channel is each for _, each in self._drivers.channels()):
             try:
-                async for response in _CALLS.call_streaming(channel, health.NodeWatchResourcesRequest()):
+                responses: AsyncIterator[health.NodeWatchResourcesResponse | None] = _CALLS.call_streaming(
+                    channel, health.NodeWatchResourcesRequest()
+                )
+                async for response in responses:
                     if response is not None:
                         self._on_change(self._reports.record_report(driver, response.devices))
             except RpcError as error:

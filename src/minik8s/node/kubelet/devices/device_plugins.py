@@ -9,7 +9,7 @@ the devices of each container, are kept in a checkpoint for the next kubelet.
 """
 
 import asyncio
-from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Coroutine, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -63,8 +63,8 @@ class ContainerDevices(msgspec.Struct):
     """What a container needs for its devices."""
 
     environment: dict[str, str] = {}
-    mounts: list[Any] = []
-    devices: list[Any] = []
+    mounts: list[plugins.Mount] = []
+    devices: list[plugins.DeviceSpec] = []
     cdi_ids: list[str] = []
     annotations: dict[str, str] = {}
 
@@ -224,7 +224,10 @@ class DevicePluginManager:
     async def _watch_plugin_devices(self, name: str, plugin: _RegisteredPlugin) -> None:
         """Keeps the devices of a plugin up to date until it ends."""
         try:
-            async for response in _CALLS.call_streaming(plugin.channel, plugins.Empty()):
+            responses: AsyncIterator[plugins.ListAndWatchResponse | None] = _CALLS.call_streaming(
+                plugin.channel, plugins.Empty()
+            )
+            async for response in responses:
                 if response is not None:
                     before = plugin.devices
                     plugin.devices = {device.ID: device.health == "Healthy" for device in response.devices}
@@ -278,7 +281,8 @@ class DevicePluginManager:
         try:
             request = plugins.AllocateRequest()
             request.container_requests.add(devices_ids=assignment.devices)
-            if not (responses := (await _call_plugin(plugin, request)).container_responses):
+            allocation: plugins.AllocateResponse = await _call_plugin(plugin, request)
+            if not (responses := allocation.container_responses):
                 raise DevicesUnavailable("no containers return in allocation response")
         except DevicesUnavailable:
             self._assignments = [each for each in self._assignments if each is known or each is not assignment]
@@ -298,11 +302,8 @@ class DevicePluginManager:
             request.container_requests.add(
                 available_deviceIDs=free, must_include_deviceIDs=reused, allocation_size=count
             )
-            preferred = {
-                each
-                for response in (await _call_plugin(plugin, request)).container_responses
-                for each in response.deviceIDs
-            }
+            preference: plugins.PreferredAllocationResponse = await _call_plugin(plugin, request)
+            preferred = {device for response in preference.container_responses for device in response.deviceIDs}
             free = self._free_device_ids(pod_uid, resource, plugin)  # Other pods may have got devices meanwhile.
         if len(free) < count:
             why = f"requested number of devices unavailable for {resource}. Requested: {count}, Available: {len(free)}"

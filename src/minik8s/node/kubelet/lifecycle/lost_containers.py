@@ -26,9 +26,9 @@ def with_lost_containers(pod: Pod, view: PodView, *, removed: Collection[str] = 
     if status is None or status.phase in FINAL_PHASES:
         return view
     reported = (
-        *(status.initContainerStatuses or ()),
-        *(status.containerStatuses or ()),
-        *(status.ephemeralContainerStatuses or ()),
+        *(status.initContainerStatuses or []),
+        *(status.containerStatuses or []),
+        *(status.ephemeralContainerStatuses or []),
     )
     missing = [container for container in reported if view.latest_attempt(container.name) is None]
     if not missing or removed or _is_restarting_all(pod, view):

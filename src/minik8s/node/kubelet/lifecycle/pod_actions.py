@@ -313,8 +313,8 @@ def last_container_status(pod: Pod, name: str) -> ContainerStatus | None:
     """Returns the status that the API has of a container that has run; None if it never ran."""
     pod_status = pod.status
     for status in (
-        *((pod_status and pod_status.initContainerStatuses) or ()),
-        *((pod_status and pod_status.containerStatuses) or ()),
+        *((pod_status and pod_status.initContainerStatuses) or []),
+        *((pod_status and pod_status.containerStatuses) or []),
     ):
         if status.name == name and (status.containerID or (status.lastState and status.lastState.terminated)):
             return status

@@ -67,7 +67,7 @@ def granted_resources_from_status(pod: Pod) -> dict[str, ResourceRequirements | 
     is_changed = 0 < (pod.status.observedGeneration or 0) < (pod.metadata.generation or 0)
     if not (is_resizing or is_changed):
         return grant
-    for status in (*(pod.status.initContainerStatuses or ()), *(pod.status.containerStatuses or ())):
+    for status in (*(pod.status.initContainerStatuses or []), *(pod.status.containerStatuses or [])):
         if status.name in grant and status.resources:
             grant[status.name] = replace(status.resources, requests=status.allocatedResources)
     return grant

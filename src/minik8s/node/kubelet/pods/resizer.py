@@ -230,8 +230,8 @@ def _resources_from_status(pod: Pod, running: ContainerView) -> ActuatedResource
     assert container is not None
     pod_status = pod.status
     for status in (
-        *((pod_status and pod_status.initContainerStatuses) or ()),
-        *((pod_status and pod_status.containerStatuses) or ()),
+        *((pod_status and pod_status.initContainerStatuses) or []),
+        *((pod_status and pod_status.containerStatuses) or []),
     ):
         if (status.containerID or "").endswith(f"//{running.id}") and status.resources:
             return resizing.fully_actuated_resources(pod, replace(container, resources=status.resources))

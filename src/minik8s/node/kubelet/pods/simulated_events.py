@@ -1,8 +1,6 @@
 """Records the events of simulated nodes with the short lifecycle: only those about problems."""
 
-from typing import Any
-
-from minik8s.client.events import NORMAL, EventRecorder
+from minik8s.client.events import NORMAL, EventRecorder, InvolvedObject
 
 _STEPS = frozenset({"Pulling", "Pulled", "Created", "Started", "Killing"})
 
@@ -11,7 +9,7 @@ class RoutineEventFilter(EventRecorder):
     """Omits the events that a kubelet records for every container. They would double the writes for a pod."""
 
     def event(
-        self, obj: Any, type_: str, reason: str, message: str, *, component: str = "", field_path: str = ""
+        self, obj: InvolvedObject, type_: str, reason: str, message: str, *, component: str = "", field_path: str = ""
     ) -> None:
         """Record an event, unless it is a usual step."""
         if type_ != NORMAL or reason not in _STEPS:

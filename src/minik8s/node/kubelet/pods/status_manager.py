@@ -15,7 +15,7 @@ import msgspec
 from minik8s.api.core_v1 import PODS, Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.kind import Kind
-from minik8s.api.meta_v1 import NamespacedMeta, document_of
+from minik8s.api.meta_v1 import NamespacedMeta, ObjectWithMetadata, document_of
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.client import Client
 from minik8s.client.unstructured import PartialObject
@@ -164,7 +164,7 @@ class StatusManager:
             status = self._waiting[0]
             former, self._former = self._former, None
             if not (former and _is_patch_applied(status, document_of(former))):
-                sent = await send_status(self._client, self._meta, status, _POD_REVISIONS)
+                sent: ObjectWithMetadata = await send_status(self._client, self._meta, status, _POD_REVISIONS)
                 self._revision = int(sent.metadata.resourceVersion or 0)
             self._sent = status
             self._waiting = [each for each in self._waiting if each is not status]

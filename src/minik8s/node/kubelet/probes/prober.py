@@ -76,8 +76,8 @@ def _started_and_ready_from_status(pod: Pod | None, running: ContainerView) -> t
     """Returns whether this very container was started and ready in its last status in the API."""
     pod_status = pod.status if pod else None
     for status in [
-        *((pod_status and pod_status.initContainerStatuses) or ()),
-        *((pod_status and pod_status.containerStatuses) or ()),
+        *((pod_status and pod_status.initContainerStatuses) or []),
+        *((pod_status and pod_status.containerStatuses) or []),
     ]:
         if (status.containerID or "").endswith(f"//{running.id}"):
             return bool(status.started), bool(status.ready)

@@ -111,12 +111,12 @@ class CriClient:
 
     async def version(self) -> str:
         """Returns name and version as in the node's status: `containerd://1.6.20`."""
-        response = await self._call(cri.VersionRequest(version="0.1.0"))
+        response: cri.VersionResponse = await self._call(cri.VersionRequest(version="0.1.0"))
         return f"{response.runtime_name}://{response.runtime_version}"
 
     async def runtime_status(self) -> RuntimeStatusView:
         """Returns the runtime's conditions and features."""
-        response = await self._call(cri.StatusRequest())
+        response: cri.StatusResponse = await self._call(cri.StatusRequest())
         unmet = [condition for condition in response.status.conditions if not condition.status]
         handlers = {
             handler.name: RuntimeHandlerView(
@@ -140,8 +140,12 @@ class CriClient:
     async def pod_views(self, uid: str = "") -> dict[str, PodView]:
         """Returns the runtime's view of all pods, or of the one with this `uid`, by uid."""
         selector = {POD_UID: uid} if uid else {}
-        sandboxes = await self._call(cri.ListPodSandboxRequest(filter=cri.PodSandboxFilter(label_selector=selector)))
-        containers = await self._call(cri.ListContainersRequest(filter=cri.ContainerFilter(label_selector=selector)))
+        sandboxes: cri.ListPodSandboxResponse = await self._call(
+            cri.ListPodSandboxRequest(filter=cri.PodSandboxFilter(label_selector=selector))
+        )
+        containers: cri.ListContainersResponse = await self._call(
+            cri.ListContainersRequest(filter=cri.ContainerFilter(label_selector=selector))
+        )
         sandboxes_of: dict[str, list[SandboxView]] = defaultdict(list)
         containers_of: dict[str, list[ContainerView]] = defaultdict(list)
         names: dict[str, tuple[str, str]] = {}
@@ -150,10 +154,10 @@ class CriClient:
             names[owner] = (item.metadata.namespace, item.metadata.name)
             if view := await self._fetch_sandbox_view(item):
                 sandboxes_of[owner].append(view)
-        for item in containers.containers:
-            if owner := item.labels.get(POD_UID, ""):
-                names.setdefault(owner, (item.labels.get(POD_NAMESPACE, ""), item.labels.get(POD_NAME, "")))
-                if container := await self._fetch_container_view(item):
+        for listed in containers.containers:
+            if owner := listed.labels.get(POD_UID, ""):
+                names.setdefault(owner, (listed.labels.get(POD_NAMESPACE, ""), listed.labels.get(POD_NAME, "")))
+                if container := await self._fetch_container_view(listed):
                     containers_of[owner].append(container)
         return {
             owner: _pod_view(owner, namespace, name, sandboxes_of[owner], containers_of[owner])
@@ -165,13 +169,16 @@ class CriClient:
         if self._has_whole_statuses is False:
             return (await self.pod_views(uid)).get(uid) or PodView(uid=uid)
         by_uid = cri.PodSandboxFilter(label_selector={POD_UID: uid})
-        items = (await self._call(cri.ListPodSandboxRequest(filter=by_uid))).items
+        listing: cri.ListPodSandboxResponse = await self._call(cri.ListPodSandboxRequest(filter=by_uid))
+        items = listing.items
         sandboxes: list[SandboxView] = []
         containers: list[ContainerView] = []
         at_s = 0.0
         for item in items:
             try:
-                response = await self._call(cri.PodSandboxStatusRequest(pod_sandbox_id=item.id))
+                response: cri.PodSandboxStatusResponse = await self._call(
+                    cri.PodSandboxStatusRequest(pod_sandbox_id=item.id)
+                )
             except CriError as error:
                 if error.code == "NOT_FOUND":
                     continue  # removed after it was listed
@@ -190,7 +197,7 @@ class CriClient:
     async def run_sandbox(self, config: cri.PodSandboxConfig, handler: str = "") -> str:
         """Creates a sandbox with the runtime handler of that name ("" is the default), and returns its id."""
         request = cri.RunPodSandboxRequest(config=config, runtime_handler=handler)
-        response = await self._call(request, WORK_TIMEOUT_S)
+        response: cri.RunPodSandboxResponse = await self._call(request, WORK_TIMEOUT_S)
         return str(response.pod_sandbox_id)
 
     async def stop_sandbox(self, sandbox_id: str) -> None:
@@ -201,7 +208,8 @@ class CriClient:
 
     async def image_status(self, image: str, command: ContainerCommand | str | None = None) -> ImageView:
         """Returns the image with that name or id. `command` is as in `image_spec`."""
-        status = (await self._call(cri.ImageStatusRequest(image=image_spec(image, command)))).image
+        response: cri.ImageStatusResponse = await self._call(cri.ImageStatusRequest(image=image_spec(image, command)))
+        status = response.image
         annotations = status.spec.annotations
         return ImageView(
             status.id,
@@ -216,12 +224,13 @@ class CriClient:
         does.
         """
         request = cri.ImageStatusRequest(image=cri.ImageSpec(image=image), verbose=True)
-        return str((await self._call(request)).info.get("progress", ""))
+        response: cri.ImageStatusResponse = await self._call(request)
+        return str(response.info.get("progress", ""))
 
     async def cgroup_driver(self) -> Literal["systemd", "cgroupfs"] | None:
         """Returns the runtime's cgroup driver; None if it does not report it."""
         try:
-            response = await self._call(cri.RuntimeConfigRequest())
+            response: cri.RuntimeConfigResponse = await self._call(cri.RuntimeConfigRequest())
         except CriError as error:
             if error.code == "UNIMPLEMENTED":
                 return None
@@ -233,7 +242,8 @@ class CriClient:
     async def image_user(self, image: str, command: ContainerCommand | str | None = None) -> tuple[int | None, str]:
         """Returns the user of an image's program: a number, or a name from the image."""
         request = cri.ImageStatusRequest(image=image_spec(image, command))
-        status = (await self._call(request)).image
+        response: cri.ImageStatusResponse = await self._call(request)
+        status = response.image
         # As upstream: an image without a user runs as root.
         return None if status.username else status.uid.value, str(status.username)
 
@@ -246,12 +256,14 @@ class CriClient:
     ) -> str:
         """Pulls an image, and returns the runtime's reference to it."""
         request = cri.PullImageRequest(image=image_spec(image, command), sandbox_config=sandbox, auth=login)
-        return str((await self._call(request, PULL_TIMEOUT_S)).image_ref)
+        response: cri.PullImageResponse = await self._call(request, PULL_TIMEOUT_S)
+        return str(response.image_ref)
 
     async def image_sizes_and_used_ids(self) -> tuple[dict[str, int], set[str]]:
         """Returns the sizes of all images by id, and the ids of those that containers or the runtime itself need."""
-        containers = await self._call(cri.ListContainersRequest())
-        listed = (await self._call(cri.ListImagesRequest())).images
+        containers: cri.ListContainersResponse = await self._call(cri.ListContainersRequest())
+        response: cri.ListImagesResponse = await self._call(cri.ListImagesRequest())
+        listed = response.images
         named = {name for item in containers.containers for name in (item.image_id, item.image_ref, item.image.image)}
         used = {
             image.id for image in listed if image.pinned or named & {image.id, *image.repo_tags, *image.repo_digests}
@@ -260,12 +272,14 @@ class CriClient:
 
     async def image_names(self) -> list[tuple[list[str], int]]:
         """Returns (digests and tags, size in bytes) of each image."""
-        listed = (await self._call(cri.ListImagesRequest())).images
+        response: cri.ListImagesResponse = await self._call(cri.ListImagesRequest())
+        listed = response.images
         return [([*image.repo_digests, *image.repo_tags], int(image.size)) for image in listed]
 
     async def image_directory(self) -> str:
         """Returns a directory on the file system of the images; "" if the runtime stores none."""
-        file_systems = (await self._call(cri.ImageFsInfoRequest())).image_filesystems
+        response: cri.ImageFsInfoResponse = await self._call(cri.ImageFsInfoRequest())
+        file_systems = response.image_filesystems
         return next((str(each.fs_id.mountpoint) for each in file_systems if each.used_bytes.value), "")
 
     async def remove_image(self, image: str) -> None:
@@ -275,12 +289,14 @@ class CriClient:
         self, sandbox_id: str, config: cri.ContainerConfig, sandbox_config: cri.PodSandboxConfig
     ) -> str:
         request = cri.CreateContainerRequest(pod_sandbox_id=sandbox_id, config=config, sandbox_config=sandbox_config)
-        response = await self._call(request, WORK_TIMEOUT_S)
+        response: cri.CreateContainerResponse = await self._call(request, WORK_TIMEOUT_S)
         return str(response.container_id)
 
     async def unenforced_security_fields(self, container_id: str) -> list[str]:
         """Returns the fields of a new container's securityContext that have no effect. Only our runtime tells."""
-        response = await self._call(cri.ContainerStatusRequest(container_id=container_id, verbose=True))
+        response: cri.ContainerStatusResponse = await self._call(
+            cri.ContainerStatusRequest(container_id=container_id, verbose=True)
+        )
         return msgspec.json.decode(response.info.get("unenforcedSecurityFields", "[]"), type=list[str])
 
     async def start_container(self, container_id: str) -> None:
@@ -301,7 +317,7 @@ class CriClient:
 
     async def memory_usage_bytes(self, container_id: str) -> int:
         """Returns the memory usage of a running container."""
-        response = await self._call(cri.ContainerStatsRequest(container_id=container_id))
+        response: cri.ContainerStatsResponse = await self._call(cri.ContainerStatsRequest(container_id=container_id))
         return int(response.stats.memory.usage_bytes.value or response.stats.memory.working_set_bytes.value)
 
     async def reopen_log(self, container_id: str) -> None:
@@ -316,30 +332,35 @@ class CriClient:
         request = cri.ExecSyncRequest(container_id=container_id, cmd=command)
         if timeout_s is not None:
             request.timeout = max(1, round(timeout_s))
-        response = await self._call(request, None if timeout_s is None else timeout_s + CALL_TIMEOUT_S)
+        response: cri.ExecSyncResponse = await self._call(
+            request, None if timeout_s is None else timeout_s + CALL_TIMEOUT_S
+        )
         return int(response.exit_code), bytes(response.stdout + response.stderr)
 
     async def exec_url(self, container_id: str, command: Sequence[str], streams: StreamOptions) -> str:
         """Returns the URL at which the runtime runs the command and streams its output."""
         request = cri.ExecRequest(container_id=container_id, cmd=command, **asdict(streams))
-        return str((await self._call(request)).url)
+        response: cri.ExecResponse = await self._call(request)
+        return str(response.url)
 
     async def attach_url(self, container_id: str, streams: StreamOptions) -> str:
         """Returns the URL at which the runtime serves the streams of a container's program."""
         request = cri.AttachRequest(container_id=container_id, **asdict(streams))
-        return str((await self._call(request)).url)
+        response: cri.AttachResponse = await self._call(request)
+        return str(response.url)
 
     async def port_forward_url(self, sandbox_id: str, ports: Sequence[int] = ()) -> str:
         """Returns the URL at which the runtime forwards connections to a pod's ports."""
         request = cri.PortForwardRequest(pod_sandbox_id=sandbox_id, port=ports)
-        return str((await self._call(request)).url)
+        response: cri.PortForwardResponse = await self._call(request)
+        return str(response.url)
 
     async def container_usages(self) -> list[ContainerUsage]:
         """Returns the resource usage of the pods' running containers."""
         running = cri.ContainerFilter(state=cri.ContainerStateValue(state=cri.ContainerState.CONTAINER_RUNNING))
-        listed = await self._call(cri.ListContainersRequest(filter=running))
+        listed: cri.ListContainersResponse = await self._call(cri.ListContainersRequest(filter=running))
         containers = {item.id: item for item in listed.containers}
-        response = await self._call(cri.ListContainerStatsRequest())
+        response: cri.ListContainerStatsResponse = await self._call(cri.ListContainerStatsRequest())
         return [
             _container_usage(stats, containers[stats.attributes.id])
             for stats in response.stats
@@ -352,7 +373,8 @@ class CriClient:
         Raises CriError: UNIMPLEMENTED if the runtime has no events, UNAVAILABLE when it closes the connection.
         """
         try:
-            async with aclosing(self._connection.call_streaming(cri.GetEventsRequest())) as events:
+            async with aclosing(self._connection.call_streaming(cri.GetEventsRequest())) as stream:
+                events: AsyncIterator[cri.ContainerEventResponse | None] = stream
                 async for event in events:
                     if event is None:
                         yield "", 0.0
@@ -363,7 +385,9 @@ class CriClient:
 
     async def _fetch_sandbox_view(self, item: cri.PodSandbox) -> SandboxView | None:
         try:
-            response = await self._call(cri.PodSandboxStatusRequest(pod_sandbox_id=item.id))
+            response: cri.PodSandboxStatusResponse = await self._call(
+                cri.PodSandboxStatusRequest(pod_sandbox_id=item.id)
+            )
         except CriError as error:
             if error.code == "NOT_FOUND":
                 return None  # removed after it was listed
@@ -372,7 +396,7 @@ class CriClient:
 
     async def _fetch_container_view(self, item: cri.Container) -> ContainerView | None:
         try:
-            response = await self._call(cri.ContainerStatusRequest(container_id=item.id))
+            response: cri.ContainerStatusResponse = await self._call(cri.ContainerStatusRequest(container_id=item.id))
         except CriError as error:
             if error.code == "NOT_FOUND":
                 return None

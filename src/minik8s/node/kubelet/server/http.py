@@ -194,9 +194,9 @@ def waiting_reason(pod: Pod, container_name: str) -> str:
     """Returns why a container has not started, as `kubectl logs` shows it. Pure."""
     status = pod.status
     statuses = [
-        *((status and status.containerStatuses) or ()),
-        *((status and status.initContainerStatuses) or ()),
-        *((status and status.ephemeralContainerStatuses) or ()),
+        *((status and status.containerStatuses) or []),
+        *((status and status.initContainerStatuses) or []),
+        *((status and status.ephemeralContainerStatuses) or []),
     ]
     waiting = next(
         (status.state.waiting for status in statuses if status.name == container_name and status.state), None

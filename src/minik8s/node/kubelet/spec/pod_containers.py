@@ -35,6 +35,7 @@ def event_reference(pod: Pod) -> PartialObject:
 def container_field_path(pod: Pod, name: str) -> str:
     """Returns the path of a container in its pod, as events contain it; "" if there is none of that name."""
     for kind in ("containers", "initContainers", "ephemeralContainers"):
-        if any(each.name == name for each in getattr(pod.spec, kind) or ()):
+        containers: list[Container] | None = getattr(pod.spec, kind)
+        if any(container.name == name for container in containers or ()):
             return f"spec.{kind}{{{name}}}"
     return ""

@@ -146,7 +146,7 @@ class CsiDriverRegistry:
     async def _register_socket(self, path: Path, socket: _PluginSocket) -> None:
         plugin = CsiConnection(str(path))
         try:
-            plugin_info = await plugin.call(registration.InfoRequest(), timeout_s=_ASK_S)
+            plugin_info: registration.PluginInfo = await plugin.call(registration.InfoRequest(), timeout_s=_ASK_S)
             endpoint = plugin_info.endpoint or str(path)
             if handler := self.others.get(plugin_info.type):
                 why = await handler.register_plugin(plugin_info.name, endpoint, plugin_info.supported_versions)
