@@ -186,6 +186,28 @@ def test_network_policies_render_one_nftables_table_per_ip_family():
     assert "10." not in ipv6
 
 
+@pytest.mark.parametrize(
+    ("spec", "peers"),
+    [
+        ({"ingress": [{"from": [{"podSelector": {"matchLabels": {"app": "web"}}}]}]}, {"a/web"}),
+        ({"ingress": [{"from": [{"namespaceSelector": {"matchLabels": {"team": "b"}}}]}]}, {"b/web", "b/db"}),
+        (
+            {"egress": [{"to": [{"namespaceSelector": {}, "podSelector": {"matchLabels": {"app": "db"}}}]}]},
+            {"a/db", "b/db"},
+        ),
+        ({"egress": [{"ports": [{"port": "http"}]}]}, {"a/web", "a/db", "b/web", "b/db"}),
+        ({"ingress": [{"from": [{"ipBlock": {"cidr": "10.0.0.0/8"}}]}]}, set()),
+        ({"podSelector": {"matchLabels": {"app": "elsewhere"}}, "ingress": [{"from": [{"podSelector": {}}]}]}, set()),
+    ],
+    ids=["pods", "namespaces", "both", "named port", "block", "policy of other nodes"],
+)
+def test_resolver_knows_which_new_pods_are_peers_of_rendered_rules(spec, peers):
+    cluster = PolicyPeerResolver([pod("10.4.0.2")], {"a": {}, "b": {"team": "b"}})
+    render(cluster, [policy(**spec)], "n", "")
+    new = {f"{namespace}/{app}": pod("10.4.1.2", namespace, app=app) for namespace in "ab" for app in ("web", "db")}
+    assert {name for name, each in new.items() if cluster.matches_any_resolved_peer(each)} == peers
+
+
 def test_network_policy_renders_no_rules_for_pods_on_other_nodes():
     assert OUTSIDE not in render(CLUSTER, [policy(ingress=[])], "elsewhere", "")
     assert "drop" not in render(CLUSTER, [policy(ingress=[])], "elsewhere", "")

@@ -1,7 +1,7 @@
 """Converts NetworkPolicies to lists of allowed connections, by resolving selectors and named ports to pods. Pure.
 
 Policies apply to traffic as it reaches pods, after the service proxy has replaced Service addresses by endpoints.
-Networks and addresses of both IP families are in the same lists.
+Networks and addresses of both IP families are in the same lists; nft.py separates them.
 """
 
 from collections import defaultdict
@@ -15,7 +15,7 @@ from minik8s.api.core_v1 import Pod
 from minik8s.api.meta_v1 import LabelSelector
 from minik8s.api.networking_v1 import NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort
 from minik8s.api.pod_phases import has_ended
-from minik8s.api.syntax.selectors import from_label_selector
+from minik8s.api.syntax.selectors import ParsedLabelSelector, from_label_selector
 
 Labels = Mapping[str, str]
 Network = IPv4Network | IPv6Network
@@ -45,6 +45,9 @@ class PolicyPeerResolver:
         self._namespaces = namespaces
         # Selector and namespaces as JSON → pods. Many policies have the same selectors.
         self._matching: dict[bytes, list[Pod]] = {}
+        # The peers that `allowed_traffic` has resolved: a namespace or its selector → selectors of pods.
+        self._resolved: dict[str | ParsedLabelSelector, set[ParsedLabelSelector]] = defaultdict(set)
+        self._namespace_selectors: set[ParsedLabelSelector] = set()
         self._networks: dict[bytes, tuple[list[Pod], tuple[str, ...]]] = {}  # namespace and peers as JSON → result
 
     def selected_pods(self, policy: NetworkPolicy) -> list[Pod]:
@@ -58,9 +61,25 @@ class PolicyPeerResolver:
             peer_rules = rule.from_ if isinstance(rule, NetworkPolicyIngressRule) else rule.to
             pods, networks = self._resolve_peer_addresses(policy.metadata.namespace or "", peer_rules or ())
             peers = networks if peer_rules else None
+            if not (is_ingress or peer_rules) and any(isinstance(port.port, str) for port in rule.ports or ()):
+                # Any pod can have a port of that name.
+                self._record_peer_selectors(ParsedLabelSelector(), ParsedLabelSelector())
             servers = self.selected_pods(policy) if is_ingress else pods if peer_rules else self._pods
             if peers != ():
                 yield from _allowed_traffic_by_port(peers, rule.ports or (), servers)
+
+    def matches_any_resolved_peer(self, pod: Pod) -> bool:
+        """Whether a pod, which may be a new one, belongs to the peers of the allowances that were yielded so far."""
+        namespace, labels = _pod_namespace(pod), pod.metadata.labels or {}
+        namespace_labels = self._namespaces.get(namespace) or {}
+        places: list[str | ParsedLabelSelector] = [namespace]
+        places += [each for each in self._namespace_selectors if each.matches(namespace_labels)]
+        return any(selector.matches(labels) for place in places for selector in self._resolved.get(place, ()))
+
+    def _record_peer_selectors(self, place: str | ParsedLabelSelector, pods: ParsedLabelSelector) -> None:
+        self._resolved[place].add(pods)
+        if not isinstance(place, str):
+            self._namespace_selectors.add(place)
 
     def _resolve_peer_addresses(
         self, own_namespace: str, peers: Sequence[NetworkPolicyPeer]
@@ -86,6 +105,8 @@ class PolicyPeerResolver:
 
     def _pods_of_peer(self, peer: NetworkPolicyPeer, own_namespace: str) -> list[Pod]:
         """The pods that a peer of a rule selects."""
+        namespaces, pods = from_label_selector(peer.namespaceSelector), from_label_selector(peer.podSelector)
+        self._record_peer_selectors(own_namespace if namespaces is None else namespaces, pods or ParsedLabelSelector())
         if peer.namespaceSelector is None:
             return self._matching_pods(peer.podSelector, [own_namespace])
         return self._matching_pods(peer.podSelector, self._matching_namespaces(peer.namespaceSelector))
