@@ -23,9 +23,9 @@ if TYPE_CHECKING:
     from importlib.abc import Loader
 
 PUBLIC_MODULES = re.compile(
-    r"testing(\.cluster|\.plugin|\.store_cluster)?|api\.(errors|\w+_v\d)|store\.(client(\.\w+)?|embedded)"
+    r"testing(\.cluster|\.plugin|\.store_cluster)?|api\.(errors|kind|\w+_v\d)|store\.(client(\.\w+)?|embedded)"
     r"|client\.(client|transport_rest|transport_grpc|informer|controller|workqueue|leader)"
-    r"|control\.scheduler\.extension|control\.cloud\.provider|node\.disks\.server"
+    r"|control\.scheduler\.extension|control\.cloud\.provider|node\.disks\.server|kubectl\.api_client|kit\.time\.clock"
 )
 _OLD_METHODS = {"minik8s.store.services.service": "minik8s._released.store_service"}
 """The modules whose classes have lost methods without a successor, with the modules that define those."""
