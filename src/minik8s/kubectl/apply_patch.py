@@ -131,7 +131,8 @@ def overwritten_fields(original: object, modified: object, current: object, sche
         current = _items_by_merge_key(current, schema.merge_key)
     if not (isinstance(modified, dict) and isinstance(current, dict)):
         return [[]]
-    before, paths = _dict_or_empty(original), []
+    before = _dict_or_empty(original)
+    paths = []
     for key in before | modified:
         below = schema.item_schema() if is_merged_list else schema.field_schema(key)
         for path in overwritten_fields(before.get(key), modified.get(key), current.get(key), below):
