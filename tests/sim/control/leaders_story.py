@@ -12,12 +12,12 @@ from functools import partial
 from typing import Any
 
 from minik8s.api.apps_v1 import STATEFULSETS
+from minik8s.api.conditions import is_ready
 from minik8s.api.coordination_v1 import LEASES
 from minik8s.api.core_v1 import CONFIGMAPS, NODES, RESOURCEQUOTAS, SECRETS
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.client.informer import Informer
-from minik8s.control.controllers.shared import pod_states
 from tests.control.apiserver.harness import running
 from tests.sim.control.faulty import CALM, Faults
 from tests.sim.control.world import World, deployment, world
@@ -159,7 +159,7 @@ def _database(image: str, policy: str = "") -> dict[str, Any]:
 
 
 def _runs_image(made: World, image: str) -> bool:
-    return [pod.spec.containers[0].image for pod in made.active("db") if pod_states.is_ready(pod)] == [image] * 3
+    return [pod.spec.containers[0].image for pod in made.active("db") if is_ready(pod)] == [image] * 3
 
 
 async def _secrets(made: World, namespace: str) -> set[str]:

@@ -10,10 +10,11 @@ from math import ceil
 
 import msgspec
 
+from minik8s.api.conditions import find_condition, is_ready
 from minik8s.api.core_v1 import Pod
 from minik8s.api.syntax.quantity import milli_value
 from minik8s.control.controllers.shared.context import ReplicaCalculatorSettings
-from minik8s.control.controllers.shared.pod_states import find_condition, is_ready, phase
+from minik8s.control.controllers.shared.pod_states import phase
 
 REPLICAS_MAX = 2**31 - 1
 

@@ -17,7 +17,7 @@ import msgspec
 from minik8s.api.core_v1 import PODS, Pod, PodTemplateSpec
 from minik8s.api.errors import StatusError
 from minik8s.api.kind import Kind
-from minik8s.api.meta_v1 import key_of
+from minik8s.api.meta_v1 import is_terminating, key_of
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
@@ -27,7 +27,6 @@ from minik8s.control.controllers.shared.concurrent_writes import write_concurren
 from minik8s.control.controllers.shared.context import Context
 from minik8s.control.controllers.shared.controller_refs import Workload, owner_reference
 from minik8s.control.controllers.shared.live_checks import has_same_spec
-from minik8s.control.controllers.shared.pod_states import is_terminating
 from minik8s.kit.data.ids import random_name_suffix
 
 # The maximum number of creates or deletes in one reconcile, as upstream.

@@ -12,10 +12,8 @@ from functools import cmp_to_key
 
 import msgspec
 
-from minik8s.api.conditions import find_condition
-from minik8s.api.conditions import is_ready as is_ready
+from minik8s.api import conditions, meta_v1
 from minik8s.api.core_v1 import Pod
-from minik8s.api.meta_v1 import is_terminating
 from minik8s.api.pod_phases import has_ended
 
 DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
@@ -26,12 +24,12 @@ _PHASE_RANK = {"Pending": 0, "Unknown": 1, "Running": 2}
 
 def is_active(pod: Pod) -> bool:
     """Whether the pod counts as a replica: it has neither finished nor been deleted."""
-    return not is_terminating(pod) and not has_ended(pod)
+    return not meta_v1.is_terminating(pod) and not has_ended(pod)
 
 
 def is_terminating_unfinished(pod: Pod) -> bool:
     """Whether the pod is being deleted and has not finished yet."""
-    return is_terminating(pod) and not has_ended(pod)
+    return meta_v1.is_terminating(pod) and not has_ended(pod)
 
 
 def phase(pod: Pod) -> str:
@@ -48,7 +46,7 @@ def pod_ips(pod: Pod) -> list[str]:
 
 def ready_since_s(pod: Pod) -> float | None:
     """Returns when the pod became ready, in seconds since the epoch; None if it is not ready."""
-    ready = find_condition(pod, "Ready")
+    ready = conditions.find_condition(pod, "Ready")
     if ready is None or ready.status != "True":
         return None
     return _epoch_seconds(ready.lastTransitionTime) or 0.0
