@@ -12,7 +12,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from minik8s.api.syntax.names import dns_label_errors, dns_subdomain_errors
-from minik8s.control.apiserver.cel.errors import CelError, EvaluationAborted
+from minik8s.control.apiserver.cel.errors import CelError, CostBudget, EvaluationAborted
 from minik8s.control.apiserver.cel.functions import method_overload
 from minik8s.control.apiserver.cel.types import CelType
 from minik8s.control.apiserver.cel.values import LibraryTypeValue
@@ -22,6 +22,7 @@ from minik8s.control.apiserver.request.users import User
 AUTHORIZER = CelType("kubernetes.authorization.Authorizer")
 CHECK = CelType("kubernetes.authorization.Check")
 DECISION = CelType("kubernetes.authorization.Decision")
+_CHECK_COST = 350_000  # As upstream: one expression can make two checks.
 
 
 class AuthorizationResultNeeded(EvaluationAborted):
@@ -86,11 +87,12 @@ def _build_resource_check(check: CelAuthorizerCheck, resource: str) -> CelAuthor
     return dataclasses.replace(check, question=replace(check.question, resource=resource))
 
 
-def _evaluate_check(check: CelAuthorizerCheck, verb: str) -> CelAuthorizationDecision:
+def _evaluate_check(budget: CostBudget, check: CelAuthorizerCheck, verb: str) -> CelAuthorizationDecision:
     question = replace(check.question, verb=verb)
     result = check.authorizer.answers.get(question)
     if result is None:
         raise AuthorizationResultNeeded(question)
+    budget.spend(_CHECK_COST)
     return CelAuthorizationDecision(result)
 
 
@@ -115,7 +117,7 @@ AUTHORIZATION = (
     method_overload("name", f"{CHECK.name} string", _make_check_attribute_setter("name")),
     method_overload("fieldSelector", f"{CHECK.name} string", _make_check_attribute_setter("field_selector")),
     method_overload("labelSelector", f"{CHECK.name} string", _make_check_attribute_setter("label_selector")),
-    method_overload("check", f"{CHECK.name} string", _evaluate_check),
+    method_overload("check", f"{CHECK.name} string", _evaluate_check, charged=True),
     method_overload("allowed", DECISION.name, lambda decision: decision.verdict.is_allowed),
     method_overload("reason", DECISION.name, lambda decision: decision.verdict.reason),
     method_overload("errored", DECISION.name, lambda decision: bool(decision.verdict.error)),

@@ -4,6 +4,8 @@ COST_MAX = 1_000_000
 """Steps per evaluation, as upstream's PerCallLimit. A million steps take about 0.2 seconds."""
 REQUEST_COST_MAX = 10 * COST_MAX
 """Steps for all expressions of a policy, or all rules of an object, as upstream's RuntimeCELCostBudget."""
+MATCH_CONDITIONS_COST_MAX = 2_500_000
+"""Steps for all match conditions of a webhook or policy, as upstream's RuntimeCELCostBudgetMatchConditions."""
 
 
 class CelError(Exception):
@@ -27,6 +29,13 @@ class CostExceeded(EvaluationAborted):
 
     def __init__(self) -> None:
         super().__init__("operation cancelled: actual cost limit exceeded")
+
+
+class BudgetExhausted(EvaluationAborted):
+    """The expressions of a webhook or policy together exceeded their cost limit."""
+
+    def __init__(self) -> None:
+        super().__init__("validation failed due to running out of cost budget, no further validation rules will be run")
 
 
 class CostBudget:

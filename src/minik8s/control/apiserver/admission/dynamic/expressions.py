@@ -15,7 +15,13 @@ from minik8s.control.apiserver.admission.dynamic.requests import VersionedAdmiss
 from minik8s.control.apiserver.cel import CelError, CostBudget, Program
 from minik8s.control.apiserver.cel.background_evaluation import evaluate_in_thread_if_slow
 from minik8s.control.apiserver.cel.environments import compile_with_variables
-from minik8s.control.apiserver.cel.errors import REQUEST_COST_MAX, EvaluationAborted
+from minik8s.control.apiserver.cel.errors import (
+    MATCH_CONDITIONS_COST_MAX,
+    REQUEST_COST_MAX,
+    BudgetExhausted,
+    CostExceeded,
+    EvaluationAborted,
+)
 from minik8s.control.apiserver.request import authorization as authz
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
 
@@ -52,20 +58,30 @@ class RequestCelEvaluator:
         copy.__dict__ = self.__dict__ | {"bindings": self.bindings | more}
         return copy
 
+    def renew_budget(self, steps: int = REQUEST_COST_MAX) -> None:
+        """Begins a new group of expressions that share a cost limit."""
+        self.budget = CostBudget(steps)
+
     def define_variables(self, variables: Sequence["PolicyVariable"]) -> None:
         """Defines the `variables` of a policy. Each is evaluated once, when it is first used."""
         self.bindings["variables"] = _LazyVariables(variables, self)
 
     async def evaluate(self, program: Program) -> Any:
-        """Returns the value of an expression. Raises CelError."""
+        """Returns the value of an expression. Raises CelError; BudgetExhausted if no further one can run."""
         from minik8s.control.apiserver.cel.authorization import AuthorizationResultNeeded
 
+        steps_left = self.budget.left
         for _ in range(_QUESTIONS_MAX):
             try:
                 return await evaluate_in_thread_if_slow(
                     self.budget, lambda: program.evaluate(self.bindings, self.budget.sub_budget())
                 )
+            except CostExceeded:
+                if self.budget.left < 0:
+                    raise BudgetExhausted from None
+                raise
             except AuthorizationResultNeeded as undecided:
+                self.budget.left = steps_left  # Only the attempt that completes is paid for.
                 verdict = await self._authorizer.authorize(undecided.question)
                 self._asking.answers[undecided.question] = verdict
         raise CelError(f"more than {_QUESTIONS_MAX} authorizer checks")
@@ -118,6 +134,7 @@ class MatchConditions:
     async def all_match(self, scope: RequestCelEvaluator) -> bool:
         """Whether the request matches all conditions. Raises CelError."""
         failure = self.compile_error
+        scope.renew_budget(MATCH_CONDITIONS_COST_MAX)
         for name, program in self.programs:
             try:
                 value = await scope.evaluate(program)
@@ -125,6 +142,8 @@ class MatchConditions:
                     return False
                 if value is not True:
                     raise CelError("must evaluate to bool")
+            except BudgetExhausted:
+                raise
             except CelError as error:
                 shown = f"expression '{program.source}' resulted in error: {error.message}"
                 failure = failure or CelError(f"{name}: {shown}" if isinstance(error, EvaluationAborted) else shown)

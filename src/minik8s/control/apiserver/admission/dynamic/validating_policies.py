@@ -19,6 +19,7 @@ from minik8s.control.apiserver.admission.dynamic.policies import (
     parse_policy,
 )
 from minik8s.control.apiserver.cel import CelError, Program
+from minik8s.control.apiserver.cel.errors import BudgetExhausted
 from minik8s.control.apiserver.request.admission import EVERYTHING, AdmissionAttributes, AdmissionPlugin
 
 _MESSAGE_CHARS_MAX = 5 * 1024
@@ -131,18 +132,18 @@ async def _evaluate_policy(
     try:
         if not await case.conditions_match(scope):
             return
+        verdicts = [await _evaluate_validation(rule, index, case, scope) for index, rule in enumerate(policy.rules)]
     except CelError as error:
         if not case.policy.ignores_failure:
             _apply_validation_actions(_FailedValidation(case, error.message), case, attributes, outcome)
         return
-    for index, rule in enumerate(policy.rules):
-        if verdict := await _evaluate_validation(rule, index, case, scope):
+    for verdict in verdicts:
+        if verdict:
             _apply_validation_actions(verdict, case, attributes, outcome)
+    scope.renew_budget()
     for key, program in policy.audits:
         try:
-            value = await scope.evaluate(program)
-            if value is not None and not isinstance(value, str):
-                raise CelError(f"valueExpression '{program.source}' resulted in unsupported return type")
+            value = await _evaluate_audit_annotation(program, scope)
         except CelError as error:
             if not case.policy.ignores_failure:
                 outcome.denials.append(_FailedValidation(case, error.message))
@@ -151,14 +152,29 @@ async def _evaluate_policy(
             outcome.annotations.setdefault(f"{case.policy.name}/{key}", []).append(value)
 
 
+async def _evaluate_audit_annotation(program: Program, scope: RequestCelEvaluator) -> str | None:
+    """Returns the value of an audit annotation. Raises CelError."""
+    try:
+        value = await scope.evaluate(program)
+    except BudgetExhausted:
+        raise
+    except CelError as error:
+        raise CelError(f"expression '{program.source}' resulted in error: {error.message}") from None
+    if value is not None and not isinstance(value, str):
+        raise CelError(f"valueExpression '{program.source}' resulted in unsupported return type")
+    return value
+
+
 async def _evaluate_validation(
     rule: _CompiledValidation, index: int, case: PolicyEvaluation, scope: RequestCelEvaluator
 ) -> _FailedValidation | None:
-    """Evaluates one validation. Returns None if it is true."""
+    """Evaluates one validation. Returns None if it is true. Raises BudgetExhausted."""
     try:
         value = await scope.evaluate(rule.program)
         if not isinstance(value, bool):
             raise CelError("must evaluate to bool")
+    except BudgetExhausted:
+        raise
     except CelError as error:
         if case.policy.ignores_failure:
             return None
