@@ -148,3 +148,16 @@ def test_checked_document_shares_no_data_with_the_input():
     assert warnings == ['unknown field "bogus"']
     assert document["spec"] == {"containers": [{"name": "a"}]}
     assert document["spec"]["containers"] is not tree["spec"]["containers"]
+
+
+def test_core_group_may_be_written_as_an_empty_name():
+    document, _ = decode("ConfigMap", '{"apiVersion": "/v1", "kind": "ConfigMap"}')
+    assert document["apiVersion"] == "v1"
+
+
+def test_repeated_unknown_field_is_only_reported_as_unknown():
+    assert decode("ConfigMap", '{"x": 1, "x": 2}', field_validation="Warn")[1] == ['unknown field "x"']
+
+
+def test_unknown_fields_of_yaml_are_reported_by_name():
+    assert decode("ConfigMap", "z: 1\na: 1", YAML, "Warn")[1] == ['unknown field "a"', 'unknown field "z"']

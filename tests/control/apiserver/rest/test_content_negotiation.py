@@ -57,7 +57,12 @@ def test_protobuf_is_chosen_only_if_nothing_else_is_accepted(accept, expected):
 
 @pytest.mark.parametrize(
     "accept",
-    ["text/html", f"{PROTOBUF};as=Table;v=v1;g=meta.k8s.io", "application/json;as=Sculpture;v=v1;g=meta.k8s.io"],
+    [
+        "text/html",
+        f"{PROTOBUF};as=Table;v=v1;g=meta.k8s.io",
+        "application/json;as=Sculpture;v=v1;g=meta.k8s.io",
+        "application/json;v=v1;g=meta.k8s.io",
+    ],
 )
 def test_unsupported_media_type_is_not_acceptable(accept):
     with pytest.raises(StatusError) as caught:
@@ -148,3 +153,24 @@ def test_table_is_rendered_once_for_all_watchers(monkeypatch):
     for number in range(10):
         partial(WatchEvent("MODIFIED", large, number))
     assert sum(len(line) for _, line in lines._lines._entries.values()) < 4 * 1024 * 1024
+
+
+def test_rows_of_a_table_have_metadata_in_the_version_of_the_table():
+    shape = content_negotiation.negotiate("application/json;as=Table;v=v1beta1;g=meta.k8s.io")
+    table = json.loads(content_negotiation.render_response(shape, CONFIGMAPS, REQUEST, json.dumps(OBJECT).encode(), 0))
+    assert table["apiVersion"] == table["rows"][0]["object"]["apiVersion"] == "meta.k8s.io/v1beta1"
+
+
+def test_error_is_json_for_a_client_that_accepts_yaml_only_for_tables():
+    shape = content_negotiation.negotiate_error_format("application/yaml;as=Table;v=v1;g=meta.k8s.io")
+    assert shape.content_type == "application/json"
+
+
+@pytest.mark.parametrize(
+    ("accept", "is_only_wrong_for_watches"),
+    [("application/yaml", True), (f"{PROTOBUF};as=Table;v=v1;g=meta.k8s.io", False)],
+)
+def test_refused_watch_names_the_formats_of_streams_if_a_list_would_be_served(accept, is_only_wrong_for_watches):
+    with pytest.raises(StatusError) as caught:
+        content_negotiation.negotiate(accept, is_watch=True)
+    assert ("stream=watch" in caught.value.message) == is_only_wrong_for_watches

@@ -138,3 +138,9 @@ def test_fields_unknown_to_the_schema_are_dropped(schema, value, kept):
 def test_whole_floats_are_written_as_integers(schema, value, kept):
     node = structural.build_schema_tree({"type": "object", "properties": {"v": schema}})
     assert repr(pruning.prune_value({"v": value}, node)["v"]) == kept
+
+
+def test_unknown_fields_in_embedded_metadata_are_reported_last():
+    schema = {"type": "object", "properties": {"inner": {OPEN: True, "x-kubernetes-embedded-resource": True}}}
+    _, errors = pruned({"inner": {"metadata": {"odd": 1}}, "other": 1}, schema)
+    assert errors == ['unknown field "spec.other"', 'unknown field "spec.inner.metadata.odd"']

@@ -1,6 +1,6 @@
 """What the server writes into metadata, and what clients cannot."""
 
-from minik8s.api.request import JSON, MERGE_PATCH
+from minik8s.api.request import JSON, JSON_PATCH, MERGE_PATCH
 from tests.control.apiserver.extensions.samples import call
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.control.apiserver.writes.client import DEPLOYMENT, Client, refused
@@ -80,3 +80,15 @@ async def test_priority_class_update_does_not_increment_the_generation():
         created = await call(api.as_user(ADMIN), "create", classes, document={"metadata": {"name": "a"}, "value": 1})
         updated = await call(api.as_user(ADMIN), "update", classes, name="a", document=created | {"description": "b"})
         assert (updated["description"], updated["metadata"]["generation"]) == ("b", 1)
+
+
+@scenario
+async def test_owner_that_a_patch_repeats_is_dropped_with_a_warning():
+    owner = {"apiVersion": "v1", "kind": "Node", "name": "n", "uid": "7"}
+    async with local_api() as api:
+        client = Client(api)
+        await client.create("configmaps", {"metadata": {"name": "a", "ownerReferences": [owner]}})
+        patch = [{"op": "add", "path": "/metadata/ownerReferences/-", "value": owner}]
+        patched = await client.patch("configmaps", "a", patch, JSON_PATCH)
+        assert patched["metadata"]["ownerReferences"] == [owner]
+        assert "duplicate UID(s) observed: 7" in client.response.warnings[0]

@@ -188,3 +188,14 @@ async def test_a_json_patch_without_a_value_means_null(operation):
         assert "was undeterminable: name must be provided" in error.message
         patched = await client.patch("configmaps", "a", [operation | {"path": "/data"}], JSON_PATCH)
         assert "data" not in patched
+
+
+@scenario
+async def test_faults_of_a_json_patch_are_reported_in_the_order_of_its_operations():
+    body = b'[{"op":"add","path":"/data","value":{},"odd":1},{"op":"add","path":"/x","path":"/data/k","value":"v"}]'
+    async with local_api() as api:
+        client = Client(api)
+        await client.create("configmaps", {"metadata": {"name": "a"}})
+        await client.patch("configmaps", "a", body, "application/json-patch+json")
+        expected = ('json patch unknown field "[0].odd"', 'json patch duplicate field "[1].path"')
+        assert client.response.warnings == expected

@@ -2,6 +2,7 @@
 
 import pytest
 
+from minik8s.control.apiserver.resources import ALL
 from minik8s.control.apiserver.writes.subresources import APPROVAL
 from tests.control.apiserver.harness import local_api, scenario
 from tests.control.apiserver.writes.client import DEPLOYMENT, POD, Client, refused
@@ -90,3 +91,13 @@ def test_csr_approval_may_change_annotations_and_conditions():
         "spec": {"signerName": "a/b"},
         "status": {"certificate": "YQ==", "conditions": [{"type": "Approved"}]},
     }
+
+
+@pytest.mark.parametrize(
+    ("kind", "phase"), [("Namespace", "Active"), ("PersistentVolume", "Pending"), ("PersistentVolumeClaim", "Pending")]
+)
+def test_status_without_a_phase_gets_the_default(kind, phase):
+    (resource,) = [resource for resource in ALL if resource.kind == kind]
+    document = {"metadata": {"name": "a"}}
+    resource.prepare_status(document, {"metadata": {"name": "a"}})
+    assert document["status"] == {"phase": phase}

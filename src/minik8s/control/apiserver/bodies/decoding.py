@@ -48,7 +48,13 @@ def decode_body(
     if resource.custom and sent_version and isinstance(sent_version, str) and sent_version != resource.api_version:
         raise _other_version_error(sent_version, resource)
     return _check_kind_and_fields(
-        read.tree, resource, field_validation, is_plain=read.is_plain, has_nulls=b"null" in body, errors=read.errors
+        read.tree,
+        resource,
+        field_validation,
+        is_plain=read.is_plain,
+        has_nulls=b"null" in body,
+        errors=read.errors,
+        is_yaml=read.is_yaml,
     )
 
 
@@ -95,6 +101,7 @@ class _ParsedBody(msgspec.Struct, frozen=True):
     tree: Document
     is_plain: bool = True
     errors: tuple[str, ...] = ()
+    is_yaml: bool = False
 
 
 def _parse_body(body: bytes, content_type: str, kind: str) -> _ParsedBody:
@@ -122,7 +129,7 @@ def _parse_body(body: bytes, content_type: str, kind: str) -> _ParsedBody:
     if not isinstance(tree, dict):
         why = f"json: cannot unmarshal {json_text.json_type_name(tree)} into Go value of type {_GO_TYPE_META}"
         raise _unrecognized_object_error(body, kind, f"{_PARSE_FAILED}: {why}")
-    return _ParsedBody(tree, is_json and not has_repeated, errors)
+    return _ParsedBody(tree, is_json and not has_repeated, errors, is_yaml=not is_json)
 
 
 def unsupported_media_type() -> StatusError:
@@ -142,6 +149,7 @@ def _check_kind_and_fields(
     has_nulls: bool,
     errors: Sequence[str] = (),
     refuse: Refusal | None = None,
+    is_yaml: bool = False,
 ) -> tuple[Document, list[str]]:
     refuse = refuse or partial(_undecodable_as_kind_error, resource)
     _check_kind(tree, resource, refuse)
@@ -155,6 +163,8 @@ def _check_kind_and_fields(
             is_complete = is_plain and conforms_to_model(tree, resource.model, is_complete=True)
             if not is_complete and not (is_plain and conforms_to_model(tree, resource.model)):
                 tree = check_and_prune_fields(tree, resource.model, findings)
+                if is_yaml:  # As upstream, which converts YAML to JSON with sorted keys.
+                    findings.errors[len(errors) :] = sorted(findings.errors[len(errors) :])
             canonicalize(tree, resource.model, is_complete=is_complete)
     except RecursionError:
         raise refuse(tree, ValueError("exceeded max depth")) from None
@@ -209,6 +219,8 @@ def _check_kind(tree: Document, resource: Resource, refuse: Refusal) -> None:
                 f"json: cannot unmarshal {json_text.json_type_name(value)} into Go struct field .{name} of type string"
             )
             raise _unrecognized_object_error(msgspec.json.encode(tree), resource.kind, f"{_PARSE_FAILED}: {why}")
+    if not resource.group and (api_version, kind) == (f"/{resource.version}", resource.kind):
+        return  # The core group's name is empty.
     if resource.custom and api_version == resource.api_version:
         metadata = tree.get("metadata")
         name = str(metadata.get("name", "")) if isinstance(metadata, dict) else ""

@@ -82,13 +82,19 @@ def parse(request: Request, resource: Resource) -> Patch:
     duplicates = duplicate_keys.find_duplicate_keys(tree) if has_repeated else ()
     problems = tuple(f'duplicate field "{path}{name}"' for path, node in duplicates for name in node.names)
     if kind == JSON_PATCH:
-        problems = tuple(f"json patch {error}" for error in (*problems, *_unknown_field_errors(tree)))
+        in_order = sorted((*problems, *_unknown_field_errors(tree)), key=_operation_index)
+        problems = tuple(f"json patch {error}" for error in in_order)
         if len(tree) > OPERATIONS_MAX:
             message = f"The allowed maximum operations in a JSON patch is {OPERATIONS_MAX}, got {len(tree)}"
             raise StatusError("RequestEntityTooLarge", message)
     elif kind == STRATEGIC_MERGE_PATCH and _FLOAT.search(request.body):
         tree = convert_whole_floats_to_ints(tree)
     return Patch(kind, tree, problems)
+
+
+def _operation_index(error: str) -> int:
+    """Returns the index with which the path in an error of a JSON patch begins, as in `unknown field "[2].x"`."""
+    return int(error.partition("[")[2].partition("]")[0])
 
 
 def _undecodable_patch_error(kind: str, why: str) -> StatusError:

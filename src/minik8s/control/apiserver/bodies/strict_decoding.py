@@ -103,7 +103,7 @@ class _FieldChecker:
         clean = {}
         for name, value in node.items():
             here, place = f"{path}.{name}".lstrip("."), f"{fields}.{name}".lstrip(".")
-            if name in repeated:
+            if name in repeated and name in model_fields:
                 self._errors.append(f'duplicate field "{here}"')
             if name not in model_fields:
                 self._errors.append(f'unknown field "{here}"')

@@ -32,7 +32,8 @@ def _set_defaults(namespace: Document) -> None:
         namespace["metadata"].setdefault("labels", {})[NAME_LABEL] = name
 
 
-def _keep_name_label(new: Document, old: Document) -> None:
+def _prepare_for_status_update(new: Document, old: Document) -> None:
+    new["status"] = {"phase": "Active"} | new.get("status", {})
     new["metadata"]["labels"] = new["metadata"].get("labels", {}) | {NAME_LABEL: new["metadata"]["name"]}
 
 
@@ -80,7 +81,7 @@ NAMESPACES = Resource(
     fields=_selectable_fields,
     has_generation=False,
     allows_delete_collection=False,  # as upstream, because it would delete everything
-    prepare_status=_keep_name_label,
+    prepare_status=_prepare_for_status_update,
     spec_finalizers=_spec_finalizers,
     on_terminate=_mark_as_terminating,
 )

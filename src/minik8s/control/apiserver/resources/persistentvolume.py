@@ -57,6 +57,10 @@ def _set_defaults(volume: Document) -> None:
     set_storage_source_defaults(spec)
 
 
+def _default_phase(new: Document, old: Document) -> None:
+    new["status"] = {"phase": "Pending"} | new.get("status", {})
+
+
 def _prepare_for_create(volume: Document) -> None:
     if created := volume["metadata"].get("creationTimestamp"):
         volume["status"]["lastPhaseTransitionTime"] = created
@@ -211,6 +215,7 @@ PERSISTENTVOLUMES = Resource(
     first_status={"phase": "Pending"},
     on_create=_prepare_for_create,
     stamp_status=_set_phase_transition_time,
+    prepare_status=_default_phase,
     validate=_validate,
     validate_status=accept_any_status,
     warn=_collect_warnings,

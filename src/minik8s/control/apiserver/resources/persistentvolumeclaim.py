@@ -36,6 +36,10 @@ def _set_defaults(claim: Document) -> None:
     claim.setdefault("status", {}).setdefault("phase", "Pending")
 
 
+def _default_phase(new: Document, old: Document) -> None:
+    new["status"] = {"phase": "Pending"} | new.get("status", {})
+
+
 def _prepare_for_create(claim: Document) -> None:
     _sync_data_sources(claim.setdefault("spec", {}))
 
@@ -157,6 +161,7 @@ PERSISTENTVOLUMECLAIMS = Resource(
     first_status={"phase": "Pending"},
     on_create=_prepare_for_create,
     on_update=_prepare_for_update,
+    prepare_status=_default_phase,
     validate=_validate,
     validate_status=_validate_status,
     warn=_collect_warnings,

@@ -29,6 +29,7 @@ _YAML_TYPES = frozenset({YAML, "application/x-yaml", "text/yaml"})
 _META = "meta.k8s.io"
 _VERSIONS = ("v1", "v1beta1")
 _TYPES = "application/json, application/yaml, application/vnd.kubernetes.protobuf"
+_WATCH_TYPES = "application/json;stream=watch, application/vnd.kubernetes.protobuf;stream=watch"
 _PRODUCED = frozenset(_TYPES.split(", "))
 
 _encode = msgspec.json.Encoder().encode
@@ -72,13 +73,15 @@ def check_accept_header(accept: str) -> None:
 
 @functools.lru_cache(256)
 def negotiate(
-    accept: str, *, is_watch: bool = False, has_table: bool = True, has_protobuf: bool = True
+    accept: str, *, is_watch: bool = False, has_table: bool = True, has_protobuf: bool = True, has_forms: bool = True
 ) -> ResponseFormat:
     """Returns the supported format that the client prefers. Raises StatusError NotAcceptable.
 
     Protobuf is the last choice, even if the client prefers it. As upstream, a watch is never YAML, a table is never
-    protobuf, and of a kind without `has_protobuf` only the metadata can be protobuf.
+    protobuf, and of a kind without `has_protobuf` only the metadata can be protobuf. Without `has_forms`, clauses that
+    ask for a table or for metadata do not count.
     """
+    accepted = _TYPES
     clauses = parse_accept_header(accept)
     clauses.sort(key=lambda clause: clause[0] == PROTOBUF or not _parse_quality(clause[1].get("q", "1")))
     for kind, parameters in clauses:
@@ -88,15 +91,15 @@ def negotiate(
             continue
         if is_protobuf and (form == TABLE or not (form or has_protobuf)):
             continue
-        if is_watch and (is_yaml or parameters.get("stream", "watch") != "watch"):
-            continue
-        if not form:
-            return ResponseFormat(is_yaml=is_yaml, is_protobuf=is_protobuf)
-        is_known = form in (PARTIAL, PARTIAL_LIST) or (form == TABLE and has_table)
+        group = parameters.get("g", "")
         version = parameters.get("v", "")
-        if is_known and parameters.get("g") == _META and version in _VERSIONS:
-            return ResponseFormat(form, version, is_yaml, is_protobuf)
-    accepted = f"{JSON};stream=watch, application/vnd.kubernetes.protobuf;stream=watch" if is_watch else _TYPES
+        is_known = form in (PARTIAL, PARTIAL_LIST) or (form == TABLE and has_table)
+        if (form or group or version) and not (has_forms and is_known and group == _META and version in _VERSIONS):
+            continue
+        if is_watch and (is_yaml or parameters.get("stream", "watch") != "watch"):
+            accepted = _WATCH_TYPES
+            continue
+        return ResponseFormat(form, version or "v1", is_yaml, is_protobuf)
     raise StatusError("NotAcceptable", f"only the following media types are accepted: {accepted}")
 
 
@@ -111,10 +114,9 @@ def check_include_object_parameter(shape: ResponseFormat, request: Request) -> N
 def negotiate_error_format(accept: str) -> ResponseFormat:
     """Returns the format of an error, which is never a table. Never raises."""
     try:
-        shape = negotiate(accept)
+        return negotiate(accept, has_forms=False)
     except StatusError:
         return ResponseFormat()
-    return ResponseFormat(is_yaml=shape.is_yaml, is_protobuf=shape.is_protobuf)
 
 
 def parse_accept_header(accept: str) -> list[tuple[str, dict[str, str]]]:
@@ -217,7 +219,8 @@ def event_renderer(
             return _encode(_build_table(shape, resource, request, [document], metadata, now_s(), columns=columns))
         table = _build_table(shape, resource, request, [], metadata, now_s(), columns=columns)
         # A bookmark has only metadata, which tells clients where the initial events end.
-        row = {"cells": [""] * len(resource.columns), "object": printers.partial_object_metadata(resource, document)}
+        partial_object = printers.partial_object_metadata(resource, document, shape.api_version)
+        row = {"cells": [""] * len(resource.columns), "object": partial_object}
         return _encode(table | {"rows": [row]})
 
     return frame if shape.is_protobuf else line
@@ -252,10 +255,15 @@ def _build_table(
     columns: bool = True,
 ) -> Document:
     include = request.query.get("includeObject") or "Metadata"
-    table = printers.build_table(
-        resource, documents, now_s=now_s, include_object=include, list_meta=metadata, columns=columns
+    return printers.build_table(
+        resource,
+        documents,
+        now_s=now_s,
+        include_object=include,
+        list_meta=metadata,
+        columns=columns,
+        api_version=shape.api_version,
     )
-    return table if shape.version == "v1" else table | {"apiVersion": shape.api_version}
 
 
 def _resource_version(document: Document) -> str:

@@ -20,6 +20,7 @@ def build_table(
     include_object: str = "Metadata",
     list_meta: Document | None = None,
     columns: bool = True,
+    api_version: str = API_VERSION,
 ) -> Document:
     """Returns a Table with one row for each document.
 
@@ -32,7 +33,7 @@ def build_table(
         if conditions := resource.row_conditions(document):
             row["conditions"] = conditions
         if include_object == "Metadata":
-            row["object"] = partial_object_metadata(resource, document)
+            row["object"] = partial_object_metadata(resource, document, api_version)
         elif include_object == "Object":
             row["object"] = document
         else:
@@ -41,7 +42,7 @@ def build_table(
     definitions = [_column_definition(column) for column in resource.columns] if columns else None
     return {
         "kind": "Table",
-        "apiVersion": API_VERSION,
+        "apiVersion": api_version,
         "metadata": list_meta or {},
         "columnDefinitions": definitions,
         "rows": rows,

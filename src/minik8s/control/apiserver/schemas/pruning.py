@@ -33,10 +33,19 @@ def prune(document: Document, node: SchemaNode, faults: list[str]) -> Document:
     return pruned
 
 
+class _EmbeddedMetadataMessage(str):
+    """A message about the metadata of an embedded object. Its path alone does not show that."""
+
+
 def _strict_decoding_error_sort_key(error: str) -> tuple[int, str]:
-    """The sort key of messages, as upstream: duplicate fields first, then unknown ones by path, with metadata first."""
+    """The sort key of messages, as upstream: duplicate fields first, then unknown ones by path.
+
+    Of the unknown ones, those in the object's metadata come first, and those in embedded metadata last.
+    """
     if not error.startswith("unknown"):
         return 0, ""
+    if isinstance(error, _EmbeddedMetadataMessage):
+        return 3, error
     return (1 if error.startswith('unknown field "metadata.') else 2), error
 
 
@@ -112,10 +121,13 @@ def _format_path(place: _Place) -> str:
 
 
 def _prune_embedded_metadata(value: Any, path: str, errors: list[str]) -> Any:
+    messages: list[str] = []
     try:
-        return _prune_metadata(value, path, errors)
+        metadata = _prune_metadata(value, path, messages)
     except ValueError as error:
         raise ValueError(f"{path}: {invalid(path, value, str(error)).message}") from None
+    errors += map(_EmbeddedMetadataMessage, messages)
+    return metadata
 
 
 def _prune_metadata(value: Any, path: str, errors: list[str]) -> Any:

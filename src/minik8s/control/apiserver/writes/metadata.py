@@ -16,6 +16,7 @@ from minik8s.control.apiserver.storage.stored_object import object_key
 from minik8s.kit.data import ids
 from minik8s.kit.data.json_tree import is_same_json
 
+AFTER_ADMISSION = " after mutating admission happens"  # in the warning about repeated owners
 _EXTENSION_GROUPS = ("apiextensions.k8s.io", "apiregistration.k8s.io")
 _SUFFIX_LENGTH = 5
 _COLLECTIONS = ("labels", "annotations", "finalizers", "ownerReferences")

@@ -111,6 +111,8 @@ def make_patch_change(call: WriteCall, view: SubresourceView) -> Change:
             refuse=refuse,
         )
         metadata.check_name_and_namespace(call.resource, checked, namespace=request.namespace, name=request.name)
+        if warning := metadata.drop_repeated_owners(checked, when=metadata.AFTER_ADMISSION):  # upstream's words
+            warnings = [*warnings, warning]
         managed_fields = checked["metadata"].pop("managedFields", [] if clears_managed_fields else None)
         return ChangedObject(view.write(old, checked), warnings, managed_fields)
 
