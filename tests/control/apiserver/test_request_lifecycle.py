@@ -5,6 +5,7 @@ import asyncio
 import pytest
 
 from minik8s.api.errors import StatusError
+from minik8s.control.apiserver.request.deadline import shorten_to_deadline
 from minik8s.control.apiserver.request_lifecycle import parse_timeout
 from tests.control.apiserver.fairness.test_max_in_flight import World
 from tests.control.apiserver.harness import scenario
@@ -14,7 +15,7 @@ from tests.control.apiserver.harness import scenario
 @scenario
 async def test_request_that_times_out_returns_504(query):
     world = World(request_timeout_s=60.0 if query else 0.01)
-    with pytest.raises(StatusError, match="request did not complete within requested timeout") as caught:
+    with pytest.raises(StatusError, match="unable to return a response in the time allotted") as caught:
         async with world.serving(**query):
             await asyncio.sleep(5)
     assert (caught.value.code, caught.value.reason) == (504, "Timeout")
@@ -44,3 +45,11 @@ async def test_apiserver_that_is_shutting_down_rejects_new_watches_with_503():
     assert caught.value.code == 503
     async with world.serving("create"):
         pass
+
+
+@scenario
+async def test_timeouts_within_a_request_are_shortened_to_the_time_that_it_has_left():
+    async with World(request_timeout_s=600.0).serving(timeout="100s"):
+        assert shorten_to_deadline(5) == 5
+        assert shorten_to_deadline(300) <= 100
+    assert shorten_to_deadline(300) == 300

@@ -124,6 +124,14 @@ operations_flags = option_group(
         "Must be used together with --audit-policy-file.  [default: no audit log is written]",
     ),
     click.option(
+        "--audit-log-mode",
+        type=click.Choice(["batch", "blocking"]),
+        default="batch",
+        show_default=True,
+        help="`batch` writes the audit log in the background. With `blocking`, which is kube-apiserver's default, each "
+        "request waits until its events are in the file. Ignored without --audit-log-path.",
+    ),
+    click.option(
         "--audit-webhook-config-file",
         type=FILE,
         help="Kubeconfig file whose current context names the server to which audit events are posted, in batches. "
@@ -208,7 +216,10 @@ def _build_audit_config(flags: dict[str, Any]) -> Any:
         webhook = read_webhook_kubeconfig(webhook_file, allowed_ttl_s=0.0, denied_ttl_s=0.0) if webhook_file else None
     except (ValueError, OSError) as error:
         raise click.UsageError(f"--audit-webhook-config-file: {error}") from None
-    return AuditConfig(parsed, None if path is None else AuditFileConfig(path, *limits), webhook=webhook)
+    if path is None:
+        return AuditConfig(parsed, None, webhook=webhook)
+    is_blocking = flags["audit_log_mode"] == "blocking"
+    return AuditConfig(parsed, AuditFileConfig(path, *limits), webhook=webhook, is_blocking=is_blocking)
 
 
 def _load_encryption_keyrings(path: Path | None) -> dict[str, Any]:

@@ -29,6 +29,7 @@ from minik8s.control.apiserver.request import endpoints_and_verbs, options
 from minik8s.control.apiserver.request.authorization import Authorizer
 from minik8s.control.apiserver.request.subresource_views import OBJECT, SubresourceView
 from minik8s.control.apiserver.request.users import SERVER, User
+from minik8s.control.apiserver.request.warnings import Warnings
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.resource_registry import ServedResources
 from minik8s.control.apiserver.writes import subresources
@@ -206,6 +207,7 @@ class UserRequestHandler:
         reader = self._api.reader
         if request.verb == "list":
             return await reader.list(resource, request)
+        options.refuse_export(request)
         view = _subresource_view(resource, request.subresource)
         response = await reader.get(resource, request)
         if resource.custom:
@@ -258,14 +260,19 @@ class UserRequestHandler:
         """
         listed = await self._api.reader.list(resource, replace(request, body=b""))
         stored = version_conversion.stored_version(resource)
+        warnings = Warnings()
         for item in msgspec.json.decode(listed.body, type=_NameOnlyList).items:
             single = replace(request, verb="delete", namespace=item.metadata.namespace, name=item.metadata.name)
+            call = WriteCall(self._user, stored, single, resource, is_in_collection=True)
             try:
-                await self._api.pipeline.delete(WriteCall(self._user, stored, single, resource, is_in_collection=True))
+                warnings.add((await self._api.pipeline.delete(call)).warnings)
             except StatusError as error:
+                warnings.add(error.warnings)
                 if error.reason != "NotFound":
+                    error.warnings = tuple(warnings)
                     raise
-        return listed if listed.revision else Response(_encode(success_status()))
+        response = listed if listed.revision else Response(_encode(success_status()))
+        return replace(response, warnings=tuple(warnings))
 
 
 class _NameAndNamespace(msgspec.Struct):

@@ -8,7 +8,7 @@ the server shuts down.
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from functools import partial
 
 import msgspec
@@ -31,6 +31,7 @@ from minik8s.control.apiserver.fairness.priority_and_fairness import FairQueuein
 from minik8s.control.apiserver.fairness.priority_level import Flow, QueuedRequest
 from minik8s.control.apiserver.metrics import Metrics
 from minik8s.control.apiserver.request.authorization import Attributes
+from minik8s.control.apiserver.request.deadline import REQUEST_DEADLINE_S
 from minik8s.kit.data.dataclass_compat import DataclassCompatible
 from minik8s.kit.time.clock import Clock
 
@@ -62,6 +63,8 @@ class RequestContext:
         self.ending = ending
         """Set when the server shuts down and streams must end."""
         self.code = 200
+        self.warnings: Sequence[str] = ()
+        """The warnings of admission for a request that is proxied. They are sent with any response."""
         # Annotations for the audit log, which authorization and admission add through the request.
         self.annotations: dict[str, str] = request.annotations if request else {}
         if trail:
@@ -169,6 +172,8 @@ class RequestLifecycle:
         started_s = ticket.arrived_s if ticket else now_s
         self._record_audit_stage(trail, "RequestReceived")
         try:
+            if trail:
+                await self.wait_until_audited()
             if flow and self.fairness and not is_stream:
                 brought, ticket = ticket, None
                 ticket = self.fairness.admit_or_enqueue(flow, request, now_s, brought)
@@ -189,12 +194,14 @@ class RequestLifecycle:
                     if left_s <= 0:
                         raise self._timeout_error(request)
                     async with asyncio.timeout(left_s) as timer:
+                        REQUEST_DEADLINE_S.set(timer.when())
                         yield context
                 except TimeoutError:
                     if not timer.expired():
                         raise
                     raise self._timeout_error(request) from None
                 finally:
+                    REQUEST_DEADLINE_S.set(None)
                     self.in_flight.request_ended(kind)
         except StatusError as error:
             if flow and not (ticket and ticket.runs):
@@ -216,6 +223,13 @@ class RequestLifecycle:
             self.metrics.record_response(context.request, context.code, seconds)
             self._record_audit_stage(trail, "ResponseComplete", context.code)
             self._ended.set()
+            if trail:
+                await self.wait_until_audited()
+
+    async def wait_until_audited(self) -> None:
+        """Waits until the audit events so far are in the file, if the audit log is in the mode `blocking`."""
+        if self._audit:
+            await self._audit.wait_until_written()
 
     async def wait_until(self, is_so: Callable[[], bool], timeout_s: float) -> None:
         """Waits until a condition holds that can change when a request ends, or until the time is over."""

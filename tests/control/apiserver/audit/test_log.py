@@ -149,3 +149,32 @@ async def test_unwritable_log_path_is_reported_at_the_start(tmp_path):
     with pytest.raises(StartError, match="cannot write the audit log"):
         async with AuditLog(config, CollectorRegistry(), clock=SystemClock()).run_background_writer():
             pass
+
+
+@scenario
+async def test_in_the_mode_blocking_a_request_ends_after_its_events_are_in_the_file(tmp_path):
+    path = tmp_path / "logs" / "audit.log"
+
+    async def work(log):
+        metrics = Metrics(CollectorRegistry(), lambda request: True)
+        calls = RequestLifecycle(RequestLimitsConfig(), metrics, clock=SystemClock(), audit=log)
+        request = Request("create", "", "v1", "secrets", "default")
+        async with calls.serving(attributes_from_request(BOB, request), request, ORIGIN, "id-1"):
+            assert "RequestReceived" in path.read_text()
+        assert "ResponseComplete" in path.read_text()
+
+    await lines(tmp_path, parsed({"level": "Metadata"}), work, is_blocking=True)
+
+
+@pytest.mark.parametrize(("level", "is_logged"), [("Metadata", False), ("Request", True)])
+@scenario
+async def test_patches_of_webhooks_are_logged_only_where_request_bodies_are(tmp_path, level, is_logged):
+    key = "patch.webhook.admission.k8s.io/round_0_index_0"
+
+    async def work(log):
+        trail = log.begin_request_audit(asked("update"), ORIGIN, "id-1")
+        trail.annotations = {key: "a password", "policy/key": "value"}
+        log.record_stage(trail, "ResponseComplete", 200)
+
+    (event,) = await lines(tmp_path, parsed({"level": level}), work)
+    assert (key in event["annotations"]) == is_logged

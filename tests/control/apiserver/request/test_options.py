@@ -5,6 +5,8 @@ import pytest
 from minik8s.api.errors import StatusError
 from minik8s.api.request import APPLY_PATCH, MERGE_PATCH, Request
 from minik8s.control.apiserver.request.options import validate_write_options
+from tests.control.apiserver.harness import local_api, scenario
+from tests.control.apiserver.writes.client import Client, refused
 
 
 @pytest.mark.parametrize(
@@ -35,3 +37,11 @@ def test_invalid_dry_run_field_manager_or_field_validation_options_return_422(ve
         validate_write_options(Request(verb, "", "v1", "pods", query=query, content_type=content_type))
     assert refused.value.code == 422
     assert text in refused.value.message
+
+
+@scenario
+async def test_get_with_the_removed_parameter_export_is_refused():
+    async with local_api() as api:
+        client = Client(api)
+        assert (await refused(client.call("get", "namespaces", "default", export="true"))).code == 400
+        await client.call("get", "namespaces", "default", export="false")

@@ -188,3 +188,20 @@ async def test_node_proxy_refuses_a_node_that_reports_the_address_of_an_api_serv
             answer = await session.get("/api/v1/nodes/n1/proxy/api/v1/nodes", headers=headers)
             assert answer.status == 503
             assert "address not allowed" in (await answer.json())["message"]
+
+
+@pytest.mark.slow
+@scenario
+async def test_warnings_of_admission_are_sent_although_the_pod_cannot_be_reached(world):
+    group = "/apis/admissionregistration.k8s.io/v1"
+    rule = {"apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods/*"], "operations": ["CONNECT"]}
+    policy = {"matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": "false", "message": "hm"}]}
+    binding = {"policyName": "p", "validationActions": ["Warn"]}
+    async with world.serving_api() as server, world.session(server, world.admin) as session:
+        await made(session, f"{group}/validatingadmissionpolicies", {"metadata": {"name": "p"}, "spec": policy})
+        await made(session, f"{group}/validatingadmissionpolicybindings", {"metadata": {"name": "b"}, "spec": binding})
+        await session.get(f"{group}/validatingadmissionpolicybindings")  # waits for the watch cache
+        for subresource in ("proxy/", "exec?command=ls&stdout=true"):
+            response = await session.get(f"{PODS}/missing/{subresource}")
+            assert response.status == 404
+            assert response.headers["Warning"].endswith(': hm"')

@@ -84,11 +84,18 @@ def encode_audit_event(note: AuditedRequest) -> bytes:
     document["requestReceivedTimestamp"] = note.received
     document["stageTimestamp"] = note.now
     if note.annotations:
-        document["annotations"] = note.annotations
+        document["annotations"] = _annotations_for_level(note.annotations, level)
     try:
         return _encode(document) + b"\n"
     except UnicodeEncodeError:  # Headers or paths with invalid UTF-8 are logged too.
         return _encode(_replace_unencodable(document)) + b"\n"
+
+
+def _annotations_for_level(annotations: Mapping[str, str], level: AuditLevel) -> Mapping[str, str]:
+    """The patches of webhooks contain parts of objects, so they are logged only where request bodies are."""
+    if level >= AuditLevel.REQUEST:
+        return annotations
+    return {key: value for key, value in annotations.items() if not key.startswith("patch.webhook.admission.k8s.io/")}
 
 
 def _user_info(user: User) -> dict[str, Any]:

@@ -1,9 +1,9 @@
 """The audit log: applies the audit policy to requests, queues their events, and writes them in the background.
 
 Called by `request_lifecycle` around every request. The queue holds `notes_max` events or `bytes_max` bytes. When it is
-full, new requests wait (`wait_for_queue_space`), as in kube-apiserver's blocking mode. If the file cannot be written
-(disk full), events are dropped, counted and logged, and requests proceed. `webhook` gets the same events in its own
-buffer.
+full, new requests wait (`wait_for_queue_space`). In the mode `blocking`, each request also waits for its own events. If
+the file cannot be written (disk full), events are dropped, counted and logged, and requests proceed. `webhook` gets the
+same events in its own buffer.
 """
 
 import asyncio
@@ -41,6 +41,7 @@ class AuditConfig(DataclassCompatible, msgspec.Struct, frozen=True):
     notes_max: int = 10_000
     bytes_max: int = 64 * 1024 * 1024
     webhook: WebhookConfig | None = None
+    is_blocking: bool = False  # whether requests wait until their events are in the file
 
 
 @dataclass(slots=True)
@@ -84,6 +85,9 @@ class AuditLog:
             self._webhook = AuditWebhook(client, lambda count: self._failed.labels("webhook").inc(count))
         self._queue: deque[AuditedRequest] = deque()
         self._bytes = 0
+        self._recorded_count = 0
+        self._finished_count = 0  # written or dropped
+        self._batch_finished = asyncio.Event()
         self._filled = asyncio.Event()
         self._has_room = asyncio.Event()
         self._has_room.set()
@@ -106,6 +110,15 @@ class AuditLog:
         """Waits until the queue has room for the events of another request."""
         await self._has_room.wait()
 
+    async def wait_until_written(self) -> None:
+        """In the mode `blocking`, waits until the events recorded so far are written or dropped."""
+        if not self._config.is_blocking:
+            return
+        recorded_count = self._recorded_count
+        while self._finished_count < recorded_count and not self._ends:
+            self._batch_finished.clear()
+            await self._batch_finished.wait()
+
     def record_stage(self, trail: RequestAudit, stage: str, code: int = 0) -> None:
         """Queues the event for one stage of a request."""
         if stage in trail.ruling.omit_stages:
@@ -127,6 +140,7 @@ class AuditLog:
             dict(trail.annotations),
         )
         self._queue.append(note)
+        self._recorded_count += 1
         self._bytes += note.size_bytes
         self._filled.set()
         if len(self._queue) >= self._config.notes_max or self._bytes >= self._config.bytes_max:
@@ -192,5 +206,7 @@ class AuditLog:
         finally:
             self._bytes -= sum(note.size_bytes for note in batch)
             self._has_room.set()
+            self._finished_count += len(batch)
+            self._batch_finished.set()
         if self._webhook:
             self._webhook.buffer_events(lines)

@@ -11,7 +11,7 @@ from minik8s.api.documents import Document
 from minik8s.api.errors import Cause, StatusError, forbidden
 from minik8s.api.request import Request
 from minik8s.control.apiserver.request.subresource_views import OBJECT, SubresourceView
-from minik8s.control.apiserver.request.users import SERVER, User
+from minik8s.control.apiserver.request.users import User
 from minik8s.control.apiserver.request.warnings import Warnings
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.storage.stored_object import RevisionGuard, StoredObject
@@ -82,6 +82,7 @@ class AdmissionAttributes(msgspec.Struct, frozen=True):
     upon: list[RevisionGuard] = msgspec.field(default_factory=list)
     taken_values: frozenset[str] = frozenset()  # unique values that are known to be held, by their names
     is_in_collection: bool = False  # one of the deletions of a deletecollection
+    is_from_server: bool = False  # made by this API server itself, not by a client with the same user name
 
     @property
     def request_name(self) -> str:
@@ -107,8 +108,7 @@ class AdmissionAttributes(msgspec.Struct, frozen=True):
     @property
     def is_bootstrap(self) -> bool:
         """Whether an API server writes one of its built-in objects. It is not ready before it has done so."""
-        is_server = self.user_name == SERVER.name and "system:masters" in self.groups
-        return is_server and self.resource.group_resource in _BOOTSTRAPPED
+        return self.is_from_server and self.resource.group_resource in _BOOTSTRAPPED
 
     @property
     def audit_annotations(self) -> dict[str, str]:

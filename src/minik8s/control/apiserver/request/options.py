@@ -1,6 +1,7 @@
 """Validates the query parameters of writes: dryRun, fieldManager, fieldValidation, force. Pure.
 
-Called by `handler` for every write; the messages are upstream's. Deletions have further options (`delete_options`).
+Called by `handler` for every write, and for the `export` of a get; the messages are upstream's. Deletions have further
+options (`delete_options`).
 """
 
 import json
@@ -56,3 +57,9 @@ def _unsupported_value_errors(
     shown = json.dumps([value] if is_list else value)
     listed = ", ".join(f'"{each}"' for each in supported)
     return [Cause("FieldValueNotSupported", f"Unsupported value: {shown}: supported values: {listed}", field)]
+
+
+def refuse_export(request: Request) -> None:
+    """Raises StatusError BadRequest if a get has the parameter `export`, whose clients expect a cleaned object."""
+    if request.query.get("export", "false").lower() not in ("0", "false"):
+        raise errors.bad_request("the export parameter, deprecated since v1.14, is no longer supported")

@@ -162,9 +162,11 @@ class _RestHandlers:
         finally:
             if deferred:
                 deferred.on_response_sent(is_read=http.content.is_eof())
-        http.pop(_CONTEXT, None)  # The request has been logged and counted.
+        context = http.pop(_CONTEXT, None)  # The request has been logged and counted.
         if not response.prepared:
             self._add_headers(http, response)
+            for warning in context.warnings if context else ():
+                responses.add_warning_header(response, warning)
         return response
 
     async def serve(self, http: web.Request) -> web.StreamResponse:
@@ -280,6 +282,7 @@ class _RestHandlers:
             return await authenticator.impersonate(attributes, credentials)
         except StatusError as error:
             self._dependencies.calls.audit_failed_authentication(attributes, origin, http[_AUDIT_ID], error)
+            await self._dependencies.calls.wait_until_audited()
             raise
 
     async def _serve_resource(
@@ -440,6 +443,8 @@ async def _record_response_start(http: web.Request, http_response: web.StreamRes
         del http_response.headers["Server"]
     if context := http.get(_CONTEXT):
         context.record_response_start(http_response.status)
+        for warning in context.warnings:
+            responses.add_warning_header(http_response, warning)
 
 
 def _abort_connection(http: web.Request, error: Exception) -> None:

@@ -25,6 +25,7 @@ from minik8s.control.apiserver.bodies.normalization import canonicalize
 from minik8s.control.apiserver.fields import managed_fields
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionReader
 from minik8s.control.apiserver.request.subresource_views import OBJECT, SubresourceView
+from minik8s.control.apiserver.request.users import SERVER
 from minik8s.control.apiserver.request.warnings import Warnings
 from minik8s.control.apiserver.request.write_call import WriteCall
 from minik8s.control.apiserver.resource import Resource
@@ -35,7 +36,7 @@ from minik8s.kit.data.json_tree import deep_copy
 
 _INVALID_MANAGED_FIELDS = (
     ".metadata.managedFields was in an invalid state after admission; this could be caused by an outdated mutating "
-    "admission controller; please fix your requests"
+    "admission controller; please fix your requests: its entries are missing or malformed"
 )
 
 
@@ -61,7 +62,7 @@ def _undo_forbidden_mutations(
     document.update(apiVersion=unmutated["apiVersion"], kind=unmutated["kind"])
     name = request.name if old is None else ""
     metadata.check_name_and_namespace(resource, document, namespace=request.namespace, name=name)
-    warning = metadata.drop_repeated_owners(document, when=" after mutating admission happens")
+    warning = metadata.drop_repeated_owners(document, when=metadata.AFTER_ADMISSION)
     if old is None:
         metadata.copy_server_owned_metadata(document, unmutated)
         return [warning] if warning else []
@@ -308,4 +309,5 @@ class AdmissionPipeline:
             view=view,
             size_bytes=size_bytes,
             is_in_collection=call.is_in_collection,
+            is_from_server=call.user is SERVER,
         )

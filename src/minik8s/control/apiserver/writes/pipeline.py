@@ -102,10 +102,8 @@ class WritePipeline:
                 return await self._attempt_create(call, view, new, taken, is_post=is_post)
             except UniqueValueTaken as collision:
                 await taken.learn_from_collision(collision, resource, new.document, resource.claims(decode().document))
-            except ObjectChangedSinceRead as existing:
+            except ObjectChangedSinceRead:
                 new_metadata = new.document["metadata"]
-                if new.is_named:
-                    raise _already_exists_error(resource, new_metadata["name"], existing.current) from None
                 name_guesses += 1
                 if name_guesses == _NAME_GUESSES:
                     raise metadata.generate_name_exhausted_error(
@@ -126,7 +124,10 @@ class WritePipeline:
     async def _attempt_create(
         self, call: WriteCall, view: SubresourceView, new: _NewObject, taken: TakenValues, *, is_post: bool
     ) -> Response:
-        """Admits and stores an object. Raises ObjectChangedSinceRead if it exists, UniqueValueTaken, StatusError."""
+        """Admits and stores an object.
+
+        Raises ObjectChangedSinceRead if its generated name is taken, UniqueValueTaken, StatusError.
+        """
         resource, request, document = call.resource, call.request, new.document
         admitted = await self._admission.admit(
             call, document, None, view, new.warnings, size_bytes=len(request.body), taken_values=taken.names
@@ -156,7 +157,14 @@ class WritePipeline:
             body = stored.body if view.shows_whole_object else _encode(view.read(stored.document()))
             return Response(body, stored.revision, 201, warnings)
 
-        return await self._commit(call, document, admitted, write)
+        try:
+            return await self._commit(call, document, admitted, write)
+        except ObjectChangedSinceRead as existing:
+            if not new.is_named:
+                raise
+            error = _already_exists_error(resource, document["metadata"]["name"], existing.current)
+            error.warnings = warnings
+            raise error from None
 
     async def _commit(
         self,
@@ -179,6 +187,7 @@ class WritePipeline:
                 # As upstream, an object that is too large loses its managedFields, except in an apply.
                 is_dispensable = "managedFields" in document["metadata"] and not options.is_apply(call.request)
                 if not (is_too_large(error) and is_dispensable):
+                    error.warnings = tuple(admitted.warnings)
                     raise
                 del document["metadata"]["managedFields"]
 
@@ -232,7 +241,7 @@ class WritePipeline:
         response = await self._update_with_retries(
             call, OBJECT, object_updates.make_binding_change(call, timestamp(self._clock))
         )
-        return Response(_encode(success_status(code=201)), response.revision, 201)
+        return Response(_encode(success_status(code=201)), response.revision, 201, response.warnings)
 
     async def admit_connect(self, call: WriteCall, options: Document) -> list[str]:
         """Runs admission for a request that is proxied to a pod, Service or node.

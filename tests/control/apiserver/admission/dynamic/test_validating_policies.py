@@ -7,7 +7,7 @@ import pytest
 from minik8s.api.request import Request
 from minik8s.control.apiserver.admission.enabled_plugins import AdmissionConfig
 from minik8s.control.apiserver.core import CoreConfig
-from minik8s.control.apiserver.request.users import User
+from minik8s.control.apiserver.request.users import SERVER, User
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.control.apiserver.writes.client import DEPLOYMENT, Client, refused
 
@@ -61,6 +61,9 @@ async def test_failed_validation_is_denied_with_upstream_messages(api, client):
     assert error.status()["details"]["causes"] == [{"message": message}]
 
 
+CHECK = "authorizer.group('').resource('pods').check('list').allowed()"
+OUT_OF_BUDGET = "denied request: validation failed due to running out of cost budget"
+
 # (policy, whether the ConfigMap is refused, part of the message)
 HELD = {
     "true": (policy("object.data.k == 'v'"), ""),
@@ -111,6 +114,18 @@ HELD = {
     "authorizer of others": (
         policy("authorizer.serviceAccount('a', 'b').path('/x').check('get').allowed()"),
         "failed expression",
+    ),
+    "two checks": (policy(f"{CHECK} && {CHECK.replace('list', 'get')}"), ""),
+    "three checks": (policy(f"{CHECK} && {CHECK} && {CHECK}"), "actual cost limit exceeded"),
+    "checks within the budget": (policy(*[CHECK] * 28), ""),
+    "checks beyond the budget": (policy(*[CHECK] * 29), OUT_OF_BUDGET),
+    "conditions beyond their budget": (
+        policy("true", matchConditions=[{"name": f"c{index}", "expression": CHECK} for index in range(8)]),
+        OUT_OF_BUDGET,
+    ),
+    "bad annotation": (
+        policy("true", auditAnnotations=[{"key": "k", "valueExpression": "string(object.data.nope)"}]),
+        "expression 'string(object.data.nope)' resulted in error: no such key: nope",
     ),
     "request resource": (policy("authorizer.requestResource.check('custom').allowed()"), ""),
     "excluded": (
@@ -406,3 +421,23 @@ async def test_a_policy_protects_webhook_configurations(api, client):
 async def test_the_authorizer_of_a_service_account_is_not_in_the_group_of_authenticated_users(api, client):
     await install(api, policy("!authorizer.serviceAccount('a', 'b').path('/api').check('get').allowed()"))
     await client.create("configmaps", CONFIG_MAP)
+
+
+@world
+async def test_warnings_reach_the_client_of_a_deleted_collection_and_of_a_failed_create(api, client):
+    await install(api, policy({"expression": "false", "message": "careful"}), validationActions=["Warn"])
+    await client.create("configmaps", CONFIG_MAP)
+    (warning,) = client.response.warnings
+    error = await refused(client.create("configmaps", CONFIG_MAP))
+    assert (error.reason, error.warnings) == ("AlreadyExists", (warning,))
+    await client.call("deletecollection", "configmaps")
+    assert client.response.warnings == (warning,)
+
+
+@world
+async def test_client_with_the_name_of_the_api_server_is_not_exempt(api, client):
+    await install(api, policy("false", rules=[CONFIG_MAPS | {"resources": ["namespaces"]}]))
+    namespace = {"metadata": {"name": "new"}}
+    namesake = User(SERVER.name, SERVER.groups)
+    assert "denied request" in (await refused(Client(api, namesake).create("namespaces", namespace))).message
+    await Client(api, SERVER).create("namespaces", namespace)

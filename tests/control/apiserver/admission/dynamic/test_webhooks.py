@@ -10,6 +10,7 @@ from aiohttp import web
 from minik8s.api.request import Request
 from minik8s.control.apiserver.admission.dynamic import review
 from minik8s.control.apiserver.core import CoreConfig
+from minik8s.control.apiserver.request.deadline import REQUEST_DEADLINE_S
 from tests.control.apiserver.admission.dynamic.hooks import CONFIG_MAP, CONFIG_MAPS, PODS, fails_within, install, world
 from tests.control.apiserver.admission.dynamic.webhook_server import answer, saying, webhook_server
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
@@ -255,3 +256,28 @@ async def test_webhooks_backed_by_simulated_pods_are_skipped(tmp_path):
                 Request("create", "", "v1", "configmaps", namespace="default", body=json.dumps(CONFIG_MAP).encode())
             )
             assert 'webhook "h0.example.com" is not called' in made.warnings[0]
+
+
+@world
+async def test_audit_annotations_have_the_patch_of_a_webhook(api, client, server):
+    patch = [{"op": "add", "path": "/data/more", "value": "1"}]
+    server.handlers["/add"] = saying(patch=patch)
+    await install(api, "mutating", {"clientConfig": server.config("/add"), "rules": [CONFIG_MAPS]})
+    await client.create("configmaps", CONFIG_MAP)
+    annotation = json.loads(client.request.annotations["patch.webhook.admission.k8s.io/round_0_index_0"])
+    assert annotation == {
+        "configuration": "hooks",
+        "webhook": "h0.example.com",
+        "patch": patch,
+        "patchType": "JSONPatch",
+    }
+
+
+@world
+async def test_webhook_is_told_no_more_time_than_the_request_has_left(api, client, server):
+    untrusted = server.config("/", caBundle="")  # The error of the handshake shows the URL.
+    await install(api, "validating", {"clientConfig": untrusted, "rules": [CONFIG_MAPS], "timeoutSeconds": 30})
+    REQUEST_DEADLINE_S.set(asyncio.get_running_loop().time() + 20)
+    error = await refused(client.create("configmaps", CONFIG_MAP))
+    assert "?timeout=" in error.message
+    assert "?timeout=30s" not in error.message

@@ -34,6 +34,7 @@ from minik8s.control.apiserver.cel import CelError
 from minik8s.control.apiserver.cel.environments import CONDITION_NAMES
 from minik8s.control.apiserver.request.admission import EVERYTHING, AdmissionAttributes, AdmissionPlugin
 from minik8s.control.apiserver.request.authorization import Authorizer
+from minik8s.control.apiserver.request.deadline import shorten_to_deadline
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.webhooks.webhook_client import (
     NO_CREDENTIALS,
@@ -186,7 +187,7 @@ class _WebhookPlugin:
         except review.InvalidResponse as error:
             raise WebhookFailed(str(error)) from None
         body = review.encode_review_request(shown.with_objects(), uid, version)
-        timeout_s = float(hook.config.get("timeoutSeconds", 10))
+        timeout_s = shorten_to_deadline(hook.config.get("timeoutSeconds", 10))
         try:
             response = await self._means.client.post(
                 hook.config["clientConfig"], body, timeout_s=timeout_s, credentials=self._means.credentials
@@ -242,13 +243,17 @@ class MutatingWebhooks(_WebhookPlugin):
         shown = await self._build_request_if_matching(hook, document, attributes)
         if shown is None:
             return None
+        _annotate(attributes, f"mutation.webhook.admission.k8s.io/{turn}", hook, mutated=False)
         response = await self._call_with_failure_policy(hook, shown, attributes, is_mutating=True)
         if response is None:
             attributes.audit_annotations[f"failed-open.mutation.webhook.admission.k8s.io/{turn}"] = hook.name
             return False
+        if response.patch:
+            key = f"patch.webhook.admission.k8s.io/{turn}"
+            _annotate(attributes, key, hook, patch=response.patch, patchType="JSONPatch")
         is_mutated = await self._apply_response_patch(hook, response, shown, document, attributes)
-        annotation = {"configuration": hook.configuration, "webhook": hook.name, "mutated": is_mutated}
-        attributes.audit_annotations[f"mutation.webhook.admission.k8s.io/{turn}"] = _encode(annotation).decode()
+        if is_mutated:
+            _annotate(attributes, f"mutation.webhook.admission.k8s.io/{turn}", hook, mutated=True)
         return is_mutated
 
     async def _apply_response_patch(
@@ -271,6 +276,12 @@ class MutatingWebhooks(_WebhookPlugin):
         before = _copy_document(document)
         await apply_json_patch(shown, answer.patch, document, attributes)
         return document != before
+
+
+def _annotate(attributes: AdmissionAttributes, key: str, hook: AdmissionWebhook, **facts: object) -> None:
+    """Records in the audit event what a mutating webhook has done."""
+    annotation = {"configuration": hook.configuration, "webhook": hook.name, **facts}
+    attributes.audit_annotations[key] = _encode(annotation).decode()
 
 
 async def apply_json_patch(
