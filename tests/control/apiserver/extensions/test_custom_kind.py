@@ -130,3 +130,13 @@ async def test_custom_resource_field_change_from_1_to_true_is_stored():
                 query={"fieldManager": "m"},
             )
             assert changed["spec"]["strict"] is strict
+
+
+@scenario
+async def test_empty_body_is_no_custom_object():
+    async with local_api() as api:
+        handler = api.as_user(ADMIN)
+        await define(handler)
+        error = await refused(handler, "create", GADGETS, document={}, namespace="default")
+        assert error.code == 400
+        assert "Object 'Kind' is missing" in error.message

@@ -98,3 +98,12 @@ async def test_deprecated_api_adds_a_warning_to_every_response(world):
         ):
             assert (answer.ok, answer.headers.getall("Warning")) == (True, [expected])
         assert "Warning" not in (await session.get("/api/v1/namespaces/default/services")).headers
+
+
+@pytest.mark.slow
+@scenario
+async def test_discovery_is_yaml_for_a_client_that_asks_for_it(world):
+    async with world.serving_api() as server, world.session(server, world.admin) as session:
+        response = await session.get("/apis/apps/v1", headers={"Accept": "application/yaml"})
+        assert response.content_type == "application/yaml"
+        assert "kind: APIResourceList" in await response.text()

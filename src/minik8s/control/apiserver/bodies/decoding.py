@@ -207,7 +207,7 @@ _CONTAINERS = (dict, list)
 
 def _check_kind(tree: Document, resource: Resource, refuse: Refusal) -> None:
     """Checks that apiVersion and kind, if they are given, match the resource. Raises StatusError."""
-    if resource.custom and tree.get("kind", resource.kind) in ("", None):
+    if resource.custom and (not tree or tree.get("kind", resource.kind) in ("", None)):
         body = msgspec.json.encode(tree)
         raise _unrecognized_object_error(body, resource.kind, f"Object 'Kind' is missing in '{body.decode()}'")
     api_version, kind = tree.get("apiVersion") or resource.api_version, tree.get("kind") or resource.kind

@@ -10,9 +10,10 @@ from prometheus_client import CollectorRegistry, generate_latest
 from prometheus_client.exposition import CONTENT_TYPE_LATEST
 
 from minik8s.api import errors
+from minik8s.api.request import JSON
 from minik8s.control.apiserver.fairness import debug_pages
 from minik8s.control.apiserver.fairness.priority_and_fairness import FairQueueing
-from minik8s.control.apiserver.rest import responses, routes, zpages
+from minik8s.control.apiserver.rest import content_negotiation, responses, routes, zpages
 from minik8s.control.apiserver.rest.discovery_documents import DiscoveryDocuments
 from minik8s.control.apiserver.rest.http_caching import DocumentChangeTimes
 from minik8s.kit.process import health
@@ -70,6 +71,9 @@ class NonResourceHandler:
             if routes.is_builtin_group_path(http.path):
                 raise errors.unknown_path()
             return web.Response(status=404, text="404 page not found\n")
+        if http.path.startswith("/api") and document.content_type == JSON and _prefers_yaml(http):
+            yaml = content_negotiation.to_yaml(document.body)
+            return web.Response(body=yaml, headers={"Content-Type": content_negotiation.YAML})
         is_known = self._freshness.is_cached_by_client(http.path, document, http.headers)
         headers = self._freshness.response_headers(http.path, document, is_known=is_known)
         if is_known:
@@ -94,3 +98,7 @@ class NonResourceHandler:
         if page.warning:
             responses.add_warning_header(response, page.warning)
         return response
+
+
+def _prefers_yaml(http: web.Request) -> bool:
+    return content_negotiation.negotiate_error_format(http.headers.get("Accept", "")).is_yaml
