@@ -1,6 +1,6 @@
 """Reads the conditions in the status of a model, and decides when a condition has changed. Pure.
 
-`documents` has the same readers for plain documents. Jobs and Deployments set their conditions by rules of their own.
+`documents` has the same readers for plain documents.
 """
 
 from collections.abc import Sequence

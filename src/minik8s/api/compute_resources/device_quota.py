@@ -10,7 +10,7 @@ import msgspec
 
 from minik8s.api.compute_resources.extended_resources import CLAIM_ANNOTATION, IMPLICIT
 from minik8s.api.compute_resources.resource_lists import Amounts
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, annotations_of, controller_of
 from minik8s.api.syntax.quantity import integer_value
 
 
@@ -29,11 +29,10 @@ def extended_resource_names(classes: Iterable[Document]) -> dict[str, str]:
 
 def owner_pod_reference(claim: Document) -> Document | None:
     """Returns the reference to the pod of a claim for extended resources; None for other claims."""
-    metadata = claim["metadata"]
-    if (metadata.get("annotations") or {}).get(CLAIM_ANNOTATION) != "true":
+    owner = controller_of(claim)
+    if owner is None or annotations_of(claim).get(CLAIM_ANNOTATION) != "true":
         return None
-    owners = (owner for owner in metadata.get("ownerReferences") or () if owner.get("controller"))
-    return next((owner for owner in owners if (owner.get("apiVersion"), owner.get("kind")) == ("v1", "Pod")), None)
+    return owner if (owner.get("apiVersion"), owner.get("kind")) == ("v1", "Pod") else None
 
 
 def is_pods_extended_claim(pod: Document, claim: Document, earlier_claims: Iterable[Document]) -> bool:

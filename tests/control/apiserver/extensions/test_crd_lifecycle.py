@@ -5,8 +5,8 @@ import base64
 
 import pytest
 
+from minik8s.api.documents import find_condition, is_condition_true
 from minik8s.control.apiserver.extensions import crd_name_status
-from minik8s.control.apiserver.resources.customresourcedefinition import find_condition, is_condition_true
 from tests.control.apiserver.extensions.samples import definition, version
 from tests.control.apiserver.test_lagging import DEFINITIONS, GADGET, GADGETS, two_servers
 from tests.sim.control.servers import named

@@ -1,6 +1,6 @@
 """The admission plugin ExtendedResourceToleration: pods that request a device tolerate the taint of its nodes."""
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, containers_of
 from minik8s.control.apiserver.request.admission import AdmissionAttributes, AdmissionPlugin
 from minik8s.control.apiserver.rules.resourcenames import is_extended
 from minik8s.kit.data.json_tree import to_hashable
@@ -17,7 +17,7 @@ class ExtendedResourceToleration(AdmissionPlugin):
     async def mutate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Adds one toleration per resource, sorted by name."""
         spec = document.get("spec", {})
-        containers = [*(spec.get("containers") or ()), *(spec.get("initContainers") or ())]
+        containers = containers_of(document)
         requested = {
             name for container in containers for name in (container.get("resources") or {}).get("requests") or ()
         }

@@ -15,7 +15,7 @@ from collections.abc import Mapping, Sequence
 import msgspec
 
 from minik8s.api import errors
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, controller_of
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.admission.pod_security_standards import LATEST, find_pod_violations
 from minik8s.control.apiserver.bodies.validation_causes import invalid
@@ -151,8 +151,8 @@ class PodSecurity(AdmissionPlugin):
         for pod in pods:
             if pod.get("spec", {}).get("runtimeClassName") in self._config.exempt_runtime_classes:
                 continue
-            owners = pod["metadata"].get("ownerReferences") or ()
-            uid = next((owner["uid"] for owner in owners if owner.get("controller")), None)
+            owner = controller_of(pod)
+            uid = owner["uid"] if owner else None
             if uid in seen_controllers:
                 remaining.append(pod)
                 continue

@@ -12,7 +12,7 @@ import random
 
 import msgspec
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, find_condition, is_condition_true
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.client.transport import Transport
@@ -25,8 +25,6 @@ from minik8s.control.apiserver.resources.customresourcedefinition import (
     CUSTOMRESOURCEDEFINITIONS,
     ESTABLISHED,
     TERMINATING,
-    find_condition,
-    is_condition_true,
 )
 from minik8s.control.apiserver.storage.registry import Registry
 from minik8s.kit.process.log import get_logger

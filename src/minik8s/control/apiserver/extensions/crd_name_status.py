@@ -11,8 +11,9 @@ only if the definition is unchanged. So API servers agree on who gets a name, ho
 import copy
 from collections.abc import Iterable
 
-from minik8s.api.documents import Document
-from minik8s.control.apiserver.resources.customresourcedefinition import ESTABLISHED, NAMES_ACCEPTED, find_condition
+from minik8s.api.conditions import transition_time
+from minik8s.api.documents import Document, find_condition
+from minik8s.control.apiserver.resources.customresourcedefinition import ESTABLISHED, NAMES_ACCEPTED
 from minik8s.control.apiserver.schemas.definition_validation import api_approval, has_invalid_ca_bundle
 
 _APPROVAL_CONDITION = "KubernetesAPIApprovalPolicyConformant"
@@ -69,10 +70,9 @@ def set_condition(document: Document, type_: str, status: str, reason: str, mess
     status_document = document.setdefault("status", {})
     conditions = status_document["conditions"] = list(status_document.get("conditions") or ())
     updated = {"type": type_, "status": status, "lastTransitionTime": now, "reason": reason, "message": message}
-    for index, each in enumerate(conditions):
-        if each["type"] == type_:
-            if each["status"] == status:
-                updated["lastTransitionTime"] = each.get("lastTransitionTime", now)
+    for index, condition in enumerate(conditions):
+        if condition["type"] == type_:
+            updated["lastTransitionTime"] = transition_time(condition, status, now)
             conditions[index] = updated
             return
     conditions.append(updated)

@@ -8,17 +8,13 @@ from collections.abc import Callable, Iterable, Mapping
 
 import msgspec
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, is_condition_true
 from minik8s.control.apiserver.extensions.conversion import Converter, NoConversion
 from minik8s.control.apiserver.extensions.custom_kind import build_resources, storage_prefix
 from minik8s.control.apiserver.extensions.custom_object_decoding import ConversionCache
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.resource_registry import ServedResources
-from minik8s.control.apiserver.resources.customresourcedefinition import (
-    CUSTOMRESOURCEDEFINITIONS,
-    ESTABLISHED,
-    is_condition_true,
-)
+from minik8s.control.apiserver.resources.customresourcedefinition import CUSTOMRESOURCEDEFINITIONS, ESTABLISHED
 from minik8s.kit.process.log import get_logger
 
 log = get_logger(__name__)

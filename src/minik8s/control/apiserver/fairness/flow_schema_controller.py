@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Mapping
 
 import msgspec
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, find_condition
 from minik8s.api.errors import StatusError
 from minik8s.api.request import MERGE_PATCH, Request
 from minik8s.client.transport import Transport
@@ -62,8 +62,8 @@ def with_dangling_condition(schema: Document, levels: Collection[str], now: str)
         says = {"status": "False", "reason": "Found", "message": f"{about} and it exists"}
     else:
         says = {"status": "True", "reason": "NotFound", "message": f"{about} but there is no such object"}
-    conditions = (schema.get("status") or {}).get("conditions") or []
-    if any(each["type"] == "Dangling" and says.items() <= each.items() for each in conditions):
+    dangling = find_condition(schema, "Dangling")
+    if dangling and says.items() <= dangling.items():
         return None
     return {"type": "Dangling", **says, "lastTransitionTime": now}
 

@@ -8,7 +8,7 @@ import json
 from typing import Any
 
 from minik8s.api import apiregistration_v1
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, find_condition
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_1035_label_errors, dns_subdomain_errors, path_segment_name_error
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -26,8 +26,7 @@ _GROUP_PRIORITY_MAX, _VERSION_PRIORITY_MAX = 20_000, 1_000
 
 def find_available_condition(document: Document) -> Document | None:
     """Returns the condition Available, or None if it was not checked yet."""
-    conditions = document.get("status", {}).get("conditions") or ()
-    return next((each for each in conditions if each["type"] == AVAILABLE), None)
+    return find_condition(document, AVAILABLE)
 
 
 def _set_defaults(document: Document) -> None:

@@ -4,7 +4,7 @@ Defines its validation and table columns.
 """
 
 from minik8s.api import apps_v1
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, controller_of
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import required, validate_immutable, validate_non_negative
 from minik8s.control.apiserver.resource import Resource
@@ -28,12 +28,12 @@ def _validate_update(new: Document, old: Document) -> list[Cause]:
 
 def _controller_cell(revision: Document) -> str:
     """Returns the table cell with the owner: `statefulset.apps/web`."""
-    for owner in revision["metadata"].get("ownerReferences", ()):
-        if owner.get("controller"):
-            group = owner.get("apiVersion", "").rpartition("/")[0]
-            kind = owner.get("kind", "").lower()
-            return f"{kind}.{group}/{owner.get('name', '')}" if group else f"{kind}/{owner.get('name', '')}"
-    return NONE
+    owner = controller_of(revision)
+    if owner is None:
+        return NONE
+    group = owner.get("apiVersion", "").rpartition("/")[0]
+    kind = owner.get("kind", "").lower()
+    return f"{kind}.{group}/{owner.get('name', '')}" if group else f"{kind}/{owner.get('name', '')}"
 
 
 CONTROLLERREVISIONS = Resource(

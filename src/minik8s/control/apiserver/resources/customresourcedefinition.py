@@ -10,18 +10,6 @@ NON_STRUCTURAL = "NonStructuralSchema"
 CLEANUP_FINALIZER = "customresourcecleanup.apiextensions.k8s.io"
 
 
-def find_condition(document: Document, type_: str) -> Document | None:
-    """Returns a condition of a definition, or None."""
-    conditions = document.get("status", {}).get("conditions") or ()
-    return next((each for each in conditions if each["type"] == type_), None)
-
-
-def is_condition_true(document: Document, type_: str) -> bool:
-    """Whether a condition is true."""
-    current = find_condition(document, type_)
-    return current is not None and current["status"] == "True"
-
-
 def _set_defaults(document: Document) -> None:
     spec = document.setdefault("spec", {})
     if not spec.get("preserveUnknownFields"):

@@ -3,7 +3,7 @@
 from typing import Any
 
 from minik8s.api import core_v1
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, condition_status
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.duration import UNKNOWN
 from minik8s.api.syntax.names import label_key_errors, label_value_errors
@@ -51,8 +51,8 @@ _COLUMNS = (
 
 
 def _status_cell(node: Document) -> str:
-    ready = [item for item in node.get("status", {}).get("conditions", ()) if item["type"] == "Ready"]
-    words = [("Ready" if item["status"] == "True" else "NotReady") for item in ready] or ["Unknown"]
+    ready = condition_status(node, "Ready")
+    words = ["Unknown"] if ready is None else ["Ready" if ready == "True" else "NotReady"]
     if node.get("spec", {}).get("unschedulable"):
         words.append("SchedulingDisabled")
     return ",".join(words)

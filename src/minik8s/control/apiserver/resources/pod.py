@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from minik8s.api import core_v1
-from minik8s.api.documents import Document
+from minik8s.api.documents import FINAL_PHASES, Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import forbidden
 from minik8s.control.apiserver.resource import Resource
@@ -97,7 +97,7 @@ def _row_conditions(pod: Document) -> list[Document]:
 def _grace_period_s(pod: Document, requested_s: int | None) -> int:
     """Returns the grace period of a deletion: 0 unless the pod may be running."""
     spec, status = pod.get("spec", {}), pod.get("status", {})
-    if not spec.get("nodeName") or status.get("phase") in ("Succeeded", "Failed"):
+    if not spec.get("nodeName") or status.get("phase") in FINAL_PHASES:
         return 0
     return spec.get("terminationGracePeriodSeconds", 30) if requested_s is None else requested_s
 

@@ -6,7 +6,7 @@ Defines its defaults, validation and table columns.
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_network
 
 from minik8s.api import networking_v1
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, condition_status
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import (
     errors_to_invalid_causes,
@@ -43,8 +43,7 @@ def is_allocatable_address(network: IPv4Network | IPv6Network, address: IPv4Addr
 
 def is_ready(cidr: Document) -> bool:
     """Whether addresses may be allocated from a ServiceCIDR. It may be so before a controller has set its status."""
-    conditions = cidr.get("status", {}).get("conditions", ())
-    return all(each["status"] == "True" for each in conditions if each["type"] == "Ready")
+    return condition_status(cidr, "Ready") in (None, "True")
 
 
 def _set_defaults(cidr: Document) -> None:

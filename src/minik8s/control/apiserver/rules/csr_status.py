@@ -8,6 +8,7 @@ import base64
 import re
 from collections.abc import Sequence
 
+from minik8s.api.conditions import transition_time
 from minik8s.api.documents import Document
 from minik8s.api.errors import Cause
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -31,7 +32,7 @@ def set_condition_times(new: Document, old: Document, now: str) -> None:
     for condition in _status_conditions(new):
         condition.setdefault("lastUpdateTime", now)
         same = before.get((condition.get("type"), condition.get("status")), {})
-        condition.setdefault("lastTransitionTime", same.get("lastTransitionTime") or now)
+        condition.setdefault("lastTransitionTime", transition_time(same, condition.get("status", ""), now))
 
 
 def keep_approval_conditions(new: Document, old: Document) -> None:

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import FINAL_PHASES, Document
 from minik8s.api.syntax.duration import format_time_since
 from minik8s.control.apiserver.rules.podcontext import is_sidecar
 
@@ -91,7 +91,7 @@ def _deletion_status(pod: Document) -> str:
     status = pod.get("status", {})
     if status.get("reason") == "NodeLost":
         return "Unknown"
-    return "" if status.get("phase") in ("Succeeded", "Failed") else "Terminating"
+    return "" if status.get("phase") in FINAL_PHASES else "Terminating"
 
 
 def _termination_reason(terminated: Document) -> str:

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, is_condition_true
 from minik8s.api.errors import Cause
 from minik8s.api.syntax.names import dns_1035_label_errors, dns_subdomain_errors
 from minik8s.control.apiserver.bodies.validation_causes import (
@@ -110,16 +110,11 @@ def _immutable_field_errors(spec: Document, old: Document) -> list[Cause]:
     """Returns errors for changed fields that are immutable, some of them only once the kind is served."""
     before, names = old["spec"], spec.get("names", {})
     causes: list[Cause] = []
-    if _is_established(old):
+    if is_condition_true(old, "Established"):
         causes += validate_immutable("spec.scope", spec.get("scope"), before.get("scope"))
         causes += validate_immutable("spec.names.kind", names.get("kind"), before["names"].get("kind"))
     causes += validate_immutable("spec.group", spec.get("group"), before.get("group"))
     return causes + validate_immutable("spec.names.plural", names.get("plural"), before["names"].get("plural"))
-
-
-def _is_established(definition: Document) -> bool:
-    conditions = (definition.get("status") or {}).get("conditions") or ()
-    return any(each["type"] == "Established" and each["status"] == "True" for each in conditions)
 
 
 def _spec_errors(spec: Document, old: Document | None) -> list[Cause]:
@@ -153,7 +148,7 @@ def _spec_errors(spec: Document, old: Document | None) -> list[Cause]:
         is_known = bool(versions) and stored_schemas.get(versions[0].get("name", "")) == _openapi_schema(schema)
         causes += _schema_errors(schema, _COMMON_SCHEMA, has_status=has_status, is_known=is_known)
     causes += _common_field_errors(spec, "spec", _openapi_schema(spec.get("validation")))
-    checks_bundle = old is not None and _is_established(old) and not has_invalid_ca_bundle(old)
+    checks_bundle = old is not None and is_condition_true(old, "Established") and not has_invalid_ca_bundle(old)
     return causes + _conversion_errors(spec.get("conversion", {}), checks_bundle=checks_bundle)
 
 

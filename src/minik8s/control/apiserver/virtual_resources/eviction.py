@@ -19,7 +19,7 @@ from lightkube.models.policy_v1 import Eviction as EvictionModel
 from msgspec.structs import replace
 
 from minik8s.api import errors
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, is_active, is_ready, phase_of
 from minik8s.api.errors import Cause, StatusError
 from minik8s.api.kind import Kind
 from minik8s.api.request import Response
@@ -106,11 +106,10 @@ class EvictionHandler:
         Raises StatusError if it may not be.
         """
         pod = stored.document()
-        phase = pod.get("status", {}).get("phase")
-        if phase in ("Succeeded", "Failed") or "deletionTimestamp" in pod["metadata"]:
+        if not is_active(pod):
             return ""
         here = str(stored.revision)
-        if phase == "Pending":
+        if phase_of(pod) == "Pending":
             return here
         # As upstream, not from the cache, which may lack a new budget.
         page = await self._registry.list_page(key_prefix(PODDISRUPTIONBUDGETS, call.request.namespace))
@@ -134,7 +133,7 @@ class EvictionHandler:
             if stored is None:
                 return ""
             budget = stored.document()
-            if not _is_pod_ready(pod) and _allows_unready_pod_eviction(budget):
+            if not is_ready(pod) and _allows_unready_pod_eviction(budget):
                 return here
             spent = decrement_budget(budget, call.request.name, timestamp(self._clock))
             if call.is_dry_run:
@@ -220,11 +219,6 @@ def decrement_budget(budget: Document, pod_name: str, now: str) -> Document:
         changed |= {"type": "DisruptionAllowed", "message": ""}
         status["conditions"] = list((conditions | {"DisruptionAllowed": changed}).values())
     return new
-
-
-def _is_pod_ready(pod: Document) -> bool:
-    conditions = pod.get("status", {}).get("conditions", ())
-    return any(each["type"] == "Ready" and each["status"] == "True" for each in conditions)
 
 
 def _allows_unready_pod_eviction(budget: Document) -> bool:

@@ -19,7 +19,7 @@ from minik8s.api.compute_resources import device_quota, quota_usage, resource_li
 from minik8s.api.compute_resources.device_quota import ClaimUsageInputs
 from minik8s.api.compute_resources.resource_lists import Amounts
 from minik8s.api.core_v1 import EVENTS, PODS, RESOURCEQUOTAS, PersistentVolumeClaim, Pod, ResourceQuota, Service
-from minik8s.api.documents import Document
+from minik8s.api.documents import FINAL_PHASES, Document
 from minik8s.api.kind import Kind
 from minik8s.api.meta_v1 import ObjectWithMetadata, key_of, split_key
 from minik8s.api.resource_v1 import DEVICECLASSES, RESOURCECLAIMS, ResourceClaim
@@ -129,7 +129,7 @@ def _pod_quota_fields(pod: Pod) -> tuple[Any, ...]:
         spec and (spec.priorityClassName, spec.affinity),
         [(each.name, each.resources, each.allocatedResources) for each in statuses if each.resources is not None],
         [condition.reason for condition in conditions if condition.type == "PodResizePending"],
-        status and (status.phase in ("Failed", "Succeeded"), status.extendedResourceClaimStatus),
+        status and (status.phase in FINAL_PHASES, status.extendedResourceClaimStatus),
         (meta.deletionTimestamp, meta.deletionGracePeriodSeconds),
     )
 

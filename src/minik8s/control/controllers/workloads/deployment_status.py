@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.apps_v1 import Deployment, DeploymentStatus, ReplicaSet
-from minik8s.api.conditions import conditions_of
+from minik8s.api.conditions import conditions_of, transition_time
 from minik8s.control.controllers.workloads.rollout import RolloutBounds, desired_replicas
 from minik8s.kit.time.clock import rfc3339
 
@@ -188,14 +188,13 @@ def _set_condition(
     if before and (before.get("status"), before.get("reason")) == (status, reason) and before.get("lastUpdateTime"):
         return
     now = rfc3339(now_s)
-    changed = before.get("lastTransitionTime", now) if before and before.get("status") == status else now
     conditions[type_] = {
         "type": type_,
         "status": status,
         "reason": reason,
         "message": message,
         "lastUpdateTime": now,
-        "lastTransitionTime": changed,
+        "lastTransitionTime": transition_time(before, status, now),
     }
 
 
