@@ -15,7 +15,17 @@ def test_null_and_missing_fields_are_empty(document):
     assert documents.labels_of(document) == documents.annotations_of(document) == {}
     assert documents.controller_of(document) is None
     assert not documents.is_terminating(document)
+    assert documents.phase_of(document) == ""
+    assert documents.condition_status(document, "Ready") is None
     assert not documents.containers_of(documents.pod_template_of(document))
+
+
+@pytest.mark.parametrize(
+    ("phase", "deleted", "expected"),
+    [("Pending", None, True), ("Running", "2026-01-01T00:00:00Z", False), ("Failed", None, False)],
+)
+def test_a_pod_is_active_until_it_ends_or_is_deleted(phase, deleted, expected):
+    assert documents.is_active({"metadata": {"deletionTimestamp": deleted}, "status": {"phase": phase}}) == expected
 
 
 def test_the_controller_is_the_owner_that_says_so():

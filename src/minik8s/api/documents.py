@@ -10,13 +10,8 @@ from typing import Any
 Document = dict[str, Any]  # a JSON object: a whole Kubernetes object, or a part of one
 
 FINAL_PHASES = ("Succeeded", "Failed")
-WORKLOAD_KINDS = ("Deployment", "ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet", "Job")
 ROLLED_OUT_KINDS = ("Deployment", "StatefulSet", "DaemonSet")  # They replace their pods when the template changes.
-
-
-def metadata_of(document: Document) -> Document:
-    """Returns the metadata of an object or a template."""
-    return document.get("metadata") or {}
+WORKLOAD_KINDS = (*ROLLED_OUT_KINDS, "ReplicaSet", "ReplicationController", "Job")
 
 
 def spec_of(document: Document) -> Document:
@@ -32,27 +27,27 @@ def status_of(document: Document) -> Document:
 
 def name_of(document: Document) -> str:
     """Returns the name of an object."""
-    return metadata_of(document).get("name") or ""
+    return _metadata_of(document).get("name") or ""
 
 
 def namespace_of(document: Document) -> str:
     """Returns the namespace of an object; "" if it is cluster-scoped."""
-    return metadata_of(document).get("namespace") or ""
+    return _metadata_of(document).get("namespace") or ""
 
 
 def labels_of(document: Document) -> Mapping[str, str]:
     """Returns the labels of an object or a template."""
-    return metadata_of(document).get("labels") or {}
+    return _metadata_of(document).get("labels") or {}
 
 
 def annotations_of(document: Document) -> Mapping[str, str]:
     """Returns the annotations of an object or a template."""
-    return metadata_of(document).get("annotations") or {}
+    return _metadata_of(document).get("annotations") or {}
 
 
 def controller_of(document: Document) -> Document | None:
     """Returns the owner reference with controller=true. An object has at most one."""
-    for owner in metadata_of(document).get("ownerReferences") or ():
+    for owner in _metadata_of(document).get("ownerReferences") or ():
         if owner.get("controller"):
             return owner
     return None
@@ -60,7 +55,7 @@ def controller_of(document: Document) -> Document | None:
 
 def is_terminating(document: Document) -> bool:
     """Whether an object is being deleted."""
-    return bool(metadata_of(document).get("deletionTimestamp"))
+    return bool(_metadata_of(document).get("deletionTimestamp"))
 
 
 def conditions_of(document: Document) -> Sequence[Document]:
@@ -127,3 +122,7 @@ def containers_of(pod: Document) -> Sequence[Document]:
     """Returns the init containers and then the containers of a pod or a template, without ephemeral ones."""
     spec = spec_of(pod)
     return [*(spec.get("initContainers") or ()), *(spec.get("containers") or ())]
+
+
+def _metadata_of(document: Document) -> Document:
+    return document.get("metadata") or {}

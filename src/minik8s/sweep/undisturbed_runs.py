@@ -7,7 +7,7 @@ from itertools import chain
 
 import msgspec
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, namespace_of
 from minik8s.cluster.clients.request_log import LoggedRequest
 from minik8s.harness.changes import resource_of
 from minik8s.install.sample_references import has_name_within_value
@@ -44,7 +44,7 @@ class UndisturbedRuns:
 
         def namespace(document: Document) -> str:
             own = stored.get(_kind_and_name(document))
-            return "" if own == "" else _namespace_of(document) or own or ""  # A cluster-scoped object may name one.
+            return "" if own == "" else namespace_of(document) or own or ""  # A cluster-scoped object may name one.
 
         latest: dict[object, Document] = {}  # A later version of an object replaces the earlier one.
         for number, document in enumerate(self.manifest):
@@ -194,7 +194,3 @@ def _has_name_generated_for_program(document: Document) -> bool:
 
 def _kind_and_name(document: Document) -> tuple[str, str]:
     return document["kind"], document["metadata"].get("name", "")
-
-
-def _namespace_of(document: Document) -> str:
-    return document["metadata"].get("namespace") or ""

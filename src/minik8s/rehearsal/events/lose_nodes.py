@@ -3,12 +3,12 @@
 from collections.abc import Hashable, Iterator, Sequence
 from functools import partial
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, has_ended
 from minik8s.api.volumes.volume_matching import PROVISIONED_BY
 from minik8s.rehearsal.events.event import EventKind, InstalledSource, PlannedEvent
 from minik8s.rehearsal.observation.cluster_state import ClusterState, annotation_of
 from minik8s.rehearsal.observation.recording import StepKind
-from minik8s.rehearsal.observation.workloads import has_ended, workload_of
+from minik8s.rehearsal.observation.workloads import workload_of
 from minik8s.rehearsal.runs.node_actions import delete_node, set_lost, start_replacement
 from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
 from minik8s.rehearsal.setup.nodes import HOSTNAME_LABEL, ZONE_LABEL, zones_of

@@ -3,10 +3,11 @@
 from collections.abc import Iterator
 from functools import partial
 
+from minik8s.api.documents import ROLLED_OUT_KINDS, node_of
 from minik8s.rehearsal.events.event import EventKind, InstalledSource, PlannedEvent, target_names
-from minik8s.rehearsal.observation.cluster_state import ObjectName, node_of
+from minik8s.rehearsal.observation.cluster_state import ObjectName
 from minik8s.rehearsal.observation.recording import StepKind
-from minik8s.rehearsal.observation.workloads import ROLLED_OUT_KINDS, claims_of, workloads_of
+from minik8s.rehearsal.observation.workloads import claims_of, workloads_of
 from minik8s.rehearsal.runs.node_actions import add_nodes, add_nodes_while_they_help
 from minik8s.rehearsal.runs.object_writer import require_success
 from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Collection, Hashable, Iterator, Mapping
 from typing import NamedTuple, TypeVar, cast
 
-from minik8s.api.documents import Document, controller_of
+from minik8s.api.documents import Document, annotations_of, controller_of, labels_of, node_of
 from minik8s.install.manifest_lookup import is_built_in
 
 Changes = Mapping[str, Document | None]
@@ -36,17 +36,7 @@ def reference_to(document: Document) -> ObjectName:
 
 def annotation_of(document: Document, key: str) -> str:
     """Return an annotation of an object; "" if it has none with this key."""
-    return str((document["metadata"].get("annotations") or {}).get(key) or "")
-
-
-def labels_of(document: Document) -> Mapping[str, str]:
-    """Return the labels of an object."""
-    return document["metadata"].get("labels") or {}
-
-
-def node_of(pod: Document) -> str:
-    """Return the node of a pod; "" if it has none yet."""
-    return str(pod["spec"].get("nodeName") or "")
+    return str(annotations_of(document).get(key) or "")
 
 
 def owner_of(document: Document) -> ObjectName | None:

@@ -2,9 +2,9 @@
 
 from collections.abc import Hashable, Iterable
 
-from minik8s.api.documents import Document, is_condition_true
-from minik8s.rehearsal.observation.cluster_state import ClusterState, ObjectVersions, node_of
-from minik8s.rehearsal.observation.workloads import Workload, has_ended, is_terminating, workload_of
+from minik8s.api.documents import Document, containers_of, has_ended, is_condition_true, is_terminating, node_of
+from minik8s.rehearsal.observation.cluster_state import ClusterState, ObjectVersions
+from minik8s.rehearsal.observation.workloads import Workload, workload_of
 
 _KUBERNETES_TIMEOUTS_S = 420.0
 """More than the longest that Kubernetes waits by default: six minutes, until it detaches a volume by force."""
@@ -21,9 +21,9 @@ def patience_s(workloads: Iterable[Workload]) -> float:
     delays = [0]
     for workload in workloads:
         delays.append(workload.document["spec"].get("minReadySeconds", 0) if workload.document else 0)
-        for spec in (pod["spec"] for pod in workload.pods[:1]):
-            containers = (*spec.get("initContainers", ()), *spec["containers"])
-            probes = (container.get(name) or {} for container in containers for name in _PROBES)
+        for pod in workload.pods[:1]:
+            spec = pod["spec"]
+            probes = (container.get(name) or {} for container in containers_of(pod) for name in _PROBES)
             delays.append(sum(probe.get("initialDelaySeconds", 0) for probe in probes))
             delays.append(spec.get("terminationGracePeriodSeconds", 0))
             delays += (toleration.get("tolerationSeconds", 0) for toleration in spec.get("tolerations", ()))

@@ -3,24 +3,10 @@
 from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
-from minik8s.api.documents import Document
-from minik8s.rehearsal.observation.cluster_state import (
-    Changes,
-    ClusterState,
-    ObjectName,
-    node_of,
-    owner_of,
-    reference_to,
-)
+from minik8s.api.documents import WORKLOAD_KINDS, Document, node_of
+from minik8s.rehearsal.observation.cluster_state import Changes, ClusterState, ObjectName, owner_of, reference_to
 from minik8s.rehearsal.observation.progress import is_progress
-from minik8s.rehearsal.observation.workloads import (
-    WORKLOAD_KINDS,
-    Workloads,
-    find_workload,
-    lost_nodes,
-    workload_of,
-    workloads_of,
-)
+from minik8s.rehearsal.observation.workloads import Workloads, find_workload, lost_nodes, workload_of, workloads_of
 
 
 class Affected(NamedTuple):

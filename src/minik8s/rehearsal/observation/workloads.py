@@ -3,20 +3,19 @@
 from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
-from minik8s.api.documents import Document, is_condition_true
-from minik8s.api.nodes.simulation import LOST
-from minik8s.rehearsal.observation.cluster_state import (
-    ClusterState,
-    ObjectName,
-    annotation_of,
+from minik8s.api.documents import (
+    ROLLED_OUT_KINDS,
+    WORKLOAD_KINDS,
+    Document,
+    has_ended,
+    is_condition_true,
+    is_terminating,
     node_of,
-    owner_of,
-    reference_to,
 )
+from minik8s.api.nodes.simulation import LOST
+from minik8s.rehearsal.observation.cluster_state import ClusterState, ObjectName, annotation_of, owner_of, reference_to
 from minik8s.why.cluster_objects import condition_or_empty, is_spec_observed
 
-ROLLED_OUT_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
-WORKLOAD_KINDS = (*ROLLED_OUT_KINDS, "ReplicaSet", "ReplicationController", "Job")
 _PARENTS = {"ReplicaSet": "Deployment", "Job": "CronJob"}
 _MIRROR = "kubernetes.io/config.mirror"
 
@@ -96,16 +95,6 @@ def claims_of(pod: Document) -> list[ObjectName]:
     """Return the PersistentVolumeClaims that a pod mounts."""
     sources = filter(None, (each.get("persistentVolumeClaim") for each in pod["spec"].get("volumes", ())))
     return [ObjectName("PersistentVolumeClaim", pod["metadata"]["namespace"], each["claimName"]) for each in sources]
-
-
-def has_ended(pod: Document) -> bool:
-    """Whether all containers of a pod have ended for good."""
-    return (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")
-
-
-def is_terminating(document: Document) -> bool:
-    """Whether the deletion of an object has begun."""
-    return bool(document["metadata"].get("deletionTimestamp"))
 
 
 def is_ready(pod: Document, lost: Collection[str]) -> bool:

@@ -6,7 +6,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, containers_of, labels_of, name_of, namespace_of
 from minik8s.api.nodes.simulation import LOST, SIMULATED
 from minik8s.rehearsal.observation.workloads import Workloads
 from minik8s.rehearsal.verdict.problems import Explanation, Problem
@@ -53,9 +53,8 @@ def hide_environment(value: Any) -> Any:
 
 def _private_values(pod: Document) -> Iterator[str]:
     """Yield the values of a pod's variables, except those that are part of its name, namespace or labels."""
-    metadata, spec = pod["metadata"], pod["spec"]
-    public = " ".join((metadata["name"], metadata["namespace"], *(metadata.get("labels") or {}).values()))
-    for container in (*spec.get("initContainers", ()), *spec["containers"]):
+    public = " ".join((name_of(pod), namespace_of(pod), *labels_of(pod).values()))
+    for container in containers_of(pod):
         values = (each.get("value", "") for each in container.get("env") or ())
         yield from (each for each in values if each not in public and not _ORDINARY_WORD.fullmatch(each))
 

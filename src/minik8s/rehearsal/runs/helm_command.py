@@ -13,13 +13,12 @@ from pathlib import Path
 from queue import Empty
 from time import monotonic
 
-from minik8s.api.documents import Document, is_condition_true
+from minik8s.api.documents import Document, has_ended, is_condition_true
 from minik8s.install.helm_charts import HELM_VARIABLES, find_helm, helm_hooks, write_helm_kubeconfig
 from minik8s.install.manifest_lookup import CRD, WEBHOOK_CONFIGURATIONS, is_built_in
 from minik8s.rehearsal.errors import RehearsalError
 from minik8s.rehearsal.observation.cluster_state import ObjectName, reference_to
 from minik8s.rehearsal.observation.recording import FailedAction
-from minik8s.rehearsal.observation.workloads import has_ended
 from minik8s.rehearsal.runs.helm_proxy import JSON, HelmProxy, HelmRequest, HelmResponse, forward
 from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
 from minik8s.rehearsal.setup.outside_servers import called_services, confine_to_cluster

@@ -2,12 +2,12 @@
 
 from collections.abc import Sequence
 
-from minik8s.api.documents import Document, controller_of, is_condition_true
+from minik8s.api.documents import Document, controller_of, has_ended, is_condition_true, is_terminating
 from minik8s.api.nodes.simulation import LOST
 from minik8s.rehearsal.errors import RehearsalError
 from minik8s.rehearsal.observation.cluster_state import ObjectName, reference_to
 from minik8s.rehearsal.observation.recording import FailedAction, StepKind
-from minik8s.rehearsal.observation.workloads import has_ended, is_mirror_pod, is_terminating
+from minik8s.rehearsal.observation.workloads import is_mirror_pod
 from minik8s.rehearsal.runs.object_writer import require_success
 from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
 from minik8s.rehearsal.setup.nodes import node_like, nodes_for

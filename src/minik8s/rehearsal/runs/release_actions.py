@@ -5,11 +5,10 @@ from math import inf
 
 from msgspec.structs import replace
 
-from minik8s.api.documents import Document, is_condition_true
+from minik8s.api.documents import Document, is_condition_true, is_terminating
 from minik8s.install.manifest_lookup import WEBHOOK_CONFIGURATIONS
 from minik8s.rehearsal.observation.cluster_state import annotation_of, reference_to
 from minik8s.rehearsal.observation.recording import FailedAction, StepKind
-from minik8s.rehearsal.observation.workloads import is_terminating
 from minik8s.rehearsal.runs.helm_command import BETWEEN_RELEASES_S, HelmCommand
 from minik8s.rehearsal.runs.rehearsed_cluster import RehearsedCluster
 from minik8s.rehearsal.setup.chart import fields_of

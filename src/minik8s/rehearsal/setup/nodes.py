@@ -3,11 +3,10 @@
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import count
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, containers_of, labels_of
 from minik8s.api.nodes.simulation import SIMULATED
 from minik8s.api.syntax import quantity
 from minik8s.rehearsal.errors import RehearsalError
-from minik8s.rehearsal.observation.cluster_state import labels_of
 
 ZONE_LABEL, HOSTNAME_LABEL = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
 DEFAULT_ZONES = ("local-a", "local-b", "local-c")
@@ -61,8 +60,8 @@ def nodes_for(pods: Iterable[Document], nodes: Sequence[Document]) -> list[Docum
     pools: dict[tuple[tuple[str, str], ...], dict[str, str]] = {}
     for pod in pods:
         requests = pools.setdefault(tuple(sorted(_required_labels(pod["spec"]).items())), {})
-        requests |= {name: "8" for name in _requested_resources(pod["spec"]) if "/" in name}
-        requests |= {name: "8Gi" for name in _requested_resources(pod["spec"]) if name.startswith("hugepages-")}
+        requests |= {name: "8" for name in _requested_resources(pod) if "/" in name}
+        requests |= {name: "8Gi" for name in _requested_resources(pod) if name.startswith("hugepages-")}
     names, added = _free_names(nodes), []
     for labels, resources in pools.items():
         for zone in zones:
@@ -125,8 +124,8 @@ def _required_labels(spec: Document) -> dict[str, str]:
     return labels | (spec.get("nodeSelector") or {})
 
 
-def _requested_resources(spec: Document) -> set[str]:
-    containers = (*spec.get("initContainers", ()), *spec["containers"])
+def _requested_resources(pod: Document) -> set[str]:
+    containers = containers_of(pod)
     return {name for each in containers for name in (each.get("resources") or {}).get("requests") or ()}
 
 

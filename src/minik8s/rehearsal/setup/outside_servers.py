@@ -9,10 +9,10 @@ from contextlib import suppress
 from ipaddress import ip_address
 from urllib.parse import urlsplit
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, labels_of
 from minik8s.install.manifest_lookup import WEBHOOK_CONFIGURATIONS, namespace_and_name, webhook_client_configs
 from minik8s.rehearsal.errors import RehearsalError
-from minik8s.rehearsal.observation.cluster_state import labels_of, reference_to
+from minik8s.rehearsal.observation.cluster_state import reference_to
 
 _SERVICE_LABEL = "kubernetes.io/service-name"
 _MALFORMED = (AttributeError, KeyError, TypeError, ValueError)

@@ -4,7 +4,7 @@ import json
 import re
 from collections.abc import Callable, Iterator, Sequence
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import ROLLED_OUT_KINDS, Document
 from minik8s.rehearsal.setup.chart import FieldPath, kind_and_name
 from minik8s.rehearsal.setup.value_variants import Values
 
@@ -15,7 +15,6 @@ _NOT_FOR_PRODUCTION = re.compile(r"(?i:diagnostic|debug|hostNetwork|hostPort)|\b
 _FOR_AVAILABILITY = re.compile(
     r"(?i:pdb|disruption|availab|replica|sentinel|quorum|persist|autoscal|affinity)|\b(ha|hpa|cluster)(?![a-z])"
 )
-_WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet")
 _OTHER_DECIDING_KINDS = ("PodDisruptionBudget", "HorizontalPodAutoscaler", "PersistentVolumeClaim")
 _PLACEMENT = ("affinity", "topologySpreadConstraints", "nodeSelector", "hostNetwork")
 _PODS_OF_A_DAEMONSET = 3
@@ -65,18 +64,18 @@ def availability_settings(objects: Sequence[Document]) -> dict[tuple[str, str], 
     settings = {}
     for document in objects:
         spec = _map_at(document, "spec")
-        if document["kind"] in _WORKLOADS:
+        if document["kind"] in ROLLED_OUT_KINDS:
             pod = _map_at(spec, "template", "spec")
             placement = {field: pod.get(field) for field in _PLACEMENT}
             spec = spec | {"selector": None, "template": [placement, list(_claim_names(document))]}
-        if document["kind"] in (*_WORKLOADS, *_OTHER_DECIDING_KINDS):
+        if document["kind"] in (*ROLLED_OUT_KINDS, *_OTHER_DECIDING_KINDS):
             settings[kind_and_name(document)] = repr(spec)
     return settings
 
 
 def count_pods(objects: Sequence[Document]) -> int:
     """Estimate how many pods some objects have on the default nodes."""
-    return sum(_pods_of(document, objects) for document in objects if document["kind"] in _WORKLOADS)
+    return sum(_pods_of(document, objects) for document in objects if document["kind"] in ROLLED_OUT_KINDS)
 
 
 def shares_a_disk(objects: Sequence[Document]) -> bool:
@@ -86,7 +85,7 @@ def shares_a_disk(objects: Sequence[Document]) -> bool:
         modes = _map_at(document, "spec").get("accessModes") or ()
         if document["kind"] == "PersistentVolumeClaim" and "ReadWriteMany" not in modes:
             exclusive.add(kind_and_name(document)[1])
-    workloads = [document for document in objects if document["kind"] in _WORKLOADS]
+    workloads = [document for document in objects if document["kind"] in ROLLED_OUT_KINDS]
     replicated = [workload for workload in workloads if _pods_of(workload, objects) > 1]
     return any(exclusive.intersection(_claim_names(workload)) for workload in replicated)
 

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
-from minik8s.api.documents import Document
-from minik8s.rehearsal.observation.cluster_state import ObjectName, labels_of
+from minik8s.api.documents import Document, labels_of
+from minik8s.rehearsal.observation.cluster_state import ObjectName
 from minik8s.rehearsal.observation.recording import StepKind
 from minik8s.rehearsal.observation.workloads import is_lost
 from minik8s.rehearsal.verdict.judged_moment import JudgedMoment

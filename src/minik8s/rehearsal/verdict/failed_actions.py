@@ -3,11 +3,11 @@
 import re
 from collections.abc import Iterator
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, is_terminating, labels_of
 from minik8s.api.syntax.selectors import label_selector_matches
-from minik8s.rehearsal.observation.cluster_state import ClusterState, ObjectName, labels_of, reference_to
+from minik8s.rehearsal.observation.cluster_state import ClusterState, ObjectName, reference_to
 from minik8s.rehearsal.observation.recording import FailedAction, StepKind
-from minik8s.rehearsal.observation.workloads import is_terminating, workload_of
+from minik8s.rehearsal.observation.workloads import workload_of
 from minik8s.rehearsal.verdict.judged_moment import JudgedMoment
 from minik8s.rehearsal.verdict.problems import Explanation, Problem, ProblemKind
 from minik8s.rehearsal.verdict.why_answers import as_sentence, explain

@@ -3,9 +3,8 @@
 from collections.abc import Sequence
 from contextlib import suppress
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, labels_of
 from minik8s.api.syntax.selectors import label_selector_matches
-from minik8s.rehearsal.observation.cluster_state import labels_of
 
 MONITORING = "monitoring.coreos.com/v1"
 _ENDPOINTS = {"ServiceMonitor": "endpoints", "PodMonitor": "podMetricsEndpoints"}

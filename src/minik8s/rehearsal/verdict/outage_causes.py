@@ -5,9 +5,9 @@
 
 from collections.abc import Collection
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, labels_of, node_of
 from minik8s.api.syntax.selectors import label_selector_matches
-from minik8s.rehearsal.observation.cluster_state import ClusterState, ObjectName, labels_of, node_of, reference_to
+from minik8s.rehearsal.observation.cluster_state import ClusterState, ObjectName, reference_to
 from minik8s.rehearsal.observation.recording import StepKind
 from minik8s.rehearsal.observation.workloads import claims_of, is_ready, lost_nodes
 from minik8s.rehearsal.setup.nodes import HOSTNAME_LABEL, ZONE_LABEL, zones_of

@@ -4,8 +4,8 @@ import math
 from collections import Counter
 from collections.abc import Iterator
 
-from minik8s.api.documents import Document
-from minik8s.rehearsal.observation.cluster_state import ObjectName, labels_of
+from minik8s.api.documents import Document, labels_of
+from minik8s.rehearsal.observation.cluster_state import ObjectName
 from minik8s.rehearsal.observation.recording import StepKind
 from minik8s.rehearsal.observation.service_endpoints import ready_endpoints
 from minik8s.rehearsal.observation.workloads import Workload

@@ -2,14 +2,14 @@
 
 from collections.abc import Iterator
 
+from minik8s.api.documents import is_terminating, node_of
 from minik8s.install.manifest_lookup import is_built_in
-from minik8s.rehearsal.observation.cluster_state import ClusterState, ObjectName, node_of
+from minik8s.rehearsal.observation.cluster_state import ClusterState, ObjectName
 from minik8s.rehearsal.observation.recording import StepKind
 from minik8s.rehearsal.observation.workloads import (
     Workload,
     claims_of,
     is_ready,
-    is_terminating,
     lost_nodes,
     operator_resource_of,
     scheduling_failure,

@@ -7,7 +7,7 @@ many fields hides that. No second creation is needed as a reference: a value tha
 import re
 from collections.abc import Collection, Iterator, Sequence
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, has_ended
 from minik8s.sweep.checks.update_differences import HISTORY_KINDS, IMMUTABLE_PATHS
 from minik8s.sweep.observation.comparable_objects import NamePatterns, ObjectId, comparable_state, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
@@ -19,7 +19,6 @@ from minik8s.sweep.specs.schema_changes import (
     format_addition,
     leaf_changes,
     parse_change,
-    value_at,
     with_prerequisites,
 )
 
@@ -109,9 +108,8 @@ def _has_references(change: str) -> bool:
 
 
 def _must_follow(document: Document) -> bool:
-    has_ended = value_at(document, ("status", "phase")) in ("Succeeded", "Failed")
     is_gone = document.get("isDeleted") or "deletionTimestamp" in document["metadata"]
-    return document["kind"] not in HISTORY_KINDS and not (has_ended or is_gone or is_task_pod(document))
+    return document["kind"] not in HISTORY_KINDS and not (has_ended(document) or is_gone or is_task_pod(document))
 
 
 def _is_updatable(path: str, value: str) -> bool:

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import ROLLED_OUT_KINDS, Document
 from minik8s.sweep.checks.expectation import NotedProblems, SettledStep
 from minik8s.sweep.checks.harm_classification import is_derived_object
 from minik8s.sweep.checks.update_differences import HISTORY_KINDS
@@ -14,7 +14,6 @@ from minik8s.sweep.observation.comparable_objects import NamePatterns, ObjectId,
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, is_harmful
 from minik8s.sweep.observation.end_state_problems import custom_resources, is_ready, status_text
-from minik8s.sweep.observation.workloads import WORKLOADS
 from minik8s.sweep.specs.schema_changes import (
     value_at,
 )
@@ -117,5 +116,5 @@ def _with_new_template(update: Update) -> list[Document]:
     def template(workload: Document) -> str:
         return json.dumps([workload["metadata"].get("uid"), value_at(workload, ("spec", "template"))], sort_keys=True)
 
-    earlier = {template(each) for each in update.before if each["kind"] in WORKLOADS}
-    return [each for each in update.after if each["kind"] in WORKLOADS and template(each) not in earlier]
+    earlier = {template(each) for each in update.before if each["kind"] in ROLLED_OUT_KINDS}
+    return [each for each in update.after if each["kind"] in ROLLED_OUT_KINDS and template(each) not in earlier]

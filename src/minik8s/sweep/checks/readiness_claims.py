@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import ROLLED_OUT_KINDS, Document
 from minik8s.harness.changes import BASE
 from minik8s.sweep.checks.expectation import Expectation, SettledStep
 from minik8s.sweep.observation.comparable_objects import NamePatterns, ObjectId, object_id
@@ -13,7 +13,6 @@ from minik8s.sweep.observation.differences import Difference
 from minik8s.sweep.observation.end_state_problems import custom_resources, is_custom_resource, is_ready, stuck_deletions
 from minik8s.sweep.observation.outcomes import StateAfterStep
 from minik8s.sweep.observation.server_pods import is_server_pod
-from minik8s.sweep.observation.workloads import WORKLOADS
 from minik8s.why.conditions import GOOD, conditions_of, is_outdated, overall_readiness, phase_of
 
 _OTHER_THAN_SERVING = re.compile(r"active|succe\w+|completed?|bound", re.IGNORECASE)
@@ -128,7 +127,7 @@ def untrue_statuses_of_workload(
 
 def serving_workloads(resource: Document, documents: Sequence[Document]) -> list[Document]:
     """Return the workloads of a resource that should have pods which run until they are stopped."""
-    own = (each for each in dependents(resource, documents) if each["kind"] in WORKLOADS)
+    own = (each for each in dependents(resource, documents) if each["kind"] in ROLLED_OUT_KINDS)
     return [each for each in own if each.get("spec", {}).get("replicas") != 0]
 
 

@@ -6,7 +6,7 @@ The wording of a reason or a message does not matter.
 import re
 from collections.abc import Iterable, Iterator, Sequence
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import Document, status_of
 from minik8s.harness.finding_ids import error_signature
 from minik8s.sweep.observation.comparable_objects import object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
@@ -40,7 +40,7 @@ def reported_failures(
         target = object_id(resource, undisturbed.names)
         alike = (document for document in undisturbed.usual_objects.values() if document["kind"] == target.kind)
         usual = undisturbed.usual_objects.get(target) or next(alike, {})
-        statements = _new_statements(_status(resource), _status(usual), history, has_other_spec)
+        statements = _new_statements(status_of(resource), status_of(usual), history, has_other_spec)
         for text in (*statements, *_warnings(resource, events)):
             yield Difference(DifferenceKind.REPORTED, end.phase, target, actual=text)
 
@@ -81,10 +81,6 @@ def _names(status: Document) -> set[str]:
 def _statements(status: Document) -> list[str]:
     fields = (f"{name}: {value}" for name, value in _text_fields(status))
     return [*map(_condition_text, conditions_of(status)), *fields]
-
-
-def _status(resource: Document) -> Document:
-    return status if isinstance(status := resource.get("status"), dict) else {}
 
 
 def _text_fields(status: Document) -> list[tuple[str, str]]:

@@ -7,14 +7,14 @@ from collections.abc import Iterable, Iterator, Sequence
 import msgspec
 from msgspec.structs import replace
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import ROLLED_OUT_KINDS, Document
 from minik8s.harness.changes import StoreChange
 from minik8s.sweep.checks.expectation import WorkingObjects
 from minik8s.sweep.observation.comparable_objects import NamePatterns, ObjectId, State, object_id
 from minik8s.sweep.observation.difference_kinds import DifferenceKind
 from minik8s.sweep.observation.differences import Difference, is_harmful, is_health_field, is_number_change
 from minik8s.sweep.observation.outcomes import StateAfterStep
-from minik8s.sweep.observation.workloads import WORKLOADS, resources_of
+from minik8s.sweep.observation.workloads import resources_of
 from minik8s.sweep.observation.write_loops import changed_paths
 from minik8s.sweep.specs.field_values import MARK
 from minik8s.sweep.specs.schema_changes import (
@@ -26,7 +26,7 @@ HISTORY_KINDS = ("Job", "Namespace", "PersistentVolumeClaim", "PersistentVolume"
 _KEPT_ON_PURPOSE = ("PersistentVolumeClaim", "PersistentVolume", "CustomResourceDefinition")
 """Deleting an object of these kinds would delete the data of users."""
 IMMUTABLE_PATHS = ("spec.volumeClaimTemplates", "spec.selector.matchLabels", "spec.podManagementPolicy")
-_WORKLOAD_KEYS = tuple(f"{resource}/" for resource in resources_of(*WORKLOADS))
+_WORKLOAD_KEYS = tuple(f"{resource}/" for resource in resources_of(*ROLLED_OUT_KINDS))
 
 
 def does_lasting_harm(difference: Difference, resource: ObjectId) -> bool:

@@ -4,13 +4,13 @@ from collections.abc import Iterator, Sequence
 from time import monotonic, sleep
 from typing import ClassVar
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import ROLLED_OUT_KINDS, Document
 from minik8s.install.apply_objects import REQUEST_S
 from minik8s.sweep.checks.overwritten_fields import WorkingDespiteAdmission
 from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import ObjectClient, RequestDeniedByCluster
-from minik8s.sweep.observation.workloads import WORKLOADS, resources_of
+from minik8s.sweep.observation.workloads import resources_of
 from minik8s.sweep.setup.scenario import has_created_object
 from minik8s.sweep.specs.field_values import MARK
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns
@@ -18,7 +18,7 @@ from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 _VERSION = "admissionregistration.k8s.io/v1"
 _PROBE = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": MARK, "namespace": "default"}}
 _PROBE_EVERY_S = 0.05
-_WITH_PODS = resources_of(*WORKLOADS, "ReplicaSet", "Job")
+_WITH_PODS = resources_of(*ROLLED_OUT_KINDS, "ReplicaSet", "Job")
 
 
 def label_or_annotation_patch_cel(field: str, key: str, value: str) -> str:

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import ClassVar
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import ROLLED_OUT_KINDS, Document
 from minik8s.sweep.checks.expectation import Expectation
 from minik8s.sweep.checks.overwritten_fields import (
     FOREIGN_KEY,
@@ -17,7 +17,6 @@ from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.injection import DisturbedRun, ExternalChangeInjection
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
 from minik8s.sweep.observation.comparable_objects import object_id
-from minik8s.sweep.observation.workloads import WORKLOADS
 from minik8s.sweep.specs.pod_changes import ANNOTATIONS, additions, template_changes
 from minik8s.sweep.specs.schema_changes import (
     apply_changes,
@@ -36,7 +35,7 @@ class ForeignMetadata(ExternalChangeInjection):
         "annotated": "another controller adds an annotation and a finalizer to the objects, and the resource is updated"
     }
     group = "others"
-    object_kinds: ClassVar[tuple[str, ...]] = ("Service", "Ingress", "ServiceAccount", *WORKLOADS)
+    object_kinds: ClassVar[tuple[str, ...]] = ("Service", "Ingress", "ServiceAccount", *ROLLED_OUT_KINDS)
     expects: ClassVar[type[Expectation]] = KeptMetadata
     expectation: KeptMetadata
 
@@ -86,7 +85,7 @@ class RolloutRestart(ForeignMetadata):
     """`kubectl rollout restart`, which adds an annotation to the template of a workload."""
 
     kinds: ClassVar = {"rollout-restarted": "somebody restarts the workloads with `kubectl rollout restart`"}
-    object_kinds: ClassVar = WORKLOADS
+    object_kinds: ClassVar = ROLLED_OUT_KINDS
     expects = KeptRestart
 
     def write_to_objects(self) -> None:

@@ -8,7 +8,7 @@ from contextlib import suppress
 from time import monotonic, sleep
 from typing import ClassVar
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import ROLLED_OUT_KINDS, Document
 from minik8s.api.fault_injection.faults import Fault
 from minik8s.api.fault_injection.request_filter import RequestFilter
 from minik8s.install.apply_objects import REQUEST_S
@@ -21,7 +21,7 @@ from minik8s.sweep.disturbances.disturbance import Disturbance
 from minik8s.sweep.disturbances.held_faults import HeldFault
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
 from minik8s.sweep.observation.server_pods import is_server_pod_cel
-from minik8s.sweep.observation.workloads import WORKLOADS, resources_of
+from minik8s.sweep.observation.workloads import resources_of
 from minik8s.sweep.specs.field_values import MARK
 from minik8s.sweep.specs.pod_changes import LABELS, additions, template_changes
 from minik8s.sweep.specs.schema_changes import (
@@ -46,7 +46,7 @@ class HeldUpdate(HeldFault):
 
     @classmethod
     def plan(cls, undisturbed: UndisturbedRuns) -> Iterator[Disturbance]:
-        has_workloads = any(each.kind in WORKLOADS for each in undisturbed.created_objects)
+        has_workloads = any(each.kind in ROLLED_OUT_KINDS for each in undisturbed.created_objects)
         for resource in undisturbed.primary_objects[:1] if has_workloads and undisturbed.long_running_pods else ():
             for changes in filter(None, cls.updates(resource, object_schema(resource, undisturbed.definitions))):
                 yield from (Disturbance(kind, change=join_changes(changes)) for kind in cls.kinds)
@@ -105,7 +105,7 @@ class DeniedUpdate(HeldUpdate):
     expects = ReportedUpdateRefusal
 
     def hold(self) -> None:
-        resources = resources_of(*WORKLOADS)
+        resources = resources_of(*ROLLED_OUT_KINDS)
         fault = Fault("forbidden", RequestFilter(("update", "patch"), resources, user_agent="*"))
         self.run.inject_fault(fault, self.until_deletion)
 

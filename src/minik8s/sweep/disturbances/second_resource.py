@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import ClassVar
 
-from minik8s.api.documents import Document
+from minik8s.api.documents import ROLLED_OUT_KINDS, Document
 from minik8s.sweep.checks.other_resources import SECOND_NAME, SeparateResources
 from minik8s.sweep.checks.readiness_claims import dependents
 from minik8s.sweep.disturbances.disturbance import Disturbance
@@ -12,10 +12,9 @@ from minik8s.sweep.disturbances.injection import ExternalChangeInjection
 from minik8s.sweep.disturbances.namespaces_and_long_names import renamed_copy
 from minik8s.sweep.disturbances.object_client import RequestDeniedByCluster
 from minik8s.sweep.observation.end_state_problems import custom_resources, is_custom_resource
-from minik8s.sweep.observation.workloads import WORKLOADS
 from minik8s.sweep.undisturbed_runs import UndisturbedRuns
 
-_WITH_PODS = (*WORKLOADS, "Job", "Pod")
+_WITH_PODS = (*ROLLED_OUT_KINDS, "Job", "Pod")
 
 
 class SecondResource(ExternalChangeInjection):

@@ -3,9 +3,8 @@
 from collections.abc import Sequence
 from contextlib import suppress
 
-from minik8s.api.documents import Document, controller_of
+from minik8s.api.documents import ROLLED_OUT_KINDS, Document, controller_of
 from minik8s.sweep.observation.end_state_problems import is_ready
-from minik8s.sweep.observation.workloads import WORKLOADS
 from minik8s.why.cluster_objects import cluster_objects_from_documents, resource_of
 
 _ANSWERS_MAX = 3
@@ -21,7 +20,7 @@ def stuck_objects(documents: Sequence[Document]) -> list[Document]:
         if resource_of(each) == "pods"
         and each.get("status", {}).get("phase") != "Succeeded"
         and not is_ready(each)
-        and (controller_of(each) or {}).get("kind") not in ("ReplicaSet", *WORKLOADS)
+        and (controller_of(each) or {}).get("kind") not in ("ReplicaSet", *ROLLED_OUT_KINDS)
     ]
     return [*workloads, *pods]
 
@@ -50,4 +49,4 @@ def _is_rolling_out(workload: Document) -> bool:
     if workload["kind"] == "DaemonSet":
         return bool(status.get("numberReady", 0) != status.get("desiredNumberScheduled", 0))
     counts = {status.get("replicas", 0), status.get("readyReplicas", 0), workload.get("spec", {}).get("replicas", 1)}
-    return workload["kind"] in WORKLOADS and len(counts) > 1
+    return workload["kind"] in ROLLED_OUT_KINDS and len(counts) > 1

@@ -1,8 +1,8 @@
 """What a sweep means by a workload. Pure."""
 
-WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet")
-"""The kinds that keep pods running, and replace them when their template changes."""
-POD_OWNERS = (*WORKLOADS, "ReplicaSet", "Job", "CronJob")
+from minik8s.api.documents import ROLLED_OUT_KINDS
+
+POD_OWNERS = (*ROLLED_OUT_KINDS, "ReplicaSet", "Job", "CronJob")
 """All kinds from whose templates Kubernetes derives further objects."""
 
 
