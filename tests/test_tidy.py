@@ -503,6 +503,18 @@ def test_http_sessions_and_tls_contexts_are_created_only_by_the_shared_helpers()
 SAID_ONCE = {
     r"^_?Document\b.* = ": ("api/documents.py", "Document"),
     r"%Y-%m-%dT%H:%M:%S(\.%f)?Z": ("kit/time/clock.py", "rfc3339 or micro_rfc3339"),
+    r"^def _?(name|namespace|labels|annotations|metadata|spec|status|phase|node|controller|containers|pod_template)_of"
+    r"\(\w+: Document\)": ("api/documents.py", "the reader of that name"),
+    r"^def _?(find_condition|conditions?_of|condition_status|is_condition_true)\(document: Document"
+    r'|"status".*"conditions".* if \w+(\["type"\]|\.get\("type"\)) ==': ("api/documents.py", "find_condition"),
+    r"^def _?is_(pod_|node_)?ready\((document|pod|node): Document\) -> bool:"
+    r'|== "Ready" and .*status.* == "True"': ("api/documents.py", "is_ready"),
+    r'"Succeeded", "Failed"|"Failed", "Succeeded"': ("api/documents.py", "has_ended or FINAL_PHASES"),
+    r'for .* if \w+\.get\("controller"\)|\.get\("controller"\):\s+return': ("api/documents.py", "controller_of"),
+    r'\.get\("jobTemplate"\)|\["jobTemplate"\]\["spec"\]\["template"\]': ("api/documents.py", "pod_template_of"),
+    r'\("Deployment", "(StatefulSet", "DaemonSet|DaemonSet", "StatefulSet)"\)'
+    r'|"ReplicationController", .*"Job"\)': ("api/documents.py", "ROLLED_OUT_KINDS or WORKLOAD_KINDS"),
+    r'\.get\("lastTransitionTime"(, now\)|\) or now)': ("api/conditions.py", "transition_time"),
 }
 
 
