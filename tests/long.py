@@ -24,6 +24,7 @@ LONG = (
     "tests/cluster/faults/test_split_processes.py",
     "tests/conformance/clients/test_kopf.py",
     "tests/cluster/faults/test_connection_faults.py",
+    "tests/sim/cluster/",
     "tests/sim/control/",
     "tests/control/controllers/test_old_news.py",
     "tests/mutants/test_quick.py",

@@ -56,14 +56,15 @@ class Scheduler:
     def run(self, main: asyncio.Task[Any]) -> None:
         """Run until `main` ends, or a rule is violated."""
         try:
-            self._run_steps(main)
+            self.run_until_done(main)
         finally:
             self.is_over = True
             for loop in self.loops:
                 self._unwind(loop)
             asyncio._set_running_loop(None)
 
-    def _run_steps(self, main: asyncio.Task[Any]) -> None:
+    def run_until_done(self, main: asyncio.Task[Any]) -> None:
+        """Run as `run` does, but leave all other tasks as they are."""
         ready, timers, current = self.ready, self.timers, None
         for _ in range(_STEPS_MAX):
             if self.is_over or main.done():

@@ -2,38 +2,29 @@
 
 import re
 
+from tests.sim.shrinking import leave_out, timeline
 from tests.sim.store.clients import CLIENTS
-from tests.sim.store.plan import Plan
+from tests.sim.store.plan import Actor, Plan
 from tests.sim.store.story import simulate
 from tests.sim.store.world import World
 
-_RUNS_MAX = 80
-_LINES_MAX = 40
-
 
 def shrink(plan: Plan, world: World) -> tuple[Plan, World]:
-    """Leave out clients and faults, many at first and then single ones, as long as the same rule is violated."""
-    rule, runs, size = world.scheduler.violation.rule, 0, len(plan.actors)
-    while size:
-        size, count = (size + 1) // 2, len(plan.actors)
-        for end in range(count, 0, -size):
-            if (runs := runs + 1) > _RUNS_MAX:
-                return plan, world
-            smaller = plan._replace(actors=plan.actors[: max(0, end - size)] + plan.actors[end:])
-            other = simulate(smaller)
-            if other.scheduler.violation and other.scheduler.violation.rule == rule:
-                plan, world = smaller, other
-        if size == 1 and len(plan.actors) == count:
-            break
-    return plan, world
+    """Leave out clients and faults as long as the same rule is violated."""
+
+    def violates(actors: tuple[Actor, ...]) -> World | None:
+        other = simulate(plan._replace(actors=actors))
+        violation = other.scheduler.violation
+        return other if violation and violation.rule == world.scheduler.violation.rule else None
+
+    actors, smallest = leave_out(plan.actors, world, violates)
+    return plan._replace(actors=actors), smallest
 
 
 def describe(plan: Plan, world: World) -> str:
     violation, story = world.scheduler.violation, world.scheduler.story
     kinds = ", ".join(actor.kind for actor in plan.actors if actor.kind in CLIENTS)
-    lines = [f"{at_s:8.3f} s  {sentence}" for at_s, sentence in (*story, (violation.at_s, violation.details))]
-    if len(lines) > _LINES_MAX:
-        lines[_LINES_MAX // 2 : -_LINES_MAX // 2] = ["           …"]
+    lines = timeline([*story, (violation.at_s, violation.details)])
     text = "\n".join(
         [
             f"of «{violation.rule}»",

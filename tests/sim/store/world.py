@@ -17,11 +17,14 @@ from tests.sim.store.raft_rules import RaftRules
 class World:
     """Clients, faults and administrators run on `loop`. The same seed and the same story give the same run."""
 
-    def __init__(self, seed: int, settings: Settings) -> None:
+    def __init__(
+        self, seed: int, settings: Settings, scheduler: Scheduler | None = None, network: Network | None = None
+    ) -> None:
+        """With a scheduler and a network, the members are part of a larger world."""
         self.seed, self.settings = seed, settings
-        self.scheduler = Scheduler()
+        self.scheduler = scheduler or Scheduler()
         self.loop = ProcessLoop(self.scheduler)
-        self.network = Network(settings)
+        self.network = network or Network(settings)
         self.history = CommittedHistory(self.scheduler, settings.flags.get("retention"))
         self.judge = Judge(self.scheduler, self.history, settings)
         names = [f"m{number}" for number in range(settings.members)]

@@ -1,0 +1,112 @@
+"""The connection of a component to the API servers: the real gRPC transport, with faults on top of it.
+
+Each watch lags by itself, and a write can be held or lose its response. Faults that are aimed wait for a write here,
+after the component has read and decided.
+"""
+
+from collections.abc import AsyncIterator, Sequence
+
+import msgspec
+
+from minik8s.api import errors
+from minik8s.api.request import Request, Response, WatchEvent
+from minik8s.client.client import Client
+from minik8s.client.transport import WatchStream
+from minik8s.client.transport_grpc import GrpcTransport
+from tests.sim.cluster.hosts import Process
+from tests.sim.cluster.objects import field
+
+SERVER_HOSTS = ("apiserver-0", "apiserver-1")
+WRITES, CREATES, DESTROYS = "writes", "creates", "destroys"
+_ROUTINE = ("leases", "events")
+_TAKEN = (b"finalizers", b"ownerReferences", b"claimRef", b"volumesAttached", b"DisruptionTarget")
+
+
+class HeldWrite:
+    """A write that a component is about to send. It waits until `release` is called."""
+
+    def __init__(self, process: Process, request: Request) -> None:
+        self.host, self.request = process.host, request
+        self.loses_response = False
+        self.released = process.create_future()
+
+    def __str__(self) -> str:
+        request = self.request
+        target = "/".join(filter(None, (request.resource, request.name, request.subresource)))
+        return f"{self.host.name} is about to {request.verb} {target}"
+
+    def release(self) -> None:
+        if not self.released.done():
+            self.released.set_result(None)
+
+
+def grpc_transport(process: Process, user: str, groups: Sequence[str], servers: Sequence[str]) -> GrpcTransport:
+    """Return a transport whose requests name their user and, as its first group, their host."""
+    return GrpcTransport([f"{server}:6444" for server in servers]).acting_as(user, (process.name, *groups))
+
+
+def connect(process: Process, user: str, *groups: str) -> Client:
+    transport = grpc_transport(process, user, groups, SERVER_HOSTS)
+    return Client(FaultyConnection(process, transport), field_manager=process.host.component)
+
+
+class FaultyConnection:
+    """The Transport of a component."""
+
+    def __init__(self, process: Process, inner: GrpcTransport) -> None:
+        self._process, self._world, self._inner = process, process.world, inner
+        self.close = inner.close
+
+    async def call(self, request: Request) -> Response:
+        if request.verb in ("get", "list"):
+            return await self._inner.call(request)
+        loses_response = self._process.rng.random() < self._world.weather.loss_rate(self._process.name)
+        if request.resource not in _ROUTINE:
+            self._check_write(request)
+            if trap := self._world.take_trap(_moments(request)):
+                held = HeldWrite(self._process, request)
+                trap.set_result(held)
+                await held.released
+                loses_response |= held.loses_response
+        response = await self._inner.call(request)
+        if loses_response:
+            self._world.scheduler.reach("a lost response")
+            raise errors.timeout("the response is lost")
+        return response
+
+    async def watch(self, request: Request) -> WatchStream:
+        return _LaggingWatch(self._process, request.resource, await self._inner.watch(request))
+
+    def _check_write(self, request: Request) -> None:
+        process, world = self._process, self._world
+        if request.verb == "delete" or request.subresource == "binding":
+            body = msgspec.json.decode(request.body)
+            if not field(body, "preconditions.uid") and not field(body, "metadata.uid"):
+                world.fail("a late write spares a namesake", f"{HeldWrite(process, request)} without its uid")
+        lease = world.history.now.get("Lease", process.lease, "kube-system")
+        is_deposed = lease and lease["spec.holderIdentity"] != process.identity
+        if is_deposed and not world.may_be_unaware(process.host):
+            world.fail("only a leader writes", f"{HeldWrite(process, request)} without its Lease", lease)
+
+
+def _moments(request: Request) -> list[str]:
+    if request.verb == "create":
+        return [DESTROYS if request.subresource else CREATES, WRITES]
+    is_destructive = request.verb != "patch" or any(word in request.body for word in _TAKEN)
+    return [DESTROYS, WRITES] if is_destructive else [WRITES]
+
+
+class _LaggingWatch:
+    """A watch whose events come in order, and late."""
+
+    def __init__(self, process: Process, resource: str, inner: WatchStream) -> None:
+        self._process, self._resource, self._inner = process, resource, inner
+        self.request_progress, self.close = inner.request_progress, inner.close
+
+    async def __aiter__(self) -> AsyncIterator[WatchEvent]:
+        world = self._process.world
+        async for event in self._inner:
+            if world.weather.lags:
+                written_s = None if event.type == "BOOKMARK" else world.history.times_s.get(event.revision)
+                await world.weather.wait_for_event(self._process.name, self._resource, written_s)
+            yield event

@@ -1,0 +1,220 @@
+"""The faults of a cluster. Each lasts for a time of its own, or until it is cancelled, and then takes itself back."""
+
+import asyncio
+import contextlib
+import math
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from random import Random
+
+from minik8s.control.apiserver.storage.store import StoreError
+from minik8s.wire.etcd import rpc_pb2 as rpc
+from tests.sim.cluster.connections import SERVER_HOSTS, HeldWrite
+from tests.sim.cluster.history import SERVERS
+from tests.sim.cluster.hosts import Host
+from tests.sim.cluster.plan import Step
+from tests.sim.cluster.stores import STORE
+from tests.sim.cluster.weather import Lag, lasting
+from tests.sim.cluster.world import World
+
+_DURATIONS_S = (0.3, 1, 1, 2, 2, 3, 3, 6, 12, 20)  # The last one outlasts a Lease.
+
+
+class Fault:
+    """One fault. With a held write, it strikes the component that is about to send it."""
+
+    def __init__(self, world: World, step: Step, held: HeldWrite | None) -> None:
+        self._world, self._step, self._held, self._rng = world, step, held, Random(step.seed)
+        self._duration_s = math.inf if step.is_lasting else self._rng.choice(_DURATIONS_S)
+
+    async def lag(self) -> None:
+        """Let the watches of one resource lag at all instances of a component."""
+        theme, rng = self._world.theme, self._rng
+        resource = rng.choice((theme.samples[self._step.sample].kind.plural, rng.choice(theme.resources)))
+        component = rng.choice(("controllers", "controllers", *theme.components, *["kubelet"] * bool(theme.nodes)))
+        delay_s = rng.choice((math.inf, math.inf, 0.5, 1.5))
+        lags = [Lag(host.name, resource, delay_s) for host in self._world.hosts.values() if host.component == component]
+        with lasting(self._world.weather.lags, *lags):
+            await self._last(f"the watches of {resource} at {component} {_lag_words(delay_s)}")
+
+    async def lag_store(self) -> None:
+        server = self._choose_server()
+        delay_s = self._rng.choice((math.inf, 0.3, 1.5))
+        with self._world.delaying(SERVERS), lasting(self._world.weather.lags, Lag(server, STORE, delay_s)):
+            await self._last(f"the store's events for {server} {_lag_words(delay_s)}", server)
+
+    async def cut_store(self) -> None:
+        server = self._choose_server()
+        with self._world.delaying(SERVERS), self._cutting([server], [STORE]):
+            await self._last(f"{server} is cut off from the store", server)
+
+    async def kill(self) -> None:
+        """Kill a process. One with a held write has just sent it."""
+        host = self._choose_host()
+        if self._held:
+            self._held.release()
+            await asyncio.sleep(0.0005)
+        with self._world.delaying(host.name):
+            await self._keep_down(host, "is killed")
+
+    async def freeze(self) -> None:
+        """Stop a process with its timers. One with a held write sends it when it thaws."""
+        host = self._choose_host()
+        host.freeze()
+        try:
+            if self._held:
+                self._held.release()
+            with self._world.delaying(host.name):
+                await self._last(f"{host.name} is frozen", host.name)
+        finally:
+            self._world.awoken_s[host.name] = self._world.scheduler.now_s
+            host.thaw()
+
+    async def cut(self) -> None:
+        """Cut a host off from all others, or a client from one API server."""
+        host = self._choose_host()
+        others = [name for name in (*self._world.hosts, STORE, "user") if name != host.name]
+        if host.component != SERVERS and not self._step.is_lasting and self._rng.random() < 0.4:
+            others = [self._rng.choice(SERVER_HOSTS)]
+        with self._world.delaying(host.name), self._cutting([host.name], others):
+            await self._last(f"{host.name} is cut off from {others[0] if len(others) == 1 else 'all'}", host.name)
+
+    async def lose_responses(self) -> None:
+        if self._held:
+            self._held.loses_response = True
+            self._world.scheduler.tell("its response is lost")
+            return
+        host = self._choose_host()
+        with self._world.delaying(SERVERS), lasting(self._world.weather.losses, (host.name, 0.3)):
+            await self._last(f"some writes of {host.name} get no response")
+
+    async def break_connections(self) -> None:
+        host = self._choose_host()
+        self._world.scheduler.tell(f"the connections of {host.name} break")
+        for socket in list(host.process.sockets if host.process else ()):
+            socket.close()
+
+    async def compact(self) -> None:
+        """Compact the store while an API server is cut off from it."""
+        await self.cut_store()
+        self._world.scheduler.tell("the store is compacted")
+        if not self._world.theme.has_raft:
+            with contextlib.suppress(StoreError):  # Nothing was written since the last time.
+                await self._world.store.connect().compact(rpc.CompactionRequest(revision=self._world.history.revision))
+
+    async def restore(self) -> None:
+        restore = self._world.store.back_up()
+        with self._world.delaying(SERVERS):
+            try:
+                await self._last("a backup is taken, and kept")
+            finally:
+                self._world.scheduler.tell("the store is restored from the backup")
+                restore()
+
+    async def reboot(self) -> None:
+        """Stop a kubelet. Its runtime may lose all pods meanwhile."""
+        node = self._rng.choice(list(self._world.nodes.values()))
+        if self._rng.random() < 0.5:
+            await self._keep_down(node.kubelet, "has no kubelet")
+        else:
+            await self._keep_down(node.kubelet, "reboots", node.lose_pods)
+
+    async def lose_node(self) -> None:
+        """Cut a node off for longer than the controllers wait for it. Its containers run on."""
+        self._duration_s = max(self._duration_s, 60)
+        with self._world.delaying("n0"), self._cutting(["n0"], SERVER_HOSTS):
+            await self._last("n0 is cut off", "n0")
+
+    async def fail_webhooks(self) -> None:
+        with lasting(self._world.weather.outages, "webhook"):
+            await self._last("webhooks fail", "webhook")
+
+    async def fail_driver(self) -> None:
+        """Let one of the driver's next calls fail, and all others of its name."""
+        for _ in range(self._rng.choice((1, 1, 2, 3))):
+            call = await self._world.driver.next_call()
+        self._duration_s *= 3
+        with lasting(self._world.weather.outages, call):
+            await self._last(f"the driver fails {call}")
+
+    async def kill_member(self) -> None:
+        store, name = self._world.store, self._choose_member()
+        if store.members.machines[name].process:
+            store.kill(name, cuts_power=self._rng.random() < 0.5)
+            try:
+                with self._world.delaying(SERVERS):
+                    await self._last(f"the store's member {name} is killed")
+            finally:
+                store.start(name)
+
+    async def freeze_member(self) -> None:
+        machine = self._world.store.members.machines[self._choose_member()]
+        if process := machine.process:
+            process.pause()
+            try:
+                with self._world.delaying(SERVERS):
+                    await self._last(f"the store's member {machine.name} is frozen")
+            finally:
+                if machine.process is process:
+                    process.resume()
+
+    async def cut_member(self) -> None:
+        name = self._choose_member()
+        with self._world.delaying(SERVERS), self._cutting([name], list(self._world.store.members.machines)):
+            await self._last(f"the store's member {name} is cut off from its peers")
+
+    def _choose_host(self) -> Host:
+        """Choose a host, and prefer leaders. A lasting fault leaves an instance of each component."""
+        if self._held:
+            return self._held.host
+        world, components = self._world, [SERVERS, SERVERS, *self._world.theme.components]
+        if self._step.is_lasting:
+            components = [component for component in components if components.count(component) > 1]
+        component = self._rng.choice(components if self._step.is_lasting else [*components, *world.nodes])
+        if component == SERVERS:
+            return world.hosts[self._choose_server()]
+        instances = [host for host in world.hosts.values() if component in (host.component, host.name)]
+        return (self._rng.random() < 0.8 and world.leader(component)) or self._rng.choice(instances)
+
+    def _choose_server(self) -> str:
+        """Prefer an API server that is in trouble already. Little happens while both are."""
+        troubled = [server for server in SERVER_HOSTS if not self._world.serves(server)]
+        return self._rng.choice(troubled if troubled and self._rng.random() < 0.9 else SERVER_HOSTS)
+
+    def _choose_member(self) -> str:
+        members = self._world.store.members
+        leader = members.leader()
+        return leader.name if leader and self._rng.random() < 0.6 else self._rng.choice(list(members.machines))
+
+    async def _keep_down(self, host: Host, story: str, meanwhile: Callable[[], Awaitable[None]] | None = None) -> None:
+        host.kill()
+        try:
+            if meanwhile:
+                await meanwhile()
+            await self._last(f"{host.name} {story}", host.name)
+        finally:
+            host.revive()
+
+    @contextlib.contextmanager
+    def _cutting(self, side: Sequence[str], other_side: Sequence[str]) -> Iterator[None]:
+        pairs = [(here, there) for here in side for there in other_side]
+        directions = [*pairs, *(pair[::-1] for pair in pairs)]
+        self._world.network.cuts.update(directions)
+        try:
+            yield
+        finally:
+            self._world.network.cuts.subtract(directions)
+
+    async def _last(self, story: str, *disabled: str) -> None:
+        """Wait for the end of the fault. Nothing is expected of what it has `disabled`."""
+        self._world.scheduler.tell(story + (" from now on" if self._step.is_lasting else f" for {self._duration_s} s"))
+        with lasting(self._world.weather.disabled, *disabled):
+            await asyncio.sleep(min(self._duration_s, 1e6))
+
+
+def _lag_words(delay_s: float) -> str:
+    return "are held back" if delay_s == math.inf else f"are {delay_s} s late"
+
+
+FAULTS: dict[str, Callable[[Fault], Awaitable[None]]] = {
+    name.replace("_", " "): fault for name, fault in vars(Fault).items() if not name.startswith("_")
+}

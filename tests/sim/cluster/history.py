@@ -1,0 +1,160 @@
+"""Every change in the store with its time and its writer, read without an API server. The rules judge by it."""
+
+import itertools
+import math
+import zlib
+from collections.abc import Callable, Iterator
+from contextvars import ContextVar
+from dataclasses import dataclass
+from typing import NamedTuple
+
+import msgspec
+
+from minik8s.store.in_process_store import LocalWatch
+from minik8s.store.services.service import KvWatchLeaseService
+from minik8s.wire.etcd import kv_pb2, rpc_pb2
+from tests.sim.cluster.objects import Object, State
+from tests.sim.store.processes import Scheduler
+
+USER, RESTORE = "user", "restore"
+SERVERS = "apiserver"
+UNREAD = ("events", "ranges", "clusterroles", "clusterrolebindings", "roles", "rolebindings")
+
+
+class Writer(NamedTuple):
+    """The host whose request has caused a change."""
+
+    host: str
+    verb: str = ""
+    subresource: str = ""
+
+    @property
+    def is_component(self) -> bool:
+        return self.host not in (USER, RESTORE)
+
+
+WRITER: ContextVar[Writer] = ContextVar("writer")
+"""Is set in an API server while it serves a request. Without it, the server writes for itself."""
+
+
+class Change(NamedTuple):
+    """One write of one object. None stands for an object that does not exist."""
+
+    revision: int
+    at_s: float
+    writer: Writer
+    before: Object | None
+    after: Object | None
+
+    @property
+    def obj(self) -> Object:
+        return self.after or self.before
+
+
+@dataclass
+class Delay:
+    """A time in which the requests of a host may have waited. Those of all hosts wait for the API servers."""
+
+    host: str
+    start_s: float
+    end_s: float = math.inf
+
+
+class History:
+    """`now` is the state of the store. `observers` get each change, once `now` has all changes of its revision."""
+
+    def __init__(self, scheduler: Scheduler) -> None:
+        self.now = State()
+        self.revision = 0
+        self.changes: list[Change] = []
+        self.observers: list[Callable[[Change], None]] = []
+        self.delays: list[Delay] = []
+        self.times_s: dict[int, float] = {}  # by revision
+        self.restored_s = -math.inf
+        self.fingerprint = 0
+        """A checksum of the keys and times of all writes."""
+        self._scheduler = scheduler
+        self._by_key: dict[bytes, Object] = {}
+        self._writers: dict[tuple[bytes, bytes | int], Writer] = {}  # by key, and new value or deleted revision
+
+    def announce(self, txn: rpc_pb2.TxnRequest, writer: Writer) -> None:
+        """Note who sends a transaction. Its values are unique. Of several deletions, that of a user counts."""
+        for operation in txn.success:
+            if operation.HasField("request_put"):
+                self._writers[operation.request_put.key, operation.request_put.value] = writer
+            elif obj := self._by_key.get(key := operation.request_delete_range.key):
+                is_current = any(compare.mod_revision == obj.revision for compare in txn.compare)
+                rival = self._writers.get((key, obj.revision))
+                if is_current and (rival is None or rival.host != USER):
+                    self._writers[key, obj.revision] = writer
+
+    async def follow(self, service: KvWatchLeaseService) -> None:
+        """Record what a member of the store commits. Several members can be followed at once."""
+        request = rpc_pb2.WatchCreateRequest(key=b"\0", range_end=b"\0", start_revision=self.revision + 1)
+        async for response in LocalWatch(service, request):
+            for revision, events in itertools.groupby(response.events, lambda event: event.kv.mod_revision):
+                if revision > self.revision:
+                    self._record(revision, list(events))
+
+    def backup(self) -> dict[bytes, Object]:
+        return dict(self._by_key)
+
+    def restore(self, backup: dict[bytes, Object], revision: int) -> None:
+        """Record a restore as changes that undo all later ones."""
+        self.revision, self.restored_s = revision, self._scheduler.now_s
+        for key in self._by_key | backup:
+            before, after = self._by_key.get(key), backup.get(key)
+            if before is not after:
+                self._apply(key, Change(revision, self.restored_s, Writer(RESTORE), before, after))
+
+    def states(self, since_s: float = -math.inf) -> Iterator[State]:
+        """Yield the present state, and then the earlier ones back to a time. Each replaces the one before it."""
+        yield self.now
+        state = self.now.copy()
+        for _, changes in itertools.groupby(reversed(self.changes), lambda change: change.revision):
+            for change in changes:
+                if change.at_s < since_s:
+                    return
+                state.replace(change.after, change.before)
+            yield state
+
+    def changes_of(self, kind: str, name: str | None = None) -> list[Change]:
+        return [change for change in self.changes if change.obj.kind == kind and name in (None, change.obj.name)]
+
+    def earliest_read_s(self, host: str, work_s: float) -> float:
+        """Return when a host may have read what it acts on now, if that takes `work_s` without faults."""
+        earliest_s = self._scheduler.now_s - work_s
+        for delay in reversed(self.delays):
+            if delay.host in (host, SERVERS) and delay.end_s >= earliest_s:
+                earliest_s = min(earliest_s, delay.start_s - work_s)
+        return earliest_s
+
+    def was_delayed(self, host: str, within_s: float) -> bool:
+        return self.earliest_read_s(host, within_s) < self._scheduler.now_s - within_s
+
+    def _record(self, revision: int, events: list[kv_pb2.Event]) -> None:
+        at_s, first = self._scheduler.now_s, len(self.changes)
+        self.revision, self.times_s[revision] = revision, at_s
+        for event in events:
+            key, value = event.kv.key, event.kv.value
+            self.fingerprint = zlib.crc32(b"%b %f" % (key, at_s), self.fingerprint)
+            before = self._by_key.get(key)
+            after = Object(msgspec.json.decode(value), revision) if _is_read(key, value) else None
+            if before or after:
+                writer = self._writers.pop((key, value or before.revision), Writer(SERVERS))
+                self._apply(key, Change(revision, at_s, writer, before, after))
+        for change in self.changes[first:]:
+            for observer in self.observers:
+                observer(change)
+
+    def _apply(self, key: bytes, change: Change) -> None:
+        self.changes.append(change)
+        self.now.replace(change.before, change.after)
+        if change.after:
+            self._by_key[key] = change.after
+        else:
+            del self._by_key[key]
+
+
+def _is_read(key: bytes, value: bytes) -> bool:
+    return value.startswith(b"{") and key.decode().split("/")[2] not in UNREAD

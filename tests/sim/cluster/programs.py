@@ -1,0 +1,117 @@
+"""The programs of the control plane: production code, put together as its commands do, but without TLS and HTTP/1."""
+
+import asyncio
+from functools import partial
+
+from prometheus_client import CollectorRegistry
+
+from minik8s.api.request import Request, Response
+from minik8s.control.apiserver.admission.enabled_plugins import AdmissionConfig
+from minik8s.control.apiserver.authn.credentials import RequestCredentials
+from minik8s.control.apiserver.cel.device_selectors import compile_selector
+from minik8s.control.apiserver.core import ApiServerCore, CoreConfig
+from minik8s.control.apiserver.grpc import GrpcCaller, GrpcServer
+from minik8s.control.apiserver.grpc_health import GrpcHealthService
+from minik8s.control.apiserver.metrics import Metrics
+from minik8s.control.apiserver.reads.store_lag import StoreLagMonitor
+from minik8s.control.apiserver.reads.watch_cache import WatchCacheConfig
+from minik8s.control.apiserver.request.authorization import Attributes
+from minik8s.control.apiserver.request.users import User
+from minik8s.control.apiserver.request_lifecycle import RequestLifecycle, RequestLimitsConfig
+from minik8s.control.controllers import ALL
+from minik8s.control.controllers import manager as controllers
+from minik8s.control.controllers.shared.builtin_kinds import KINDS
+from minik8s.control.controllers.shared.context import Config as ControllersConfig
+from minik8s.control.scheduler.scheduler import Config as SchedulerConfig
+from minik8s.control.scheduler.scheduler import Scheduler
+from minik8s.control.storage.manager import StorageControllers
+from minik8s.kit.time.clock import LoopClock
+from tests.control.apiserver.authn import tokens
+from tests.sim.cluster.connections import connect
+from tests.sim.cluster.driver import DRIVER
+from tests.sim.cluster.history import WRITER, Writer
+from tests.sim.cluster.hosts import Process
+from tests.sim.cluster.stores import StoreLink
+
+LEASES = {
+    "controllers": "kube-controller-manager",
+    "scheduler": "kube-scheduler",
+    "storage": f"external-storage-{DRIVER.replace('.', '-')}",
+}
+_CONTROLLERS_USER = "system:kube-controller-manager"
+_CONTROLLERS_OF_ALL_KINDS = ("garbage", "namespace")
+
+
+async def run_api_server(process: Process) -> None:
+    clock, rng = LoopClock(), process.rng
+    config = CoreConfig(
+        service_cidr="10.96.0.0/29,fd00::/125",  # Addresses collide, and run out.
+        admission=AdmissionConfig(disabled=["ServiceAccount"], allow_loopback_endpoints=True),
+        # One server has the recent changes in memory, and the other one reads them from the store.
+        watch_cache=WatchCacheConfig(history_changes=2 if process.name.endswith("0") else 100),
+    )
+    core = process.world.cores[process.name] = ApiServerCore(config, StoreLink(process), clock=clock, rng=rng)
+    lag = StoreLagMonitor(core.registry.current_revision, core.cache, core.api.reader.may_watch)
+    calls = RequestLifecycle(RequestLimitsConfig(), Metrics(CollectorRegistry(), lambda *place: True), clock=clock)
+    server = _AttributingServer(core.api, _TrustingAuthenticator(), calls, None, rng=rng, health=GrpcHealthService(lag))
+    async with server.serving(process.name, 6444), asyncio.TaskGroup() as tasks:
+        tasks.create_task(lag.run())
+        await core.run()
+
+
+class _AttributingServer(GrpcServer):
+    """Tells the history whose request it serves."""
+
+    async def serve_request(self, request: Request, caller: GrpcCaller) -> Response:
+        host = next(value for name, value in caller.metadata if name == "x-remote-group")
+        WRITER.set(Writer(host, request.verb, request.subresource))
+        return await super().serve_request(request, caller)
+
+
+class _TrustingAuthenticator:
+    """Believes the headers of a front proxy, as the network has no TLS."""
+
+    async def authenticate(self, credentials: RequestCredentials) -> User:
+        values = [value for name, value in credentials.headers if name in ("x-remote-user", "x-remote-group")]
+        return User(values[0], (*values[1:], "system:authenticated"))
+
+    async def impersonate(self, intent: Attributes, credentials: RequestCredentials) -> Attributes:
+        return intent
+
+
+async def run_controllers(process: Process) -> None:
+    """Run the controllers of the theme. Those that work on all kinds get only its kinds."""
+    theme = process.world.theme
+    kinds = [kind for kind in KINDS if kind.plural in theme.resources]
+    chosen = [controller for controller in ALL if controller.name in theme.controllers]
+    assert len(chosen) == len(theme.controllers), theme.controllers
+    makers = [partial(make, kinds=kinds) if make.name in _CONTROLLERS_OF_ALL_KINDS else make for make in chosen]
+    config = ControllersConfig(cluster_cidr="127.77.0.0/16", account_key=tokens.signing_key(), workers=3)
+    client, identity = connect(process, _CONTROLLERS_USER), _stand_for_election(process)
+    await controllers.make_manager(
+        config, client, clock=LoopClock(), rng=process.rng, identity=identity, controllers=makers
+    ).run()
+
+
+async def run_scheduler(process: Process) -> None:
+    client, identity = connect(process, "system:kube-scheduler"), _stand_for_election(process)
+    await Scheduler(
+        SchedulerConfig(),
+        client,
+        clock=LoopClock(),
+        rng=process.rng,
+        identity=identity,
+        compile_selector=compile_selector,
+    ).run()
+
+
+async def run_storage(process: Process) -> None:
+    client, identity = connect(process, _CONTROLLERS_USER), _stand_for_election(process)
+    await StorageControllers("csi.sock", client, LoopClock(), process.rng, identity).run()
+
+
+def _stand_for_election(process: Process) -> str:
+    """Return the identity of a candidate. Two of three restarts keep it, and so take over their own Lease at once."""
+    process.lease = LEASES[process.host.component]
+    process.identity = f"{process.name}_{process.host.starts // 3}"
+    return process.identity

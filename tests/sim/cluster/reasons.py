@@ -1,0 +1,349 @@
+"""The rule that whatever a component destroys had a reason in the store, which applied to that uid.
+
+The reason must have held since the component can have confirmed it: a moment ago, unless a fault has delayed its
+requests. A watch that lags is no excuse. Only the pods of a workload are counted in a cache, as upstream does.
+"""
+
+import hashlib
+import ipaddress
+import math
+from collections.abc import Callable, Iterator
+from typing import NamedTuple
+
+from tests.sim.cluster.driver import DRIVER
+from tests.sim.cluster.history import Change, History
+from tests.sim.cluster.objects import (
+    Object,
+    State,
+    is_active,
+    is_eligible,
+    is_finished,
+    is_out_of_service,
+    is_updated,
+    taints,
+    target_node,
+    tolerated_s,
+)
+from tests.sim.cluster.world import World
+
+_READ_S = 3.0  # from a read at the server to its write
+_CATCH_UP_S = 12.0  # the same if the component waits for its caches
+_CONFIRMED_BY_CACHES = ("VolumeAttachment", "VolumeSnapshotContent", "PersistentVolume")
+_QUARANTINE_S = 40.0  # for the pods of a Node that is gone
+_EARLY_S = 0.1  # Timers are not exact.
+
+
+class Case(NamedTuple):
+    """A destructive write, and a state of the store in which its reason is sought."""
+
+    history: History
+    change: Change
+    state: State
+    victim: Object  # as it is in `state`
+
+
+Reason = Callable[[Case], object]
+
+
+def check_reasons(world: World, change: Change) -> None:
+    before, after = change.before, change.after
+    if before is None or not change.writer.is_component:
+        return
+
+    def require(action: str, work_s: float, *reasons: Reason) -> None:
+        world.scheduler.reach(f"a component {action} a {before.kind}")
+        since_s = world.history.earliest_read_s(change.writer.host, work_s)
+        if not any(reason(case) for case in _cases(world.history, change, since_s) for reason in reasons):
+            world.fail("nothing is destroyed without a reason", f"{change.writer.host} {action} {before}", before)
+
+    if not before.is_deleting and (after is None or after.is_deleting):
+        is_by_caches = before.kind in _CONFIRMED_BY_CACHES or change.writer.host.startswith("scheduler")
+        reasons = (_is_in_deleted_namespace, _has_lost_its_owners, *_DELETIONS.get(before.kind, ()))
+        require("deletes", _CATCH_UP_S if is_by_caches else _READ_S, *reasons)
+        _check_retention(world, change)
+    if _ends_grace(change) and any(before.uid in node.running.values() for node in world.nodes.values()):
+        require("removes at once", math.inf, _is_node_off)
+    for finalizer in _removed_finalizers(change):
+        require(f"removes {finalizer} from", _CATCH_UP_S, _FINALIZERS.get(finalizer, lambda case: False))
+    if before.kind == "Namespace" and before["spec.finalizers"] and not (after and after["spec.finalizers"]):
+        require("finalizes", _CATCH_UP_S, lambda case: not case.state.content(case.victim))
+
+
+def _cases(history: History, change: Change, since_s: float) -> Iterator[Case]:
+    for state in history.states(since_s):
+        if victim := state.version_of(change.before):
+            yield Case(history, change, state, victim)
+
+
+def _ends_grace(change: Change) -> bool:
+    grace = "metadata.deletionGracePeriodSeconds"
+    return change.before.kind == "Pod" and change.before[grace] != 0 and (not change.after or change.after[grace] == 0)
+
+
+def _removed_finalizers(change: Change) -> list[str]:
+    """A deletion chooses among the garbage collector's finalizers anew."""
+    left = change.after.finalizers if change.after else ()
+    chosen = ("orphan", "foregroundDeletion") if change.writer.verb == "delete" else ()
+    return [name for name in change.before.finalizers if name not in left and name not in chosen]
+
+
+def _is_in_deleted_namespace(case: Case) -> object:
+    namespace = case.state.get("Namespace", case.victim.namespace)
+    return namespace and namespace.is_deleting
+
+
+def _has_lost_its_owners(case: Case) -> object:
+    owners = [case.state.owner(case.victim, reference) for reference in case.change.before.owners]
+    is_waiting = [owner.is_deleting and "foregroundDeletion" in owner.finalizers for owner in owners if owner]
+    return owners and all(is_waiting)
+
+
+def _is_definition_deleted(case: Case) -> object:
+    definition = case.state.get("CustomResourceDefinition", "widgets.example.com")
+    return definition and definition.is_deleting
+
+
+def _is_account_gone(case: Case) -> object:
+    annotations = case.victim["metadata.annotations"] or {}
+    name, uid = (annotations.get(f"kubernetes.io/service-account.{key}") for key in ("name", "uid"))
+    account = case.state.get("ServiceAccount", name, case.victim.namespace)
+    return name and (account is None or uid not in (None, account.uid))
+
+
+def _is_unwanted_by_workload(case: Case) -> bool:
+    """Whether the workload, as it is in the state, has no place for the pod, among pods as a cache may have them."""
+    for cached in _cases(case.history, case.change, -math.inf):
+        workload = case.state.owner(cached.victim, cached.victim.controller)
+        if workload and _SURPLUS[workload.kind](workload, cached.victim, cached.state, case.state):
+            return True
+    return False
+
+
+def _is_surplus_replica(replicaset: Object, pod: Object, cached: State, state: State) -> bool:
+    selector = replicaset["spec.selector.matchLabels"]
+    orphans = [other for other in cached.all("Pod") if not other.controller and other.matches(selector)]
+    return sum(map(is_active, [*cached.controlled("Pod", replicaset), *orphans])) > replicaset["spec.replicas"]
+
+
+def _is_surplus_member(statefulset: Object, pod: Object, cached: State, state: State) -> bool:
+    is_beyond = int(pod.name.rpartition("-")[2]) >= statefulset["spec.replicas"]
+    return is_beyond or is_finished(pod) or not is_updated(pod, statefulset)
+
+
+def _is_surplus_daemon(daemonset: Object, pod: Object, cached: State, state: State) -> bool:
+    node = state.get("Node", target_node(pod))
+    neighbours = [other for other in cached.all("Pod") if target_node(other) == target_node(pod)]
+    is_doubled = sum(other.matches(daemonset["spec.selector.matchLabels"]) for other in neighbours) > 1
+    must_leave = node is None or not is_eligible(pod["spec"], node, "NoExecute")
+    return is_doubled or must_leave or is_finished(pod) or not is_updated(pod, daemonset)
+
+
+def _is_surplus_worker(job: Object, pod: Object, cached: State, state: State) -> bool:
+    pods = cached.controlled("Pod", job)
+    may_be_over = job["status.succeeded"] or job["status.failed"] or not all(map(is_active, pods))
+    is_beyond = len(pods) > min(job["spec.parallelism"], job["spec.completions"])
+    indexes = [other.labels.get("batch.kubernetes.io/job-completion-index", other.uid) for other in pods]
+    return bool(
+        job["spec.suspend"] or job["status.conditions"] or may_be_over or is_beyond or len({*indexes}) < len(pods)
+    )
+
+
+def _has_outstayed_toleration(case: Case) -> object:
+    """A toleration begins no sooner than the pod is bound, and than its node has had such a taint."""
+    pod, name = case.victim, case.victim["spec.nodeName"]
+    node = case.state.get("Node", name)
+    if not node or not taints(node, "NoExecute"):
+        return False
+    allowed_s = min(min(tolerated_s(pod["spec"], taint), default=0) for taint in taints(node, "NoExecute"))
+    bound_s = _first_s(case.history, "Pod", pod.name, lambda obj: obj and obj.uid == pod.uid and obj["spec.nodeName"])
+    tainted_s = _first_s(case.history, "Node", name, lambda obj: obj and taints(obj, "NoExecute"))
+    return case.change.at_s + _EARLY_S >= max(bound_s, tainted_s) + allowed_s
+
+
+def _is_node_off(case: Case) -> object:
+    name = case.victim["spec.nodeName"]
+    if node := case.state.get("Node", name):
+        return case.victim.is_deleting and is_out_of_service(node) and node.condition("Ready") != "True"
+    return (
+        name
+        and case.change.at_s + _EARLY_S >= _first_s(case.history, "Node", name, lambda obj: not obj) + _QUARANTINE_S
+    )
+
+
+def _is_preempted(case: Case) -> bool:
+    waiting = [pod for pod in case.state.all("Pod") if not pod["spec.nodeName"]]
+    return any(pod["spec.priority"] > case.victim["spec.priority"] for pod in waiting)
+
+
+def _first_s(history: History, kind: str, name: str, is_so: Callable[[Object | None], object]) -> float:
+    return next((change.at_s for change in history.changes_of(kind, name) if is_so(change.after)), math.inf)
+
+
+def _is_old_revision(case: Case) -> object:
+    workload = case.state.owner(case.victim, case.victim.controller)
+    if workload is None or case.victim["spec.replicas"]:
+        return False
+    template = case.victim["spec.template"] or case.victim["data.spec.template"]
+    return template["spec"]["containers"][0]["image"] != workload["spec.template.spec.containers"][0]["image"]
+
+
+def _is_job_over(case: Case) -> object:
+    job = case.victim
+    cronjob = case.state.owner(job, job.controller)
+    if "True" in (job.condition("Complete"), job.condition("Failed")):
+        return cronjob or job["spec.ttlSecondsAfterFinished"] is not None
+    return cronjob and cronjob["spec.concurrencyPolicy"] == "Replace"
+
+
+def _is_service_gone(case: Case) -> bool:
+    return case.state.get("Service", case.victim.name, case.victim.namespace) is None
+
+
+def _is_not_of_node(case: Case) -> bool:
+    node = case.state.get("Node", case.victim.name)
+    return node is None or all(reference["uid"] != node.uid for reference in case.victim.owners)
+
+
+def _is_address_unused(case: Case) -> bool:
+    return not any(
+        case.victim.name in (service["spec.clusterIPs"] or ()) for service in case.history.now.all("Service")
+    )
+
+
+def _is_attachment_unneeded(case: Case) -> bool:
+    """The name of an attachment is a hash of handle, driver and node, as upstream."""
+    node = case.state.get("Node", case.victim["spec.nodeName"])
+    if node is None:
+        return True
+    for in_use in () if is_out_of_service(node) else node["status.volumesInUse"] or ():
+        digest = hashlib.sha256(f"{in_use.rpartition('^')[2]}{DRIVER}{node.name}".encode()).hexdigest()
+        if case.victim.name == f"csi-{digest}":
+            return False
+    name = case.victim["spec.source.persistentVolumeName"]
+    pods = [pod for pod in case.state.pods_on(node.name) if not pod.is_deleting]
+    volumes = [volume for pod in pods for volume in case.state.volumes_of(pod) if volume and volume.name == name]
+    is_replaced = len({change.obj.uid for change in case.history.changes_of("PersistentVolume", name)}) > 1
+    return not volumes or is_replaced
+
+
+def _has_no_claim(case: Case) -> bool:
+    return all(claim.uid != case.victim["spec.claimRef.uid"] for claim in case.state.all("PersistentVolumeClaim"))
+
+
+def _is_released(case: Case) -> bool:
+    return case.victim["spec.persistentVolumeReclaimPolicy"] == "Delete" and _has_no_claim(case)
+
+
+def _is_snapshot_deleted(case: Case) -> bool:
+    uid = case.victim["spec.volumeSnapshotRef.uid"]
+    return all(snapshot.is_deleting for snapshot in case.state.all("VolumeSnapshot") if snapshot.uid == uid)
+
+
+def _check_retention(world: World, change: Change) -> None:
+    """A claim does not go with its pod if the StatefulSet had confirmed a policy that retains it."""
+    claim, history = change.before, world.history
+    if claim.kind != "PersistentVolumeClaim" or not claim.controller or claim.controller["kind"] != "Pod":
+        return
+    for state in history.states():
+        if pod := state.owner(claim, claim.controller):  # This is the last state with the pod.
+            statefulset = state.owner(pod, pod.controller)
+            is_observed = statefulset and statefulset["status.observedGeneration"] == statefulset["metadata.generation"]
+            is_retained = (
+                is_observed and statefulset["spec.persistentVolumeClaimRetentionPolicy.whenScaled"] == "Retain"
+            )
+            if is_retained and "foregroundDeletion" not in pod.finalizers and not statefulset.is_deleting:
+                details = f"{change.writer.host} deletes {claim}, which {statefulset} retains"
+                world.fail("nothing is destroyed without a reason", details, claim, pod)
+            return
+
+
+def is_blocked_by_dependents(state: State, owner: Object) -> bool:
+    return any(reference.get("blockOwnerDeletion") for _, reference in _visible_references(state, owner))
+
+
+def _visible_references(state: State, owner: Object) -> list[tuple[Object, dict]]:
+    return [(obj, reference) for obj, reference in state.references_to(owner) if state.is_served(obj.kind)]
+
+
+def _may_end_foreground_deletion(case: Case) -> bool:
+    """As upstream, the collector does not wait for a kind that it cannot list, as while a webhook fails."""
+    references = _visible_references(case.state, case.victim)
+    return not any(reference.get("blockOwnerDeletion") and obj.kind != "Widget" for obj, reference in references)
+
+
+def _may_end_orphaning(case: Case) -> bool:
+    return all(obj.kind == "Widget" for obj, _ in _visible_references(case.state, case.victim))
+
+
+def is_claim_in_use(state: State, claim: Object) -> bool:
+    return any(pod["spec.nodeName"] for pod in state.pods_using(claim))
+
+
+def is_range_in_use(state: State, service_range: Object) -> bool:
+    network = ipaddress.ip_network(service_range["spec.cidrs"][0])
+    return any(ipaddress.ip_address(address.name) in network for address in state.all("IPAddress"))
+
+
+def _is_claim_unused(case: Case) -> bool:
+    pods = case.state.pods_using(case.victim)
+    return not any(pod["spec.nodeName"] and is_active(pod) for pod in pods)
+
+
+def _is_counted_or_free(case: Case) -> object:
+    job = case.state.owner(case.victim, case.victim.controller)
+    is_over = job is None or job.is_deleting or job["spec.suspend"] or job["status.conditions"]
+    return is_over or not is_active(case.victim) or _is_surplus_worker(job, case.victim, case.state, case.state)
+
+
+def _is_detached(case: Case) -> bool:
+    attachments = case.state.all("VolumeAttachment")
+    return all(attachment["spec.source.persistentVolumeName"] != case.victim.name for attachment in attachments)
+
+
+def _is_being_deleted(case: Case) -> bool:
+    return case.victim.is_deleting
+
+
+def _is_judged_by_driver(case: Case) -> bool:
+    return True
+
+
+_SURPLUS = {
+    "ReplicaSet": _is_surplus_replica,
+    "StatefulSet": _is_surplus_member,
+    "DaemonSet": _is_surplus_daemon,
+    "Job": _is_surplus_worker,
+}
+# Any object may go with its namespace or its owners. These are the further reasons.
+_DELETIONS: dict[str, tuple[Reason, ...]] = {
+    "Pod": (_has_outstayed_toleration, _is_node_off, _is_preempted, _is_unwanted_by_workload),
+    "ReplicaSet": (_is_old_revision,),
+    "ControllerRevision": (_is_old_revision,),
+    "Job": (_is_job_over,),
+    "Secret": (_is_account_gone,),
+    "Endpoints": (_is_service_gone,),
+    "EndpointSlice": (lambda case: True,),  # Slices are made again; the goals check their content.
+    "CSINode": (_is_not_of_node,),
+    "IPAddress": (_is_address_unused,),
+    "VolumeAttachment": (_is_attachment_unneeded,),
+    "PersistentVolume": (_is_released,),
+    "VolumeSnapshotContent": (_is_snapshot_deleted,),
+    "Widget": (_is_definition_deleted,),
+}
+_FINALIZERS: dict[str, Reason] = {
+    "foregroundDeletion": _may_end_foreground_deletion,
+    "orphan": _may_end_orphaning,
+    "customresourcecleanup.apiextensions.k8s.io": lambda case: (
+        not (case.victim.name.startswith("widgets.") and case.state.is_served("Widget") and case.state.all("Widget"))
+    ),
+    "batch.kubernetes.io/job-tracking": _is_counted_or_free,
+    "networking.k8s.io/service-cidr-finalizer": lambda case: not is_range_in_use(case.state, case.victim),
+    "kubernetes.io/pvc-protection": _is_claim_unused,
+    "kubernetes.io/pv-protection": lambda case: case.victim["status.phase"] != "Bound",
+    "external-attacher/disks-example-com": lambda case: _is_being_deleted(case) and _is_detached(case),
+    "external-provisioner.volume.kubernetes.io/finalizer": _is_judged_by_driver,
+    "provisioner.storage.kubernetes.io/cloning-protection": _is_judged_by_driver,
+    "snapshot.storage.kubernetes.io/pvc-as-source-protection": _is_judged_by_driver,
+    "snapshot.storage.kubernetes.io/volumesnapshot-bound-protection": _is_being_deleted,
+    "snapshot.storage.kubernetes.io/volumesnapshotcontent-bound-protection": _is_being_deleted,
+}

@@ -1,0 +1,126 @@
+"""Everything that the simulation replaces in the cluster, by the names of globals. Its code has no switch for it.
+
+The replacements are never undone: simulations have a process of their own.
+"""
+
+import asyncio
+import contextlib
+import importlib
+import itertools
+import logging
+import random
+import traceback
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import msgspec
+
+from minik8s.client.events import EventRecorder
+from minik8s.client.informer import Informer
+from minik8s.control.apiserver.storage.store import _EtcdWatch
+from minik8s.control.apiserver.webhooks.webhook_client import WebhookClient, WebhookFailed
+from minik8s.control.storage import manager as storage_manager
+from minik8s.kit.data import ids
+from minik8s.kit.rpc import keepalive
+from minik8s.kit.rpc.server import RpcServer
+from minik8s.node.kubelet import kubelet
+from minik8s.node.kubelet.volumes.csi import registry
+from minik8s.node.runtime import server as runtime_server
+from minik8s.store.services.watch_stream import WatchStream
+from tests.large_clusters import SIZES
+from tests.sim.cluster.driver import DriverConnection
+from tests.sim.cluster.hosts import current_process
+from tests.sim.cluster.nodes import RecordingEngine
+from tests.sim.store import seams as store_seams
+from tests.sim.store.plan import Settings
+
+_run_informer = Informer.run
+_NEVER_CLOSED = contextlib.ExitStack()
+
+
+def install() -> None:
+    ids.system_random = lambda: random.Random(0)
+    Informer.run = _run_known_informer
+    WebhookClient._post = _answer_as_webhook
+    RpcServer.listen_unix = _do_nothing
+    kubelet.server_context = lambda identity: None
+    kubelet.KubeletHttpServer = lambda **parts: SimpleNamespace(start=_do_nothing)
+    runtime_server.ENGINES = {"fake": RecordingEngine}
+    registry.CsiConnection = storage_manager.CsiConnection = DriverConnection
+    registry._find_sockets = _find_driver
+    # The order of these objects in a set must not depend on their addresses.
+    numbers = itertools.count()
+    for kind in (asyncio.Event, WatchStream, _EtcdWatch):
+        kind.__hash__ = lambda self: vars(self).setdefault("simulated_hash", next(numbers))
+    logger = logging.getLogger("minik8s")
+    logger.addHandler(_LogWatcher())
+    logger.setLevel(logging.ERROR)
+    logger.propagate = False
+
+
+def install_for_members(settings: Settings) -> None:
+    """Replace what the store's simulation replaces."""
+    _NEVER_CLOSED.enter_context(store_seams.replaced(settings))
+
+
+def take_paths_of_large_clusters() -> None:
+    for path, size in SIZES.items():
+        module, _, name = path.rpartition(".")
+        setattr(importlib.import_module(module), name, size)
+
+
+def drop_events() -> None:
+    """Save a third of all writes. No rule reads Events."""
+    EventRecorder.event = lambda *arguments, **options: None
+
+
+def ping_eagerly(is_eager: bool) -> None:
+    """Choose how often clients ping. All hosts share the count of connections by which a process decides that."""
+    keepalive._TOGETHER_MAX = 1_000_000 if is_eager else 0
+
+
+async def _do_nothing(*arguments: Any) -> None:
+    pass
+
+
+async def _run_known_informer(informer: Informer[Any]) -> None:
+    informers = current_process().informers
+    informers.append(informer)
+    try:
+        await _run_informer(informer)
+    finally:
+        informers.remove(informer)
+
+
+def _find_driver(folder: Path) -> dict[Path, tuple[int, int]]:
+    return {folder / "csi.sock": (1, 1)} if "storage" in current_process().world.theme.components else {}
+
+
+async def _answer_as_webhook(client: WebhookClient, config: Any, url: Any, body: bytes, credentials: Any) -> bytes:
+    """Admit each request, and convert each object, unless webhooks fail."""
+    process = current_process()
+    await asyncio.sleep(process.rng.random() * 0.05)
+    if "webhook" in process.world.weather.outages:
+        process.scheduler.reach("a webhook that fails")
+        raise WebhookFailed("connection refused")
+    review = msgspec.json.decode(body)
+    request = review.pop("request")
+    if review["kind"] == "AdmissionReview":
+        response = {"allowed": True}
+    else:
+        converted = [obj | {"apiVersion": request["desiredAPIVersion"]} for obj in request["objects"]]
+        response = {"result": {"status": "Success"}, "convertedObjects": converted}
+    return msgspec.json.encode(review | {"response": response | {"uid": request["uid"]}})
+
+
+class _LogWatcher(logging.Handler):
+    """Puts log lines into the story. An exception that a component has caught and logged is a violation."""
+
+    def emit(self, record: logging.LogRecord) -> None:
+        process: Any = asyncio.get_running_loop()
+        facts = " ".join(f"{name}={value}" for name, value in getattr(record, "facts", {}).items())
+        process.scheduler.tell(f"{process.name} logs: {record.getMessage()} {facts}")
+        if record.exc_info:
+            details = "".join(traceback.format_exception(record.exc_info[1], limit=-6))
+            process.scheduler.fail("no unexpected exception", details)

@@ -1,0 +1,138 @@
+"""One run: users work while faults strike. Then the faults end, and everything must come to rest."""
+
+import asyncio
+from functools import partial
+from random import Random
+
+from tests.sim.cluster import seams
+from tests.sim.cluster.caches import Operator, stale_informers, stale_servers
+from tests.sim.cluster.faults import FAULTS, Fault
+from tests.sim.cluster.goals import Complaint, complaints
+from tests.sim.cluster.history import Change
+from tests.sim.cluster.limits import check_limits
+from tests.sim.cluster.plan import WAIT, Plan, Step
+from tests.sim.cluster.reasons import check_reasons
+from tests.sim.cluster.samples import WIDGET
+from tests.sim.cluster.themes import Theme
+from tests.sim.cluster.users import User, Users
+from tests.sim.cluster.world import World
+
+_BOUND_S = 200  # The longest back-offs are two minutes.
+_QUIET_S = 5
+_HOLD_MAX_S = 4  # of a write, while a user acts
+
+
+async def prepare(world: World, theme: Theme) -> None:
+    """Bring a world whose API servers run to the start of all runs of a theme."""
+    world.theme, users = theme, Users(world)
+    for sample in theme.fixtures:
+        for choice in range(len(sample.names)):
+            await User(users, sample, Random(0)).create(choice)
+        await asyncio.sleep(0.5)
+    for transport in users.transports.values():
+        await transport.close()
+    await world.start_components(theme)
+    world.scheduler.story.clear()
+
+
+async def tell(world: World, plan: Plan) -> None:
+    rng = Random(plan.seed)
+    seams.ping_eagerly(rng.random() < 0.2)
+    if rng.random() < 0.9:
+        seams.drop_events()
+    if rng.random() < 0.3:
+        seams.take_paths_of_large_clusters()
+    world.history.observers += [partial(check_reasons, world), partial(check_limits, world)]
+    world.start_nodes(plan.seed)
+    users = Users(world)
+    if WIDGET in world.theme.samples:
+        world.loop.spawn(Operator(world, users).run())
+    tasks, at_s = [], 0.0
+    for step in plan.steps:
+        await asyncio.sleep(step.at_s - at_s)
+        at_s = step.at_s
+        if step.action != WAIT:
+            tasks.append((step, world.loop.spawn(_take_step(world, users, step))))
+        elif world.weather.is_calm:
+            await _expect_work(world)
+    await asyncio.sleep(max(0.1, plan.duration_s - at_s))
+    await _cancel([task for step, task in tasks if not step.is_lasting])
+    world.scheduler.tell("the users stop, and so do the faults that do not last")
+    await _expect_work(world)
+    await _cancel([task for step, task in tasks if step.is_lasting])
+    world.scheduler.tell("all faults have ended")
+    await _expect_rest(world, users)
+
+
+async def _take_step(world: World, users: Users, step: Step) -> None:
+    held = await world.next_write(step.moment) if step.moment else None
+    try:
+        if held:
+            world.scheduler.tell(str(held))
+            world.scheduler.reach(f"«{step.action}» between a read and its write")
+        if step.action in FAULTS:
+            world.scheduler.reach(f"the fault «{step.action}»" + " for long" * step.is_lasting)
+            await FAULTS[step.action](Fault(world, step, held))
+        elif held:
+            with world.delaying(held.host.name):
+                action = world.loop.spawn(users.take(step, held.request))
+                await asyncio.wait([action], timeout=_HOLD_MAX_S)
+                await asyncio.sleep(0.1)
+        else:
+            await users.take(step)
+    finally:
+        if held:
+            held.release()
+
+
+async def _cancel(tasks: list[asyncio.Task[None]]) -> None:
+    for task in tasks:
+        task.cancel()
+    await asyncio.sleep(0.01)
+
+
+async def _expect_work(world: World) -> None:
+    """Each piece of work is done within the bound, although users hold objects and one fault may go on."""
+    lasting = [*complaints(world), *stale_informers(world)]
+    for pause_s in (0.1, 0.4, 0.5, *[1] * (_BOUND_S - 1)):
+        await asyncio.sleep(pause_s)
+        left = [*complaints(world), *stale_informers(world)]
+        texts = {complaint.text for complaint in left}
+        lasting = [complaint for complaint in lasting if complaint.text in texts]
+        if not left or (not lasting and _has_churn(world)):
+            return
+        lasting = lasting or left
+    _complain(world, "work is done within a bound", lasting[0])
+
+
+def _has_churn(world: World) -> bool:
+    """Whether pods may be evicted and replaced for ever, as upstream does with those that tolerate a taint a while."""
+    return any(
+        taint["effect"] == "NoExecute" for node in world.history.now.all("Node") for taint in node["spec.taints"] or ()
+    )
+
+
+async def _expect_rest(world: World, users: Users) -> None:
+    """No work is left, all caches equal the store, and writes cease."""
+    for _ in range(_BOUND_S):
+        await users.tidy_up()
+        await asyncio.sleep(1)
+        write = next(change for change in reversed(world.history.changes) if not _is_heartbeat(change))
+        left = [*complaints(world), *stale_informers(world)]
+        if write.at_s > world.scheduler.now_s - _QUIET_S:
+            left.append(Complaint(f"{write.writer.host} keeps writing {write.obj}", write.obj))
+        if not (left := left or await stale_servers(world, users)):
+            return
+    _complain(world, "the cluster comes to rest", left[0])
+
+
+def _is_heartbeat(change: Change) -> bool:
+    if change.obj.kind == "Node" and change.before and change.after:
+        return change.writer.host == change.obj.name and change.before.condition("Ready") == change.after.condition(
+            "Ready"
+        )
+    return change.obj.kind == "Lease"
+
+
+def _complain(world: World, rule: str, complaint: Complaint) -> None:
+    world.fail(rule, f"after {_BOUND_S} s, {complaint.text}", *filter(None, [complaint.obj]))

@@ -1,0 +1,255 @@
+"""Users who do to any kind what kubectl can do to it. They choose by the store's state, and accept each refusal."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from functools import partial
+from random import Random
+from typing import Any
+
+import msgspec
+
+from minik8s.api.errors import StatusError
+from minik8s.api.request import JSON, JSON_PATCH, MERGE_PATCH, Request
+from tests.sim.cluster.connections import SERVER_HOSTS, grpc_transport
+from tests.sim.cluster.history import USER
+from tests.sim.cluster.objects import HOLD, Document, Object, field, taints
+from tests.sim.cluster.plan import UNDO, Step
+from tests.sim.cluster.samples import Sample
+from tests.sim.cluster.world import World
+from tests.waiting import until
+
+_POLICIES = ("Background", "Background", "Foreground", "Orphan")
+_PATIENCE_S = 8.0  # for the end of a deletion
+_CONTROL_PLANE = ("kubernetes", "default", "kube-system", "kube-public", "kube-node-lease")
+
+
+class Users:
+    """The users of a world. Each request goes to one of the API servers, as through a load balancer."""
+
+    def __init__(self, world: World) -> None:
+        self.world = world
+        self.transports = {host: grpc_transport(world.loop, USER, ["system:masters"], [host]) for host in SERVER_HOSTS}
+        self.undos: list[Callable[[], Awaitable[Any]]] = []  # of the latest steps
+
+    async def take(self, step: Step, target: Request | None = None) -> None:
+        """Take a step. With the request of a component, it concerns the object that this names, if users know it."""
+        rng, samples = Random(step.seed), self.world.theme.samples
+        if step.action == UNDO:
+            if self.undos:
+                await self.undos.pop()()
+            return
+        sample = next((sample for sample in samples if target and sample.kind.plural == target.resource), None)
+        user = User(self, sample or samples[step.sample], rng)
+        obj = (sample and user.find(target.name)) or user.choose(step.choice)
+        if step.action == "create" or obj is None:
+            await user.create(step.choice)
+        elif obj.is_deleting and rng.random() < 0.5:  # Otherwise most names would be taken for the rest of the run.
+            await user.finish_deletion(obj)
+        else:
+            await ACTIONS[step.action](user, obj)
+
+    async def tidy_up(self) -> None:
+        """Take back what keeps components from coming to rest: the finalizers of users, and their taints."""
+        for sample in self.world.theme.samples:
+            user = User(self, sample, Random(0))
+            for obj in user.objects():
+                if HOLD in obj.finalizers:
+                    await user.let_go(obj)
+                if obj.kind == "Node" and taints(obj, "NoExecute"):
+                    await user.set_field(obj, "spec.taints", [])
+
+
+class User:
+    """The actions of one step, on the objects of one sample."""
+
+    def __init__(self, users: Users, sample: Sample, rng: Random) -> None:
+        self._users, self._world, self._sample, self._rng = users, users.world, sample, rng
+        self._namespace = self._world.theme.namespace if sample.kind.namespaced else ""
+
+    def find(self, name: str) -> Object | None:
+        return self._world.history.now.get(self._sample.kind.name, name, self._namespace)
+
+    def objects(self) -> list[Object]:
+        """Return the objects of the kind, but for those of other samples and of the control plane."""
+        others = [sample for sample in self._world.theme.samples if sample.kind == self._sample.kind]
+        foreign = {name for sample in others for name in sample.names}.difference(self._sample.names)
+        objects = [
+            obj for obj in self._world.history.now.all(self._sample.kind.name) if obj.namespace == self._namespace
+        ]
+        return [obj for obj in objects if obj.name not in foreign and obj.name not in _CONTROL_PLANE]
+
+    def choose(self, choice: int) -> Object | None:
+        objects = sorted(self.objects(), key=lambda obj: obj.name)
+        return objects[choice % len(objects)] if objects else None
+
+    async def create(self, choice: int) -> None:
+        names = self._sample.names
+        missing = [name for name in [*names[choice % (len(names) or 1) :], *names] if not self.find(name)]
+        if missing and await self._create(missing[0], self._sample.draw(self._rng, missing[0])):
+            self._users.undos.append(partial(self._delete, missing[0]))
+
+    async def change(self, obj: Object) -> None:
+        if not self._sample.fields:
+            await self.delete(obj)
+            return
+        path = self._rng.choice(self._sample.fields)
+        values = [field(self._sample.draw(self._rng, obj.name), path) for _ in range(3)]
+        value = next((value for value in values if value != obj[path]), values[0])
+        if await self.set_field(obj, path, value):
+            self._users.undos.append(partial(self.set_field, obj, path, obj[path]))
+
+    async def delete(self, obj: Object) -> None:
+        if await self._delete(obj.name, propagationPolicy=self._rng.choice(_POLICIES)):
+            self._users.undos.append(partial(self._create_successor, obj))
+
+    async def delete_slowly(self, obj: Object) -> None:
+        await self.hold(obj)
+        await self.delete(obj)
+
+    async def create_again(self, obj: Object) -> None:
+        await self._delete(obj.name, propagationPolicy=self._rng.choice(_POLICIES))
+        await self._create_successor(obj)
+
+    async def force(self, obj: Object) -> None:
+        """Remove an object by all means, as the usual advice for a deletion that hangs says."""
+        self._world.forced[obj.uid] = obj.kind
+        await self._delete(obj.name, gracePeriodSeconds=0)
+        await asyncio.sleep(self._rng.choice((0, 0.1, 1)))
+        if (left := self._world.history.now.version_of(obj)) and left.finalizers:
+            await self.set_field(left, "metadata.finalizers", [])
+        if (left := self._world.history.now.version_of(obj)) and obj.kind == "Namespace":
+            document = left.document | {"spec": {}, "metadata": {"name": obj.name, "uid": obj.uid}}
+            await self._send(f"finalizes {obj}", "update", obj.name, document, subresource="finalize")
+
+    async def replace(self, obj: Object) -> None:
+        await self.force(obj)
+        await self._create_successor(obj)
+
+    async def finish_deletion(self, obj: Object) -> None:
+        await (self.force(obj) if self._rng.random() < 0.3 else self.let_go(obj))
+        await self._create_successor(obj)
+
+    async def hold(self, obj: Object) -> None:
+        if HOLD not in obj.finalizers and await self.set_field(obj, "metadata.finalizers", [*obj.finalizers, HOLD]):
+            self._users.undos.append(partial(self.let_go, obj))
+
+    async def let_go(self, obj: Object) -> None:
+        for _ in range(3):
+            if (held := self._world.history.now.version_of(obj)) and HOLD in held.finalizers:
+                await self.set_field(held, "metadata.finalizers", [name for name in held.finalizers if name != HOLD])
+
+    async def add_owner(self, obj: Object) -> None:
+        """Give an object a further owner of any kind. That of a cluster-wide object must be cluster-wide, too."""
+        samples = [sample for sample in self._world.theme.samples if obj.namespace or not sample.kind.namespaced]
+        sample = self._rng.choice(samples)
+        owner = User(self._users, sample, self._rng).choose(self._rng.randrange(12))
+        if owner is None or owner.uid in [obj.uid, *(reference["uid"] for reference in obj.owners)]:
+            return
+        reference = {"apiVersion": sample.kind.api_version, "kind": owner.kind, "name": owner.name, "uid": owner.uid}
+        reference["blockOwnerDeletion"] = self._rng.random() < 0.7
+        if await self.set_field(obj, "metadata.ownerReferences", [*obj.owners, reference], shown=f"+ {owner}"):
+            self._users.undos.append(partial(self.set_field, obj, "metadata.ownerReferences", obj.owners))
+
+    async def remove_owners(self, obj: Object) -> None:
+        if obj.owners:
+            await self.set_field(obj, "metadata.ownerReferences", [])
+
+    async def release(self, obj: Object) -> None:
+        """Take an object from its controller, as for debugging."""
+        taken = {"labels": None} | self._rng.choice(({}, {"ownerReferences": None}))
+        await self._send(f"removes the {' and '.join(taken)} of {obj}", "patch", obj.name, {"metadata": taken})
+
+    async def evict(self, obj: Object) -> None:
+        eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": obj.name}}
+        await self._send(f"evicts {obj}", "create", obj.name, eviction, subresource="eviction")
+
+    async def set_field(self, obj: Object, path: str, value: Any, *, shown: str = "") -> bool:
+        """Replace a field. That of metadata is shared with components, so it must still be as in `obj`."""
+        pointer = "/" + path.replace(".", "/")
+        patch = [{"op": "add", "path": pointer, "value": value}]
+        if path.startswith("metadata.") and (current := self._world.history.now.version_of(obj)):
+            revision = current.revision if path != "metadata.finalizers" else obj.revision
+            patch.append({"op": "add", "path": "/metadata/resourceVersion", "value": str(revision)})
+        elif path.startswith("metadata."):
+            return False
+        return await self._send(f"sets {path} of {obj} to {shown or _brief(value)}", "patch", obj.name, patch)
+
+    async def _create_successor(self, obj: Object) -> None:
+        """Wait until an object is gone, and create one of its name. Objects that need it may follow."""
+        deadline_s = self._world.loop.time() + _PATIENCE_S
+        await until(lambda: not self._world.history.now.version_of(obj) or self._world.loop.time() > deadline_s)
+        if obj.name not in self._sample.names or self.find(obj.name):
+            return
+        document = self._sample.draw(self._rng, obj.name)
+        if obj.kind == "PersistentVolume" and self._rng.random() < 0.7:
+            document = {"spec": obj["spec"]}
+        if await self._create(obj.name, document):
+            await asyncio.sleep(0.05)
+            await self._create_contents()
+
+    async def _create_contents(self) -> None:
+        """Apply the rest of the manifests again: the samples that come later in the theme, each with some chance."""
+        samples = self._world.theme.samples
+        for sample in samples[samples.index(self._sample) + 1 :]:
+            if sample is not self._sample and self._rng.random() < 0.7:
+                await User(self._users, sample, self._rng).create(0)
+
+    async def _create(self, name: str, document: Document) -> bool:
+        kind = self._sample.kind
+        held = {"finalizers": [HOLD]} if self._sample in self._world.theme.samples and self._rng.random() < 0.15 else {}
+        metadata = held | document.get("metadata", {}) | {"name": name}
+        body = document | {"apiVersion": kind.api_version, "kind": kind.name, "metadata": metadata}
+        return await self._send(f"creates {kind.name} {name} {_brief(document.get('spec', ''))}", "create", "", body)
+
+    async def _delete(self, name: str, **options: Any) -> bool:
+        return await self._send(f"deletes {self.find(name) or name} {_brief(options)}", "delete", name, options)
+
+    async def _send(self, story: str, verb: str, name: str, body: Any, *, subresource: str = "") -> bool:
+        """Send a request, and return whether it has succeeded."""
+        kind, world = self._sample.kind, self._world
+        content_type = JSON if verb != "patch" else JSON_PATCH if isinstance(body, list) else MERGE_PATCH
+        place = (kind.group, kind.version, kind.plural, self._namespace, name, subresource)
+        request = Request(verb, *place, body=msgspec.json.encode(body), content_type=content_type)
+        line = (world.scheduler.now_s, f"a user {story}")
+        world.scheduler.story.append(line)
+        try:
+            await self._users.transports[self._choose_server()].call(request)
+        except StatusError as error:
+            if error.code >= 500:
+                world.scheduler.tell(f"the request to {verb} {name or kind.name} fails: {error.message[:100]}")
+            else:
+                world.scheduler.story.remove(line)  # It has had no effect.
+            return False
+        return True
+
+    def _choose_server(self) -> str:
+        """Choose an API server. Most requests avoid one that would not pass a load balancer's check."""
+        world = self._world
+        healthy = [host for host in SERVER_HOSTS if world.serves(host)]
+        return self._rng.choice(healthy if healthy and self._rng.random() < 0.9 else SERVER_HOSTS)
+
+
+def _brief(value: Any) -> str:
+    """Return a value as short text, without the fields that all draws have."""
+    if isinstance(value, dict):
+        skipped = ("selector", "schema", "accessModes", "resources", "volumeMounts", "clientConfig", "operator")
+        return "{" + " ".join(f"{key}:{_brief(part)}" for key, part in value.items() if key not in skipped) + "}"
+    if isinstance(value, list):
+        return "[" + " ".join(map(_brief, value)) + "]"
+    return str(value)
+
+
+ACTIONS: dict[str, Callable[[User, Object], Awaitable[None]]] = {
+    "change": User.change,
+    "delete": User.delete,
+    "delete slowly": User.delete_slowly,
+    "create again": User.create_again,
+    "force": User.force,
+    "replace": User.replace,
+    "hold": User.hold,
+    "let go": User.let_go,
+    "add owner": User.add_owner,
+    "remove owners": User.remove_owners,
+    "release": User.release,
+    "evict": User.evict,
+}

@@ -1,0 +1,128 @@
+"""A whole cluster on simulated hosts, with the records by which it is judged."""
+
+import asyncio
+import contextlib
+import random
+from collections.abc import Coroutine, Iterator, Sequence
+from typing import TYPE_CHECKING, Any
+
+from minik8s.control.apiserver.core import ApiServerCore
+from tests.sim.cluster import programs
+from tests.sim.cluster.connections import SERVER_HOSTS, HeldWrite
+from tests.sim.cluster.driver import Driver
+from tests.sim.cluster.history import SERVERS, USER, Delay, History
+from tests.sim.cluster.hosts import Host, Process
+from tests.sim.cluster.nodes import Node
+from tests.sim.cluster.objects import Object
+from tests.sim.cluster.stores import RaftStore, SingleStore
+from tests.sim.cluster.weather import Weather
+from tests.sim.store.network import Network
+from tests.sim.store.plan import Settings
+from tests.sim.store.processes import Scheduler
+from tests.waiting import until
+
+if TYPE_CHECKING:
+    from tests.sim.cluster.themes import Theme
+
+_PROGRAMS = {
+    "controllers": programs.run_controllers,
+    "scheduler": programs.run_scheduler,
+    "storage": programs.run_storage,
+}
+_AWAKENING_S = 3.0  # After a freeze, tasks run before the timers that are due.
+
+
+class World:
+    """Users, faults and rules run on `loop`. A world starts in three stages, and can be forked between them."""
+
+    def __init__(self, *, has_raft: bool) -> None:
+        self.seed = 0
+        self.theme: Theme
+        self.scheduler = Scheduler()
+        self.network = Network(Settings(latency_s=0.001))
+        self.history = History(self.scheduler)
+        self.weather = Weather()
+        self.driver = Driver(self)
+        self.hosts: dict[str, Host] = {}
+        self.nodes: dict[str, Node] = {}
+        self.cores: dict[str, ApiServerCore] = {}
+        self.involved: Sequence[Object] = ()  # in the violation
+        self.forced: dict[str, str] = {}  # the kinds of the objects that users have removed by force, by uid
+        self.awoken_s: dict[str, float] = {}  # when each host was last thawed
+        self.loop = Process(Host(self, USER, USER, asyncio.sleep), random.Random(0))
+        self.store = RaftStore(self) if has_raft else SingleStore(self)
+        self._traps: list[tuple[str, asyncio.Future[HeldWrite]]] = []
+
+    @property
+    def is_restored(self) -> bool:
+        """Whether the store has forgotten writes. What they have given out can then be given out again."""
+        return self.history.restored_s > 0
+
+    def run(self, story: Coroutine[Any, Any, None]) -> None:
+        """Run until a story ends or a rule is violated. All processes stay as they are."""
+        self.scheduler.run_until_done(self.loop.spawn(story))
+
+    def fail(self, rule: str, details: str, *involved: Object) -> None:
+        if not self.scheduler.is_over:
+            self.involved = involved
+            self.scheduler.fail(rule, details)
+
+    def serves(self, host: str) -> bool:
+        return host not in self.weather.disabled
+
+    @contextlib.contextmanager
+    def delaying(self, host: str) -> Iterator[None]:
+        """Tell the rules that the requests of a host may wait during the block."""
+        delay = Delay(SERVERS if host in SERVER_HOSTS else host, self.scheduler.now_s)
+        self.history.delays.append(delay)
+        try:
+            yield
+        finally:
+            delay.end_s = self.scheduler.now_s
+
+    def was_forced(self, *kinds: str) -> bool:
+        return any(kind in kinds for kind in self.forced.values())
+
+    def may_be_unaware(self, host: Host) -> bool:
+        """Whether a host may not have noticed yet that its Lease is lost."""
+        changed_s = max(self.awoken_s.get(host.name, -_AWAKENING_S), self.history.restored_s + 15)
+        return self.scheduler.now_s < changed_s + _AWAKENING_S
+
+    async def start_servers(self) -> None:
+        for name in SERVER_HOSTS:
+            self._add_host(name, SERVERS, programs.run_api_server)
+            await until(lambda: name in self.cores and not self.cores[name].not_ready_reason())  # noqa: B023
+
+    async def start_components(self, theme: "Theme") -> None:
+        self.theme = theme
+        for number, component in enumerate(theme.components):
+            self._add_host(f"{component}-{theme.components[:number].count(component)}", component, _PROGRAMS[component])
+            await asyncio.sleep(0.5)
+
+    def start_nodes(self, seed: int) -> None:
+        """Begin a run of its own: from here on, all random numbers come from the seed. Nodes have files."""
+        self.seed = seed
+        for number, loop in enumerate(self.scheduler.loops):
+            if rng := getattr(loop, "rng", None):
+                rng.seed(f"{seed} {number}")
+        for number in range(self.theme.nodes):
+            node = self.nodes[f"n{number}"] = Node(self, f"n{number}")
+            self.hosts[node.name] = node.kubelet
+            node.start()
+
+    def leader(self, component: str) -> Host | None:
+        lease = self.history.now.get("Lease", programs.LEASES.get(component), "kube-system")
+        return lease and self.hosts.get((lease["spec.holderIdentity"] or "").partition("_")[0])
+
+    def next_write(self, moment: str) -> asyncio.Future[HeldWrite]:
+        """Wait for the next component that is about to write, create or destroy something, and hold its write."""
+        self._traps.append((moment, future := self.loop.create_future()))
+        return future
+
+    def take_trap(self, moments: Sequence[str]) -> asyncio.Future[HeldWrite] | None:
+        self._traps = [(moment, trap) for moment, trap in self._traps if not trap.done()]
+        return next((trap for moment, trap in self._traps if moment in moments), None)
+
+    def _add_host(self, name: str, component: str, program: Any) -> None:
+        self.hosts[name] = Host(self, name, component, program)
+        self.hosts[name].start()
