@@ -155,7 +155,7 @@ async def _evaluate_policy(
 async def _evaluate_audit_annotation(program: Program, scope: RequestCelEvaluator) -> str | None:
     """Returns the value of an audit annotation. Raises CelError."""
     try:
-        value = await scope.evaluate(program)
+        value: object = await scope.evaluate(program)
     except BudgetExhausted:
         raise
     except CelError as error:
