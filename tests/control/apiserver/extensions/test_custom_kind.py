@@ -6,6 +6,8 @@ import pytest
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import APPLY_PATCH, Request
+from minik8s.control.apiserver.extensions.custom_validation import CustomObjectValidator
+from minik8s.control.apiserver.schemas.structural import build_schema_tree
 from tests.control.apiserver.extensions.samples import (
     GADGETS,
     SCHEMA,
@@ -140,3 +142,10 @@ async def test_empty_body_is_no_custom_object():
         error = await refused(handler, "create", GADGETS, document={}, namespace="default")
         assert error.code == 400
         assert "Object 'Kind' is missing" in error.message
+
+
+@scenario
+async def test_api_version_is_validated_although_the_object_is_unchanged():
+    schema = {"type": "object", "properties": {"apiVersion": {"type": "string", "enum": ["example.com/v2"]}}}
+    causes = await CustomObjectValidator(build_schema_tree(schema)).validation_errors(gadget("a"), gadget("a"))
+    assert [cause.field for cause in causes] == ["apiVersion"]

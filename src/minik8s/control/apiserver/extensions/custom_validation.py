@@ -77,6 +77,8 @@ class CustomObjectValidator:
             causes = self._status_schema_errors(document, old)
         else:
             causes = validation.validate(document, self._node, old=ABSENT if old is None else old)
+            if old is not None and not causes:
+                causes = self._type_meta_errors(document)
         if self._scale is not None:
             causes += replicas_errors(document, old, self._scale)
         # As upstream, objects that are written through the status subresource are not checked.
@@ -85,6 +87,14 @@ class CustomObjectValidator:
         if lists and old is not None and validation.validate_list_item_uniqueness(old, self._node):
             lists = []
         return causes + lists
+
+    def _type_meta_errors(self, document: Document) -> list[Cause]:
+        """Returns the errors in apiVersion and kind, which count even if the whole object is unchanged."""
+        causes = []
+        for name in validation.TYPE_META:
+            if name in document and (node := self._node.properties.get(name)):
+                causes += validation.validate(document[name], node, name)
+        return causes
 
     def _status_schema_errors(self, document: Document, old: Document) -> list[Cause]:
         node = self._node.properties.get("status")
