@@ -216,6 +216,7 @@ def test_sweep_is_incomplete_if_no_disturbance_was_triggered(requests: list[Logg
     result = swept(lambda disturbance, _: replace(outcome(), hits=0, requests=requests) if disturbance else outcome())
     assert not result.is_complete
     assert len(result.not_tried if requests else result.without_effect) == PLANNED
+    assert result.tried == (0 if requests else PLANNED)
     assert LOST.id in format_report(result)
 
 

@@ -387,7 +387,7 @@ class DisturbanceRunner:
 
     def _record_first_disturbed_run(self, disturbance: Disturbance, outcome: RunOutcome) -> None:
         result, moment = self.result, (disturbance.then or disturbance).moment
-        result.tried += 1
+        skipped_before = len(result.not_tried)
         if differences := self._trials.add_first_run(disturbance, outcome):
             effect = describe_effect_before_retry(differences) if outcome.pending_retry_s else ""
             self.report(f"Suspicious: if {describe_cause(disturbance)}, {effect or describe_effect(differences)}")
@@ -408,6 +408,8 @@ class DisturbanceRunner:
                 SkippedCheck(disturbance.id, "the program did not make this request in two runs")
             )
             result.judged.add(disturbance)
+        if len(result.not_tried) == skipped_before:
+            result.tried += 1
 
     def _queue_faults_during_recovery(self, first: Disturbance, outcome: RunOutcome) -> None:
         if self.second_faults and not self.learned.baseline.differences(outcome):
