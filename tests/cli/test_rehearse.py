@@ -58,6 +58,28 @@ def test_the_file_gets_a_stand_in_for_the_value_of_a_secret(flag: str) -> None:
     output = rehearse("--set=size=3,password=Xk39-77q", flag).output
     assert yaml.safe_load(Path("minik8s-rehearse.yaml").read_text())["set"] == ["size=3,password=xxxxxxxx"]
     assert output.count("gets a stand-in") == 1
+    assert "warning" not in output
+
+
+@pytest.mark.parametrize(
+    ("flag", "argument", "saved"),
+    [
+        ("set", "size=3,password=password", "size=3,password=xxxxxxxx"),
+        ("set", r"password=Xk39\,77q,size=3", "password=xxxxxxxx,size=3"),
+        ("set", "password=739184,old={short,739184}", "password=111111,old={short,111111}"),
+        ("set-string", "password=WGszOS03N3E=", "password=xxxxxxxxxxxx"),
+        ("set-literal", "password=Xk39,a=77q", "password=xxxxxxxxxx"),
+        ("set-json", 'password=739184,db={"739184":"739184"}', 'password=111111,db={"739184":"111111"}'),
+    ],
+)
+def test_a_stand_in_keeps_the_keys_and_the_form_of_its_flag(flag: str, argument: str, saved: str) -> None:
+    rehearse(f"--{flag}={argument}", "--save")
+    assert yaml.safe_load(Path("minik8s-rehearse.yaml").read_text())[flag] == [saved]
+
+
+def test_a_stand_in_that_the_chart_refuses_gets_a_warning() -> None:
+    Path("chart/values.schema.json").write_text('{"properties": {"password": {"pattern": "[0-9]"}}}')
+    assert "warning: the chart refuses a stand-in" in rehearse("--set=password=Xk39-77q", "--accept=known").output
 
 
 def test_the_chart_sees_the_named_version_of_kubernetes(rendered: list[dict]) -> None:

@@ -249,7 +249,7 @@ def command(
     rehearsal was interrupted.
     """
     from minik8s.cli.rehearse_flags import RehearsalFlags, parse_event
-    from minik8s.cli.rehearse_output import RehearsalOutput
+    from minik8s.cli.rehearse_output import RehearsalOutput, keep_secrets_out_of_file
     from minik8s.cluster_copy.errors import CopyError
     from minik8s.install.errors import InstallError
     from minik8s.rehearsal.errors import RehearsalError
@@ -266,7 +266,8 @@ def command(
                 rehearsal = RehearsalFlags(scratch=Path(scratch), **flags).rehearsal(
                     only, file.accepted, has_pages=report is not None
                 )
-                file.hide_secrets = rehearsal.secrets.mask_text
+                if save or accept:
+                    keep_secrets_out_of_file(file, rehearsal)
                 if save:
                     file.save(click.get_current_context())
                     click.echo(f"wrote {file.path}", err=True)

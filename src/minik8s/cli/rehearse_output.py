@@ -1,5 +1,6 @@
 """What `minik8s rehearse` prints and writes at its end, all of it without the values of Secrets."""
 
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -9,10 +10,12 @@ from click.core import ParameterSource
 from minik8s.cli.sweep_config_file import SweepConfigFile, to_command_line_value
 from minik8s.cli.verdict_command import accept_findings, print_verdict, write_junit_file
 from minik8s.harness.secret_redaction import SharedSecretRedactor
+from minik8s.rehearsal.rehearsal import Rehearsal
 from minik8s.rehearsal.reports.json_document import result_as_json
 from minik8s.rehearsal.reports.junit import render_junit
 from minik8s.rehearsal.reports.pages import write_pages
 from minik8s.rehearsal.reports.text import format_report
+from minik8s.rehearsal.setup.stand_in_values import renders_with_stand_ins, with_stand_ins
 from minik8s.rehearsal.verdict.findings import EventName, RehearsalResult
 
 _NOT_REPEATED = ("program", "save", "accept", "junit", "is_json", "report", "has_all")
@@ -56,3 +59,12 @@ class RehearsalOutput(NamedTuple):
                     text = f"{str(each).partition('=')[0]}=(hidden)" if is_hidden else str(each)
                     words += [max(option.opts, key=len), *([] if option.is_flag else [text])]
         return [*words, "--", *values["program"]] if values["program"] else words
+
+
+def keep_secrets_out_of_file(file: SweepConfigFile, rehearsal: Rehearsal) -> None:
+    """Let the file get stand-ins for the values of Secrets, and warn if the chart refuses these."""
+    file.hide_secrets = partial(with_stand_ins, is_secret=rehearsal.secrets.is_secret)
+    file.take_flags(click.get_current_context())
+    _, chart = rehearsal.source.sources[0]
+    if chart and file.stand_ins and not renders_with_stand_ins(chart, file.stand_ins):
+        click.echo(f"warning: the chart refuses a stand-in. Replace it in {file.path} by a valid example.", err=True)

@@ -36,9 +36,10 @@ class SweepConfigFile:
         """Read the file. `name` is that of the command. Raises click.ClickException."""
         self.path, self.is_named = path or Path(f"minik8s-{name}.yaml"), path is not None
         self._header = _HEADER.format(name)
-        self.hide_secrets: Callable[[str], str] = str
-        """Returns a text without the values of Secrets. The file is meant for a repository."""
-        self._hidden_keys: set[str] = set()
+        self.hide_secrets: Callable[[str, str], str] = lambda flag, argument: argument
+        """Returns the argument of a flag without the values of Secrets. The file is meant for a repository."""
+        self.stand_ins: dict[str, str] = {}
+        """Each argument with the value of a Secret → what the file gets in its place."""
         self._parameters = {key: each for each in command.params if (key := _flag_name(each)) not in _OF_ONE_RUN}
         self.values = self._read_document() if self.path.exists() else {}
         self.accepted = self._parse_accepted_findings(self.values.pop(_ACCEPTED, None) or [])
@@ -54,27 +55,30 @@ class SweepConfigFile:
             defaults[str(parameter.name)] = texts if _takes_multiple_values(parameter) else texts[0]
         return defaults
 
-    def save(self, context: click.Context) -> None:
-        """Write the file with the flags of a command line. Raises OSError."""
+    def take_flags(self, context: click.Context) -> None:
+        """Put the flags of a command line among the values, without writing the file."""
         for key, parameter in self._parameters.items():
             name = str(parameter.name)
             if context.get_parameter_source(name) is ParameterSource.COMMANDLINE and context.params[name]:
                 self.values[key] = to_command_line_value(context.params[name])
                 if key in _WITH_VALUES:
                     self.values[key] = [self._without_secrets(key, text) for text in self.values[key]]
+
+    def save(self, context: click.Context) -> None:
+        """Write the file with the flags of a command line. Raises OSError."""
+        self.take_flags(context)
         accepted = [{"id": name, "reason": reason} for name, reason in self.accepted.items()]
         document = self.values | ({_ACCEPTED: accepted} if accepted else {})
         text = dump_yaml(msgspec.to_builtins(document), sort_keys=False)
         self.path.write_text(self._header + text, encoding="utf-8")
 
-    def _without_secrets(self, flag: str, assignment: str) -> str:
-        """Return `KEY=VALUE` with a stand-in for the value of a Secret, and say so once."""
-        key, separator, value = assignment.partition("=")
-        hidden = self.hide_secrets(value)
-        if hidden != value and key not in self._hidden_keys:
-            self._hidden_keys.add(key)
-            click.echo(f"--{flag} {key}: {self.path} gets a stand-in, because a Secret has this value", err=True)
-        return f"{key}{separator}{hidden}"
+    def _without_secrets(self, flag: str, argument: str) -> str:
+        """Return the argument of a flag with stand-ins for the values of Secrets, and say so once."""
+        hidden = self.hide_secrets(flag, argument)
+        if hidden != argument and self.stand_ins.get(argument) != hidden:
+            self.stand_ins[argument] = hidden
+            click.echo(f"{self.path} gets a stand-in for a value of --{flag}, because a Secret has it", err=True)
+        return hidden
 
     def _read_document(self) -> dict[str, Any]:
         try:

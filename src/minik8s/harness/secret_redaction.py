@@ -1,7 +1,6 @@
 """Hides the values of the Secrets that any run of a sweep has seen, in all that the sweep prints or writes."""
 
 import os
-import re
 import threading
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
@@ -14,8 +13,6 @@ from minik8s.api.documents import Document
 from minik8s.harness.finding_ids import redactions_to_wildcards
 from minik8s.kit.data.settings_yaml import parse_documents
 from minik8s.timeline.secret_collection import new_redactor
-
-_HIDDEN = re.compile(r"\[hidden: (\d+) bytes, [0-9a-f]{8}\]")
 
 
 class SharedSecretRedactor:
@@ -80,9 +77,9 @@ class SharedSecretRedactor:
         with self._lock:
             return self._redactor.redact_text(text)
 
-    def mask_text(self, text: str) -> str:
-        """Return a text with as many `x` in place of each value. A chart that checks its length still takes it."""
-        return _HIDDEN.sub(lambda hidden: "x" * int(hidden[1]), self.redact_text(text))
+    def is_secret(self, text: str) -> bool:
+        """Whether a text contains a copy of a value."""
+        return self.redact_text(text) != text
 
     def redact_error(self, text: str) -> str:
         """Return a program's error without copies of the values, even of public ones. IDs are made from its words."""

@@ -1,7 +1,7 @@
 """The last part of `--all`: it installs the chart with values for production, and performs the most telling events.
 
-It may cost less than all that came before it. The work is counted in forks and pods, and not measured, so that a busy
-machine changes no result.
+Its work is limited to a share of the work before it. Work is counted in forks and pods, and not measured, so that a
+busy machine changes no result.
 """
 
 from collections.abc import Callable, Sequence
