@@ -6,6 +6,7 @@ from minik8s.rehearsal.setup.production_values import (
     as_set_flag,
     availability_settings,
     count_pods,
+    describe_values,
     production_candidates,
     shares_a_disk,
     working_values,
@@ -53,3 +54,9 @@ def test_replicas_cannot_share_the_disk_of_one_node(replicas: int, mode: str, is
     claim = document("v1", "PersistentVolumeClaim", "data", spec={"accessModes": [mode]})
     volumes = [{"persistentVolumeClaim": {"claimName": "data"}}]
     assert shares_a_disk([claim, deployment(replicas, volumes=volumes)]) == is_shared
+
+
+def test_the_name_of_invented_values_only_claims_what_they_set() -> None:
+    feature, replicas = {("pdb", "enabled"): True}, {("replicas",): 3}
+    assert describe_values(feature) == "features on"
+    assert describe_values(feature | replicas) == "features on and three replicas"

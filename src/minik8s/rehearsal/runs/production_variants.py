@@ -17,6 +17,7 @@ from minik8s.rehearsal.setup.production_values import (
     as_set_flag,
     availability_settings,
     count_pods,
+    describe_values,
     production_candidates,
     shares_a_disk,
     working_values,
@@ -25,7 +26,6 @@ from minik8s.rehearsal.setup.value_variants import Values, default_values, value
 from minik8s.rehearsal.setup.versions import SourceVersion, definitions_of, prepare_version, stand_in_definitions
 from minik8s.rehearsal.verdict.shares import TriedShare
 
-INVENTED = "features on and three replicas"
 _TRIALS_MAX = 16
 
 
@@ -62,7 +62,7 @@ class VariantSearch:
         if not any(variant.changed for variant in variants) and (values := self._invent_values()):
             text = as_set_flag(values)
             invented = replace(release, set_values=[text, *release.set_values])
-            variants += self._variant_if_new(INVENTED, shlex.join(["--set", text]), invented)
+            variants += self._variant_if_new(describe_values(values), shlex.join(["--set", text]), invented)
         return sorted(variants, key=lambda variant: -len(variant.changed))
 
     def _variant_if_new(self, name: str, flags: str, release: HelmRelease) -> list[ProductionVariant]:

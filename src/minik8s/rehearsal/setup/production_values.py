@@ -54,6 +54,14 @@ def working_values(groups: Sequence[Values], works: Callable[[Values], bool], tr
     return accepted
 
 
+def describe_values(values: Values) -> str:
+    """Return a name for some of the `production_candidates`, which only claims what they set."""
+    parts = ["features on"] if True in values.values() else []
+    if REPLICAS in values.values():
+        parts.append("three replicas")
+    return " and ".join(parts)
+
+
 def as_set_flag(values: Values) -> str:
     """Return values as the argument of Helm's `--set`."""
     return ",".join(f"{_as_key(path)}={json.dumps(value)}" for path, value in values.items())
