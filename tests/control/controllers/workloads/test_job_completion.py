@@ -52,3 +52,17 @@ def test_more_successes_than_completions_emit_a_too_many_succeeded_pods_event():
     status = {"succeeded": 3, "conditions": [{"type": "SuccessCriteriaMet", "status": "True"}]}
     reasons = [reason for _, reason, _ in decide([], status=status, completions=2).events]
     assert reasons == ["TooManySucceededPods", "Completed"]
+
+
+def test_failed_pod_that_waits_for_its_successor_counts_toward_the_limit_of_the_whole_job():
+    spec = {"completionMode": "Indexed", "completions": 2, "backoffLimitPerIndex": 3, "backoffLimit": 1}
+    decided = decide([job_pod("a", "Failed", index=0)], status={"failed": 1}, **spec)
+    assert (conditions(decided), decided.create) == ([("FailureTarget", "BackoffLimitExceeded")], [])
+
+
+def test_pods_that_a_failed_job_stops_do_not_fail_their_indexes():
+    target = {"type": "FailureTarget", "status": "True", "reason": "MaxFailedIndexesExceeded"}
+    status = {"failed": 1, "failedIndexes": "0", "conditions": [target]}
+    stopped = job_pod("b", index=1, deletionTimestamp=at(-1))
+    decided = decide([stopped], status=status, completionMode="Indexed", completions=2, backoffLimitPerIndex=0)
+    assert (decided.status["failedIndexes"], names(decided.counted)) == ("0", ["b"])

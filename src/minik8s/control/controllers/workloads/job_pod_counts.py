@@ -31,6 +31,7 @@ class JobPodCounts:
     new_succeeded: list[str] = field(default_factory=list)  # uids for uncountedTerminatedPods
     new_failed: list[str] = field(default_factory=list)
     unnoted: int = 0  # succeeded pods that do not fit into uncountedTerminatedPods yet
+    unnoted_failed: int = 0  # failed pods that do not fit either, or that are kept in `replaced`
     indexes: set[int] = field(default_factory=set)  # succeeded indexes
     failed_indexes: set[int] = field(default_factory=set)
     # Index → its last failed pod. It is kept until its successor has the number of failures in an annotation.
@@ -44,7 +45,8 @@ class JobPodCounts:
 
     @property
     def total_failed(self) -> int:
-        return self.failed + len(self.new_failed)
+        """The number of failed pods, including those that are not finally counted yet."""
+        return self.failed + len(self.new_failed) + self.unnoted_failed
 
 
 def count_job_pods(job: Job, pods: Sequence[Pod], *, end: str) -> JobPodCounts:
@@ -60,8 +62,9 @@ def count_job_pods(job: Job, pods: Sequence[Pod], *, end: str) -> JobPodCounts:
         succeeded = (job_pods.completion_index_of(job, pod) for pod in tracked if pod_rules.phase(pod) == "Succeeded")
         counts.indexes |= {index for index in succeeded if index is not None}
         counts.succeeded = len(counts.indexes)
-        _classify_failed_indexes(job, tracked, counts)
-    kept = set() if end else {pod.metadata.uid for pod in counts.replaced.values()}
+        if not end:  # Pods that are stopped because the Job has ended do not fail their indexes.
+            _classify_failed_indexes(job, tracked, counts)
+    kept = {pod.metadata.uid for pod in counts.replaced.values()}
     for pod in tracked:
         if len(counts.new_succeeded) + len(counts.new_failed) >= _UNCOUNTED_MAX:
             break
@@ -69,9 +72,11 @@ def count_job_pods(job: Job, pods: Sequence[Pod], *, end: str) -> JobPodCounts:
         if (is_countable and pod.metadata.uid not in kept) or (end and pod_rules.is_terminating(pod)):
             counts.counted.append(pod)
             _count_finished_pod(job, pod, counts, end=end)
+    noted = {*counts.new_succeeded, *counts.new_failed}
+    unnoted = [pod for pod in tracked if pod.metadata.uid not in noted]
+    counts.unnoted_failed = sum(job_pods.has_failed(job, pod) and _does_failure_count(job, pod) for pod in unnoted)
     if not job_pods.is_indexed(job):
-        noted = {*counts.new_succeeded, *counts.new_failed}
-        counts.unnoted = sum(pod_rules.phase(pod) == "Succeeded" and pod.metadata.uid not in noted for pod in tracked)
+        counts.unnoted = sum(pod_rules.phase(pod) == "Succeeded" for pod in unnoted)
     return counts
 
 
@@ -103,9 +108,13 @@ def _count_finished_pod(job: Job, pod: Pod, counts: JobPodCounts, *, end: str) -
         return
     # Pods that are stopped because the Job has succeeded do not count as failed; those of a failed Job do.
     has_failed = pod_rules.phase(pod) == "Failed" if end == "SuccessCriteriaMet" else job_pods.has_failed(job, pod)
-    is_valid = not job_pods.is_indexed(job) or job_pods.completion_index_of(job, pod) is not None
-    if is_valid and (has_failed or end == "FailureTarget") and job_pods.failure_action(job, pod).action != "Ignore":
+    if (has_failed or end == "FailureTarget") and _does_failure_count(job, pod):
         counts.new_failed.append(uid)
+
+
+def _does_failure_count(job: Job, pod: Pod) -> bool:
+    is_valid = not job_pods.is_indexed(job) or job_pods.completion_index_of(job, pod) is not None
+    return is_valid and job_pods.failure_action(job, pod).action != "Ignore"
 
 
 def _classify_failed_indexes(job: Job, tracked: Sequence[Pod], counts: JobPodCounts) -> None:

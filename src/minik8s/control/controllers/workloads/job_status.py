@@ -50,7 +50,7 @@ def calculate_status(
         _set_condition(conditions, end.type, "True", end.reason, end.message, now)
         if not before.get("startTime"):
             status["startTime"] = now
-        uncounted = counts.new_succeeded or counts.new_failed or counts.counted
+        uncounted = counts.new_succeeded or counts.new_failed or counts.unnoted_failed or counts.counted
         if not (counts.active or counts.terminating or uncounted):
             _set_finished_status(events, job, status, conditions, end, now)
     status["conditions"] = conditions or None
