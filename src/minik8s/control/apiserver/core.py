@@ -35,7 +35,11 @@ from minik8s.control.apiserver.authz import modes
 from minik8s.control.apiserver.authz.rbac import RbacPolicy
 from minik8s.control.apiserver.authz.webhook import WebhookAuthorizer
 from minik8s.control.apiserver.builtin_objects import initial_objects
-from minik8s.control.apiserver.builtin_objects.bootstrap import create_builtin_objects, create_missing_ip_addresses
+from minik8s.control.apiserver.builtin_objects.bootstrap import (
+    create_builtin_objects,
+    create_missing_ip_addresses,
+    restore_deleted_objects,
+)
 from minik8s.control.apiserver.builtin_objects.bootstrap_rbac import reconcile
 from minik8s.control.apiserver.extensions.conversion import ConversionWebhook, Converter, NoConversion
 from minik8s.control.apiserver.extensions.crd_controller import CrdController
@@ -73,6 +77,8 @@ from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import Clock, timestamp
 
 log = get_logger(__name__)
+
+_RESTORE_INTERVAL_S = 10  # as upstream
 
 
 class CoreConfig(DataclassCompatible, msgspec.Struct, frozen=True):
@@ -274,6 +280,21 @@ class ApiServerCore:
             except StatusError as error:
                 log.warning("cannot create the built-in objects yet; retrying", error=error.message)
                 await sleep(backoff.next_delay_s())
+
+    async def keep_builtin_objects(self) -> None:
+        """Restores deleted built-in objects, until it is cancelled."""
+        while True:
+            await sleep(_RESTORE_INTERVAL_S)
+            try:
+                await restore_deleted_objects(
+                    self.api.as_user(SERVER),
+                    self._object_reader,
+                    service_cidr=self.config.service_cidr,
+                    secure_port=self.config.secure_port,
+                    now=timestamp(self.clock),
+                )
+            except StatusError as error:
+                log.warning("cannot restore a built-in object yet; retrying", error=error.message)
 
     async def _create_default_objects(self) -> None:
         """Creates the default FlowSchemas and the local APIServices, if there are none. Raises StatusError."""

@@ -106,6 +106,7 @@ class ApiServer:
         self.core = ApiServerCore(config.core, store, clock=clock, rng=rng)
         self.core.hook_observers.append(WebhookMetrics(self.registry).record_call)
         self.core.aggregator.identity = config.front_proxy_identity
+        self.core.companions.append(self.core.keep_builtin_objects)
         self.listening = asyncio.Event()
         self.grpc: GrpcServer  # once `listening` is set
         self.secure_port = config.secure_port

@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.api import errors
 from minik8s.api.request import Request
-from minik8s.control.apiserver.builtin_objects.bootstrap import create_builtin_objects
+from minik8s.control.apiserver.builtin_objects.bootstrap import create_builtin_objects, restore_deleted_objects
 from minik8s.control.apiserver.request.users import ADMIN, SERVER
 from tests.control.apiserver.harness import local_core, scenario
 
@@ -50,3 +50,33 @@ async def test_failing_webhook_does_not_keep_an_api_server_from_starting():
         with pytest.raises(errors.StatusError, match="failed calling webhook"):
             await create_builtin_objects(admin, **settings)
         await create_builtin_objects(core.api.as_user(SERVER), **settings)
+
+
+@scenario
+async def test_deleted_service_and_range_come_back_with_the_configured_addresses():
+    async with local_core() as core:
+        server = core.api.as_user(SERVER)
+        service = ("", "v1", "services", "default", "kubernetes")
+        await server.call(Request("delete", *service))
+        await server.call(Request("delete", "networking.k8s.io", "v1", "servicecidrs", "", "kubernetes"))
+        await core.api.reader.wait_until_current()
+        await restore_deleted_objects(
+            server, core._object_reader, service_cidr="10.7.0.0/24", secure_port=1, now="2026-01-01T00:00:00Z"
+        )
+        assert json.loads((await server.call(Request("get", *service))).body)["spec"]["clusterIP"] == "10.7.0.1"
+
+
+@scenario
+async def test_only_the_default_range_is_exempt_from_webhooks():
+    rules = [{"apiGroups": ["*"], "apiVersions": ["*"], "operations": ["*"], "resources": ["servicecidrs"]}]
+    webhook = {"name": "all.example.com", "admissionReviewVersions": ["v1"], "sideEffects": "None", "rules": rules}
+    webhook["clientConfig"] = {"service": {"namespace": "default", "name": "missing"}}
+    body = json.dumps({"metadata": {"name": "all"}, "webhooks": [webhook]}).encode()
+    async with local_core() as core:
+        server = core.api.as_user(SERVER)
+        kind = ("admissionregistration.k8s.io", "v1", "validatingwebhookconfigurations")
+        await server.call(Request("create", *kind, body=body))
+        await core.api.reader.wait_until_current()
+        other = json.dumps({"metadata": {"name": "other"}, "spec": {"cidrs": ["10.7.0.0/24"]}}).encode()
+        with pytest.raises(errors.StatusError, match="failed calling webhook"):
+            await server.call(Request("create", "networking.k8s.io", "v1", "servicecidrs", body=other))

@@ -1,10 +1,10 @@
 """Creates the built-in objects of a cluster, such as namespaces and the Service `kubernetes`.
 
 These are the initial namespaces, the Service `kubernetes` and its EndpointSlice, the default ServiceCIDR, and the
-system PriorityClasses. Called by `core` when an API server starts. Several API servers may start at once: existing
-objects are left as they are. Each API server has an EndpointSlice of its own (upstream's share one), because several on
-one host differ in their ports. The slice of an API server that died stays until it restarts: proxies skip endpoints
-that do not respond.
+system PriorityClasses. Called by `core` when an API server starts, and again if one was deleted. Several API servers
+may start at once: existing objects are left as they are. Each API server has an EndpointSlice of its own (upstream's
+share one), because several on one host differ in their ports. The slice of an API server that died stays until it
+restarts: proxies skip endpoints that do not respond.
 """
 
 from asyncio import gather
@@ -47,6 +47,22 @@ async def create_builtin_objects(
         _create_kubernetes_service(handler, service_cidr, secure_port),
         _create_endpoint_slice(handler, bind_address, secure_port, grpc_port),
     )
+
+
+async def restore_deleted_objects(
+    handler: UserRequestHandler, reader: AdmissionReader, *, service_cidr: str, secure_port: int, now: str
+) -> None:
+    """Creates the namespaces, the ServiceCIDR and the Service again if they are missing. Raises StatusError.
+
+    A cluster moves to another range of Services in this way. EndpointSlices stay deleted: their server may be leaving.
+    """
+    for name in NAMESPACES:
+        if await reader.cached("namespaces", "", name) is None:
+            await _create_if_missing(handler, "namespaces", "", {"metadata": {"name": name}})
+    if await reader.cached("servicecidrs", "", DEFAULT) is None:
+        await _create_service_cidr(handler, service_cidr, now)
+    if await reader.cached("services", "default", "kubernetes") is None:
+        await _create_kubernetes_service(handler, service_cidr, secure_port)
 
 
 async def _create_kubernetes_service(handler: UserRequestHandler, service_cidr: str, secure_port: int) -> None:

@@ -19,11 +19,10 @@ from minik8s.control.apiserver.storage.stored_object import RevisionGuard, Store
 _BOOTSTRAPPED = (
     "namespaces",
     "priorityclasses.scheduling.k8s.io",
-    "servicecidrs.networking.k8s.io",
-    "services",
     "endpointslices.discovery.k8s.io",
     "ipaddresses.networking.k8s.io",
 )
+_BOOTSTRAPPED_AS_KUBERNETES = ("servicecidrs.networking.k8s.io", "services")
 _OPERATIONS = {"delete": "DELETE", "deletecollection": "DELETE", "connect": "CONNECT"}
 
 
@@ -108,6 +107,8 @@ class AdmissionAttributes(msgspec.Struct, frozen=True):
     @property
     def is_bootstrap(self) -> bool:
         """Whether an API server writes one of its built-in objects. It is not ready before it has done so."""
+        if self.resource.group_resource in _BOOTSTRAPPED_AS_KUBERNETES:
+            return self.is_from_server and self.name == "kubernetes"
         return self.is_from_server and self.resource.group_resource in _BOOTSTRAPPED
 
     @property
