@@ -94,6 +94,7 @@ def test_token_file_front_proxy_jwt_and_webhook_flags_configure_authenticators(f
     assert config.token_file.users[0][1].name == "bob"
     assert config.are_bootstrap_tokens_enabled and not config.is_anonymous_allowed
     assert config.front_proxy.user_headers == ("x-user", "x-remote-user")
+    assert config.front_proxy.uid_headers == ()  # A proxy that does not know the header lets its clients set it.
     assert len(config.client_authorities) == 1  # Proxies and users are told apart now.
     assert [issuer.url for issuer in config.issuers] == ["https://issuer"]
     assert (config.webhook.url, config.webhook.allowed_ttl_s) == (SERVER, 120)

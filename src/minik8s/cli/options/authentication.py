@@ -218,11 +218,11 @@ authentication_flags = option_group(
     ),
     click.option(
         "--requestheader-uid-headers",
-        default="X-Remote-Uid",
-        show_default=True,
+        default="",
         metavar="NAME,…",
         help="Names of headers, separated by commas, in which authenticating proxies send the UID of the user. The "
-        "first one with a value counts. Ignored without --requestheader-client-ca-file.",
+        "first one with a value counts. Name X-Remote-Uid only if your proxies remove it from their clients' requests. "
+        "Ignored without --requestheader-client-ca-file.",
     ),
     click.option(
         "--requestheader-group-headers",

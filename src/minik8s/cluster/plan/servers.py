@@ -84,6 +84,7 @@ def apiserver_task(site: SharedFlagBuilder, name: str) -> SupervisedTask:
         "service-cluster-ip-range": site.cluster.service_cidrs,
         "requestheader-client-ca-file": front_proxy.ca_file,
         "requestheader-allowed-names": FRONT_PROXY,
+        "requestheader-uid-headers": "X-Remote-Uid",
         "proxy-client-cert-file": front_proxy.cert_file,
         "proxy-client-key-file": front_proxy.key_file,
         "kubelet-certificate-authority": kubelet_client.ca_file,
