@@ -289,6 +289,28 @@ def test_node_may_request_only_token_audiences_used_by_the_pod_volumes(audiences
         run(check_token_request(N1, "default", "sa", POD, Wanting(), audiences=audiences))
 
 
+class WithoutClaims(Wanting):
+    async def get(self, plural, namespace, name):
+        return None if plural == "persistentvolumeclaims" else await super().get(plural, namespace, name)
+
+
+def test_refusal_of_an_audience_names_the_missing_claim():
+    run(check_token_request(N1, "default", "sa", POD, WithoutClaims(), audiences=["vault"]))
+    with pytest.raises(StatusError, match='error validating audience "x": persistentvolumeclaim "c" not found'):
+        run(check_token_request(N1, "default", "sa", POD, WithoutClaims(), audiences=["x"]))
+
+
+class WithAzureFile(Wanting):
+    async def get(self, plural, namespace, name):
+        if plural == "persistentvolumes":
+            return {"spec": {"azureFile": {"shareName": "s"}}}
+        return await super().get(plural, namespace, name)
+
+
+def test_node_may_request_the_audience_of_the_driver_that_serves_an_older_type_of_volume():
+    run(check_token_request(N1, "default", "sa", POD, WithAzureFile(), audiences=["store of file.csi.azure.com"]))
+
+
 def test_node_token_request_is_denied_if_no_pod_volume_uses_a_token():
     with pytest.raises(StatusError, match="not found in pod spec volume"):
         run(check_token_request(N1, "default", "sa", POD, Objects()))

@@ -198,3 +198,10 @@ async def test_constrained_impersonation_refuses_users_outside_its_mode(mode, pa
     granted = Granted(*mode_permissions(mode), f"impersonate:{mode} {AUTHN} {permission}")
     with pytest.raises(StatusError, match="cannot impersonate"):
         await act_as(*pairs, authorizer=granted, caller=AGENT)
+
+
+@scenario
+async def test_refusal_names_the_part_of_the_user_that_a_constrained_mode_lacks():
+    granted = Granted(*mode_permissions("user-info"))
+    with pytest.raises(StatusError, match='cannot impersonate:user-info resource "uids"'):
+        await act_as(("user", MODES["user-info"][0]), ("uid", "7"), authorizer=granted, caller=AGENT)

@@ -3,6 +3,8 @@
 import msgspec
 
 from minik8s.control.apiserver.authn import openid_discovery
+from minik8s.control.apiserver.resource_registry import ServedResources
+from minik8s.control.apiserver.rest.discovery_documents import DiscoveryDocuments
 from minik8s.kit.crypto import jws
 from tests.control.apiserver.authn.tokens import ISSUER, accounts, signing_key
 
@@ -23,3 +25,9 @@ def test_openid_discovery_points_to_the_signing_keys():
     assert jws.key_from_jwk(jwk).key.public_numbers() == signing_key().public.key.public_numbers()
     assert "d" not in jwk
     assert openid_discovery.build_discovery_documents(accounts(signing_key=None), "") == {}
+
+
+def test_keys_may_be_cached_for_an_hour():
+    documents = openid_discovery.build_discovery_documents(accounts(), "https://127.0.0.1:6443")
+    served = DiscoveryDocuments(ServedResources(()), documents)
+    assert served.find(openid_discovery.JWKS_PATH, "").cache_control == "public, max-age=3600"

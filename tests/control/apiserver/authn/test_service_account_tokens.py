@@ -276,3 +276,14 @@ async def test_legacy_token_is_valid_while_its_secret_exists():
         await remove(core.api, "secrets", "s")
         await core.cache.wait_for_revision(await core.registry.current_revision(), 5)
         assert await refused(core, text)
+
+
+@scenario
+async def test_token_of_a_pod_on_an_unknown_node_has_no_node_uid():
+    async with local_core(config=config()) as core:
+        await make(core.api, "serviceaccounts", "robot")
+        await make(core.api, "pods", "p", spec=POD | {"nodeName": "n1"})
+        text = await token(core.api, boundObjectRef={"kind": "Pod", "apiVersion": "v1", "name": "p"})
+        extra = (await core.authenticator.authenticate(bearing(text))).extra
+        assert extra["authentication.kubernetes.io/node-name"] == ("n1",)
+        assert "authentication.kubernetes.io/node-uid" not in extra

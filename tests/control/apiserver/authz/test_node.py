@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from minik8s.api.errors import StatusError
-from minik8s.api.request import Request
+from minik8s.api.request import MERGE_PATCH, Request
 from minik8s.control.apiserver.request.authorization import attributes_from_request
 from minik8s.control.apiserver.request.users import ADMIN, User
 from tests.control.apiserver.authz.test_rbac import AUTHENTICATED
@@ -234,3 +234,18 @@ async def test_denial_has_a_reason():
             'secrets "s" is forbidden: User "system:node:n1" cannot get resource "secrets" in API group "" '
             f'in the namespace "default": {NO_RELATION}'
         )
+
+
+@scenario
+async def test_node_may_read_the_secret_of_a_volume_while_the_volume_names_the_claim_of_its_pod():
+    async with local_core() as core:
+        await create(core, "serviceaccounts", {}, name="sa")
+        await create(core, "pods", {"spec": SPEC | {"nodeName": "n1"}})
+        await create(core, "persistentvolumes", VOLUME, "", name="pv")
+        await core.cache.wait_for_revision(await core.registry.current_revision(), 5)
+        assert (await ask(core, "get secrets storage/stage")).is_allowed
+        patch = b'{"spec": {"claimRef": {"name": "another"}}}'
+        request = Request("patch", "", "v1", "persistentvolumes", "", "pv", body=patch, content_type=MERGE_PATCH)
+        await core.api.as_user(ADMIN).call(request)
+        await core.cache.wait_for_revision(await core.registry.current_revision(), 5)
+        assert not (await ask(core, "get secrets storage/stage")).is_allowed

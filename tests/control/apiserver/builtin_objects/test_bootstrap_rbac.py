@@ -127,3 +127,15 @@ async def test_no_request_is_denied_before_the_bootstrap_policy_exists():
             )
         assert msgspec.json.decode(answer.body)["kind"] == "NodeList"
         assert refusal.reason == "Forbidden"
+
+
+@pytest.mark.parametrize(("autoupdate", "admits_anonymous"), [("false", False), ("true", True)])
+@scenario
+async def test_missing_binding_for_public_information_follows_that_for_discovery(autoupdate, admits_anonymous):
+    async with local_core() as core:
+        metadata = {"annotations": {AUTOUPDATE: autoupdate}}
+        await write(core, "patch", "clusterrolebindings", name="system:discovery", metadata=metadata)
+        await write(core, "delete", "clusterrolebindings", name="system:public-info-viewer")
+        await mend(core)
+        binding = await stored(core, "clusterrolebindings", "system:public-info-viewer")
+        assert ("system:unauthenticated" in [subject["name"] for subject in binding["subjects"]]) == admits_anonymous

@@ -34,6 +34,17 @@ _VOLUME_REFERENCES = {
     "podCertificate": "podcertificates",
 }
 
+# Types of volumes that upstream's kubelet hands to CSI drivers.
+_MIGRATED_DRIVERS = {
+    "awsElasticBlockStore": "ebs.csi.aws.com",
+    "azureDisk": "disk.csi.azure.com",
+    "azureFile": "file.csi.azure.com",
+    "cinder": "cinder.csi.openstack.org",
+    "gcePersistentDisk": "pd.csi.storage.gke.io",
+    "portworxVolume": "pxd.portworx.com",
+    "vsphereVolume": "csi.vsphere.vmware.com",
+}
+
 
 class ObjectGetter(Protocol):
     """Reads pods, volumes and CSI drivers."""
@@ -106,6 +117,7 @@ async def check_token_request(
         return
     reference, audience = reference or {}, "".join(audiences)
     why = ""
+    missing: list[str] = []
     if (reference.get("apiVersion"), reference.get("kind")) != ("v1", "Pod") or not reference.get("name"):
         why = "node requested token not bound to a pod"
     elif not reference.get("uid"):
@@ -123,10 +135,12 @@ async def check_token_request(
             why = "node requested token bound to a pod scheduled on a different node"
         elif len(audiences) > 1:
             why = "node may only request 0 or 1 audiences"
-        elif not await _pod_needs_token_audience(audience, pod, objects):
+        elif not await _pod_needs_token_audience(audience, pod, objects, missing):
             verb = "request-serviceaccounts-token-audience"
             intent = Attributes(user, verb, version="v1", resource=audience, namespace=namespace, name=account)
-            if not (authorizer and (await authorizer.authorize(intent)).is_allowed):
+            if missing:
+                why = f'error validating audience "{audience}": {", ".join(missing)}'
+            elif not (authorizer and (await authorizer.authorize(intent)).is_allowed):
                 why = (
                     f'audience "{audience}" not found in pod spec volume, '
                     f"{user.name} is not authorized to request tokens for this audience"
@@ -135,33 +149,48 @@ async def check_token_request(
         raise errors.forbidden("serviceaccounts", "", account, why)
 
 
-async def _pod_needs_token_audience(audience: str, pod: Document, objects: ObjectGetter) -> bool:
-    """Whether a volume of the pod needs a token for this audience (empty: the API server)."""
+async def _pod_needs_token_audience(audience: str, pod: Document, objects: ObjectGetter, missing: list[str]) -> bool:
+    """Whether a volume of the pod needs a token for this audience (empty: the API server).
+
+    Adds a message to `missing` for each claim, volume or driver that does not exist.
+    """
+
+    async def get_spec(plural: str, kind: str, namespace: str, name: str) -> Document:
+        document = await objects.get(plural, namespace, name)
+        if document is None:
+            missing.append(f'{kind} "{name}" not found')
+        return (document or {}).get("spec") or {}
+
     for volume in pod.get("spec", {}).get("volumes") or ():
         sources = (volume.get("projected") or {}).get("sources") or ()
         tokens = [source["serviceAccountToken"] for source in sources if source.get("serviceAccountToken")]
         if any(token.get("audience", "") == audience for token in tokens):
             return True
-        if driver := await _csi_driver_name(volume, pod, objects):
-            csi_driver = await objects.get("csidrivers", "", driver) or {}
-            requests = (csi_driver.get("spec") or {}).get("tokenRequests") or ()
-            if any(request.get("audience", "") == audience for request in requests):
+        source = volume
+        if claim_name := _claim_name(volume, pod):
+            namespace = pod["metadata"].get("namespace", "")
+            claim = await get_spec("persistentvolumeclaims", "persistentvolumeclaim", namespace, claim_name)
+            if not claim:
+                continue
+            source = await get_spec("persistentvolumes", "persistentvolume", "", claim.get("volumeName", ""))
+        if driver_name := _csi_driver_name(source):
+            driver = await get_spec("csidrivers", "csidriver.storage.k8s.io", "", driver_name)
+            if any(request.get("audience", "") == audience for request in driver.get("tokenRequests") or ()):
                 return True
     return False
 
 
-async def _csi_driver_name(volume: Document, pod: Document, objects: ObjectGetter) -> str:
-    """Returns the name of the CSI driver of a pod's volume, or ""."""
-    source = volume.get("csi") or {}
-    claim = (volume.get("persistentVolumeClaim") or {}).get("claimName", "")
+def _claim_name(volume: Document, pod: Document) -> str:
     if volume.get("ephemeral"):
-        claim = f"{pod['metadata']['name']}-{volume['name']}"
-    if claim:
-        claim_object = await objects.get("persistentvolumeclaims", pod["metadata"].get("namespace", ""), claim) or {}
-        name = (claim_object.get("spec") or {}).get("volumeName", "")
-        volume_object = (await objects.get("persistentvolumes", "", name) if name else None) or {}
-        source = (volume_object.get("spec") or {}).get("csi") or {}
-    return str(source.get("driver", ""))
+        return f"{pod['metadata']['name']}-{volume['name']}"
+    return str((volume.get("persistentVolumeClaim") or {}).get("claimName", ""))
+
+
+def _csi_driver_name(source: Document) -> str:
+    """Returns the CSI driver of a pod's volume or of the spec of a PersistentVolume, or ""."""
+    if csi := source.get("csi"):
+        return str(csi.get("driver", ""))
+    return next((driver for field, driver in _MIGRATED_DRIVERS.items() if source.get(field)), "")
 
 
 def _admit_node(document: Document, attributes: AdmissionAttributes, node_name: str) -> None:

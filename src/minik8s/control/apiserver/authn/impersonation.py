@@ -42,14 +42,19 @@ class Impersonator(msgspec.Struct, frozen=True):
         if wanted is None:
             return intent
         caller = intent.user
+        missing_part = None  # The caller may act as this user in a mode, but not with this uid, group or extra value.
         for mode in _constrained_modes(caller, wanted):
-            if await self._first_refusal(_constrained_permissions(mode, intent, wanted)) is None:
+            for_request, for_name, *for_parts = _constrained_permissions(mode, intent, wanted)
+            if await self._first_refusal((for_request, for_name)):
+                continue
+            missing_part = await self._first_refusal(for_parts)
+            if missing_part is None:
                 groups = ("system:nodes",) if _node_name(wanted.name) else wanted.groups
                 wanted = replace(wanted, groups=groups, impersonation_constraint=f"impersonate:{mode}")
                 break
         else:
             if refusal := await self._first_refusal(_required_permissions(caller, wanted, "impersonate", "")):
-                raise refusal
+                raise missing_part or refusal
         return structs.replace(intent, user=replace(_add_default_groups(wanted), impersonator=caller))
 
     async def _first_refusal(self, permissions: Iterable[Attributes]) -> StatusError | None:

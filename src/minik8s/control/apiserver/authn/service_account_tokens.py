@@ -136,7 +136,9 @@ class ServiceAccountAuthenticator(msgspec.Struct, frozen=True):
             if kind != "node" or "pod" not in private:  # As upstream: the node of a pod may be deleted before the pod.
                 await self._require_live_object(plural, "" if kind == "node" else namespace, bound_name, bound_uid)
             if kind != "secret":
-                extra |= {f"{_EXTRA}{kind}-name": (bound_name,), f"{_EXTRA}{kind}-uid": (bound_uid,)}
+                extra[f"{_EXTRA}{kind}-name"] = (bound_name,)
+                if bound_uid:  # The node of a pod need not exist.
+                    extra[f"{_EXTRA}{kind}-uid"] = (bound_uid,)
         return VerifiedToken(service_account_user(namespace, name, uid, extra), shared)
 
     async def _verify_legacy_token(

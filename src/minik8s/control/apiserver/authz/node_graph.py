@@ -3,9 +3,9 @@
     node ◀ pod ◀ secret, configmap, serviceaccount, resourceclaim, claim ◀ volume ◀ secret
     node ◀ volumeattachment, resourceslice
 
-Called by `node` and the admission plugin NodeRestriction. Upstream keeps a complete graph. Here, an index of pods by
-node follows the watch cache, and the references of a pod are read when a kubelet requests an object. Mirror pods have
-no references, because kubelets create them.
+Called by `node` and the admission plugin NodeRestriction. Upstream keeps a complete graph. Here, indexes of pods by
+node and of volumes by secret follow the watch cache, and the references of a pod are read when a kubelet requests an
+object. Mirror pods have no references, because kubelets create them.
 """
 
 from collections.abc import Iterator
@@ -18,7 +18,6 @@ from minik8s.control.apiserver.reads.watch_cache import WatchCache
 from minik8s.control.apiserver.reads.watchers import CachedObject
 from minik8s.control.apiserver.resource import Resource
 from minik8s.control.apiserver.resources.persistentvolume import PERSISTENTVOLUMES
-from minik8s.control.apiserver.resources.persistentvolumeclaim import PERSISTENTVOLUMECLAIMS
 from minik8s.control.apiserver.resources.pod import PODS
 from minik8s.control.apiserver.resources.resourceslice import RESOURCESLICES
 from minik8s.control.apiserver.resources.volumeattachment import VOLUMEATTACHMENTS
@@ -51,7 +50,10 @@ class NodeGraph:
         self._cache = cache
         self._pods: dict[str, dict[tuple[str, str], CachedObject]] = {}  # node → (namespace, name) → pod
         self._references: dict[tuple[str, str], tuple[int, frozenset[_Reference]]] = {}  # of pods, by revision
-        self._follower = CacheChangeNotifier(cache, [(PODS, self._update_pod_index)])
+        self._claims_by_secret: dict[tuple[str, str], dict[str, tuple[str, str]]] = {}  # secret → volume → claim
+        self._follower = CacheChangeNotifier(
+            cache, [(PODS, self._update_pod_index), (PERSISTENTVOLUMES, self._update_secret_index)]
+        )
 
     def is_related_to_node(self, node: str, plural: str, namespace: str, name: str) -> bool:
         """Whether an object is related to a node."""
@@ -86,21 +88,8 @@ class NodeGraph:
 
     def _is_secret_used_by_volume(self, node: str, namespace: str, name: str) -> bool:
         """Whether a volume of a pod on the node needs the secret."""
-        claims = {
-            (key[0], claim)
-            for key, pod in self._pods.get(node, {}).items()
-            for plural, claim in self._cached_pod_references(key, pod)
-            if plural == "persistentvolumeclaims"
-        }
-        for claim_namespace, claim in claims:
-            claim_object = self._get_cached_object(PERSISTENTVOLUMECLAIMS, f"{claim_namespace}/{claim}")
-            volume = self._get_cached_object(PERSISTENTVOLUMES, claim_object.get("spec", {}).get("volumeName", ""))
-            spec = volume.get("spec", {})
-            holder = spec.get("claimRef") or {}
-            is_bound = (holder.get("namespace"), holder.get("name")) == (claim_namespace, claim)
-            if is_bound and (namespace, name) in _secrets_of_volume(spec, claim_namespace):
-                return True
-        return False
+        claims = self._claims_by_secret.get((namespace, name), {}).values()
+        return any(self._is_referenced_by_pod(node, "persistentvolumeclaims", *claim) for claim in claims)
 
     def _cached_pod_references(self, key: tuple[str, str], pod: CachedObject) -> frozenset[_Reference]:
         cached = self._references.get(key)
@@ -120,6 +109,17 @@ class NodeGraph:
                 self._references.pop(key, None)
         if after is not None and (node := after.fields["spec.nodeName"]):
             self._pods.setdefault(node, {})[after.namespace, after.name] = after
+
+    def _update_secret_index(self, after: CachedObject | None, before: CachedObject | None) -> None:
+        if before is not None:
+            for secret in _claims_by_secret(before):
+                claims = self._claims_by_secret[secret]
+                del claims[before.name]
+                if not claims:
+                    del self._claims_by_secret[secret]
+        if after is not None:
+            for secret, claim in _claims_by_secret(after).items():
+                self._claims_by_secret.setdefault(secret, {})[after.name] = claim
 
 
 def pod_references(pod: Document) -> Iterator[_Reference]:
@@ -159,6 +159,19 @@ def _find_nested_references(value: object) -> Iterator[_Reference]:
                 yield from ((plural, below[name]) for name in names if below.get(name))
             if isinstance(below, dict | list):
                 yield from _find_nested_references(below)
+
+
+def _claims_by_secret(volume: CachedObject) -> dict[tuple[str, str], tuple[str, str]]:
+    """Returns the claim of a PersistentVolume for each of its secrets. As upstream, its claimRef alone decides."""
+    try:
+        spec = _decode(volume.body).get("spec", {})
+    except msgspec.DecodeError:
+        return {}
+    claim = spec.get("claimRef")
+    if not claim:
+        return {}
+    namespace = claim.get("namespace", "")
+    return dict.fromkeys(_secrets_of_volume(spec, namespace), (namespace, claim.get("name", "")))
 
 
 def _secrets_of_volume(spec: Document, claim_namespace: str) -> set[tuple[str, str]]:

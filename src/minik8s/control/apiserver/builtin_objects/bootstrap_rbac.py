@@ -44,7 +44,12 @@ async def reconcile(api: Transport, registry: Registry, *, clock: Clock, rng: ra
     for _ in range(_ATTEMPTS):
         stored = {plural: await _list_objects_by_key(api, plural) for plural in _RESOURCES}
         pairs = [(plural, document, stored[plural].get(_namespace_and_name(document))) for plural, document in defaults]
-        missing = [InitialObject(_RESOURCES[plural], each) for plural, each, there in pairs if not there]
+        discovery = stored["clusterrolebindings"].get(("", "system:discovery"))
+        missing = [
+            InitialObject(_RESOURCES[plural], _initial_document(document, discovery))
+            for plural, document, there in pairs
+            if not there
+        ]
         is_done = await create_in_batches(registry, missing, timestamp(clock), rng)
         for plural, document, there in pairs:
             if there is not None and (better := merge_missing_defaults(there, document)) is not None:
@@ -52,6 +57,19 @@ async def reconcile(api: Transport, registry: Registry, *, clock: Clock, rng: ra
         if is_done:
             return
     raise errors.conflict("clusterroles", GROUP, "", "the default roles and bindings keep changing")
+
+
+def _initial_document(default: Document, discovery: Document | None) -> Document:
+    """Returns what to create for a missing object.
+
+    As upstream, the binding system:public-info-viewer starts as a copy of the binding system:discovery. So it does not
+    admit anonymous users to a cluster whose administrator has locked them out.
+    """
+    if discovery is None or "roleRef" not in default or default["metadata"]["name"] != "system:public-info-viewer":
+        return default
+    inherited = {field: discovery["metadata"].get(field) or {} for field in ("labels", "annotations")}
+    copy = default | {"metadata": default["metadata"] | inherited, "subjects": discovery.get("subjects") or []}
+    return merge_missing_defaults(copy, default) or copy
 
 
 async def _try_update_object(api: Transport, plural: str, stored: Document, better: Document) -> bool:

@@ -77,13 +77,16 @@ class DiscoveryDocuments:
         remotes: AggregatedDiscovery | None = None,
         release: int = releases.NEWEST,
     ) -> None:
-        """`documents` has (body, content type) of more documents by path; `remotes`, those of extension API servers.
+        """`documents` has (body, content type) of OpenID's documents by path; `remotes`, those of extension servers.
 
         `release`: the minor version of Kubernetes whose built-in kinds the documents list.
         """
         self._release = release
         self._remotes = remotes or AggregatedDiscovery()
-        self._more_documents = {path: _with_etag(*each) for path, each in (documents or {}).items()}
+        self._more_documents = {
+            path: replace(_with_etag(*document), cache_control="public, max-age=3600")
+            for path, document in (documents or {}).items()
+        }
         self._served = served
         self._generation = (-1, -1)  # versions of `served` and `remotes` that the cached documents were built from
         self._resources: tuple[Resource, ...] = ()
