@@ -20,3 +20,10 @@ def test_a_definition_changes_the_generation_only_if_its_resources_change():
     assert served.generation > generation
     assert (served.find("example.com", "v1beta1", "gadgets"), list(served.served_versions(stable))) == (None, [stable])
     assert not served.serves_group_version("example.com/v1beta1")
+
+
+def test_a_definition_adds_nothing_to_a_builtin_group_version():
+    served = ServedResources(resources.ALL)
+    both = definition(version("v1"), version("v7", storage=False), group="networking.k8s.io")
+    served.set_custom_resources("gadgets.networking.k8s.io", build_resources(both, NoConversion(), ConversionCache()))
+    assert [resource.version for resource in served.all if resource.custom] == ["v7"]

@@ -23,13 +23,13 @@ class ServedResources:
 
     def __init__(self, builtin: Sequence[Resource]) -> None:
         self._builtin = tuple(builtin)
-        self._builtin_paths = {_path(resource): resource for resource in reversed(builtin)}
+        self._builtin_group_versions = {resource.api_version for resource in builtin}
         self._builtin_prefixes = {resource.storage_prefix for resource in builtin}
         self._builtin_versions: dict[tuple[str, str], list[Resource]] = {}
         for resource in builtin:
             self._builtin_versions.setdefault(_stored_group_and_plural(resource), []).append(resource)
         self._custom: dict[str, list[Resource]] = {}  # by definition, the preferred version first
-        self._by_path = dict(self._builtin_paths)
+        self._by_path = {_path(resource): resource for resource in reversed(builtin)}
         self._group_versions = Counter(resource.api_version for resource in builtin)
         self._all: tuple[Resource, ...] | None = None  # sorted when it is needed
         self.generation = 1
@@ -74,10 +74,11 @@ class ServedResources:
     def set_custom_resources(self, name: str, resources: Sequence[Resource]) -> None:
         """Sets the resources of the CustomResourceDefinition `name`. An empty sequence removes them.
 
-        A resource with the path of a built-in one is not served.
+        As upstream, a resource in the group and version of a built-in one is not served.
         """
         before = self._custom.get(name, [])
-        after = sorted((each for each in resources if _path(each) not in self._builtin_paths), key=_discovery_order)
+        after = [resource for resource in resources if resource.api_version not in self._builtin_group_versions]
+        after.sort(key=_discovery_order)
         if len(before) == len(after) and all(old is new for old, new in zip(before, after, strict=True)):
             return
         for resource in self._custom.pop(name, ()):

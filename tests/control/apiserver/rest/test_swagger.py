@@ -77,3 +77,13 @@ def test_operations_have_unique_names_and_describe_their_parameters():
     assert "deleteCoreV1CollectionNamespace" not in operations
     parameters = {parameter["name"]: parameter["type"] for parameter in paths["/api/v1/pods"]["get"]["parameters"]}
     assert parameters.items() >= {"labelSelector": "string", "limit": "integer", "watch": "boolean"}.items()
+
+
+def test_custom_kind_does_not_replace_a_builtin_definition_of_its_name():
+    name = "io.k8s.api.core.v1.PodSpec"
+    schema = {
+        "type": "object",
+        "x-kubernetes-group-version-kind": [{"group": "core.api.k8s.io", "version": "v1", "kind": "PodSpec"}],
+    }
+    custom = {"paths": {}, "components": {"schemas": {name: schema}}}
+    assert "containers" in to_openapi_v2([document("api/v1"), custom], "v1")["definitions"][name]["properties"]

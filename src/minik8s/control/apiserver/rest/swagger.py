@@ -19,13 +19,16 @@ _METHODS = ("get", "put", "post", "delete", "patch")
 def to_openapi_v2(documents: Iterable[Document], version: str) -> Document:
     """Returns the OpenAPI v2 document for these OpenAPI v3 documents."""
     paths: Document = {}
+    schemas: Document = {}
     definitions: Document = {}
     for document in documents:
         for path, item in document["paths"].items():
             paths[path] = _convert_path_item(item)
         for name, schema in document["components"]["schemas"].items():
-            # Several documents may define the same component; only one has its group, version and kind.
-            if name not in definitions or _KIND in schema:
+            # Several documents may define the same component; only one has its group, version and kind. A custom
+            # kind, which comes later, can have the name of a built-in component, and must not replace it.
+            first = schemas.setdefault(name, schema)
+            if first is schema or (_KIND in schema and schema == first | {_KIND: schema[_KIND]}):
                 definitions[name] = _convert_schema(schema)
     return {
         "swagger": "2.0",
