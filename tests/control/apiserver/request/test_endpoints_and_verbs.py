@@ -29,6 +29,8 @@ ANSWERS = [  # method, path → the code of the refusal, or 200
     ("PUT", "/api/v1/namespaces/d/configmaps", 405),
     ("PATCH", "/api/v1/namespaces/d/configmaps", 405),
     ("POST", OF_ONE, 405),
+    ("GET", "/api/v1/namespaces/d/bindings/a", 404),
+    ("DELETE", "/apis/authentication.k8s.io/v1/tokenreviews/a", 404),
     ("DELETE", OF_ONE, 200),
     ("GET", OF_ONE + "/status", 404),
     ("DELETE", "/api/v1/nodes", 200),

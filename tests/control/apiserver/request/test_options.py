@@ -45,3 +45,8 @@ async def test_get_with_the_removed_parameter_export_is_refused():
         client = Client(api)
         assert (await refused(client.call("get", "namespaces", "default", export="true"))).code == 400
         await client.call("get", "namespaces", "default", export="false")
+
+
+def test_force_does_not_hide_that_the_type_of_a_patch_is_unsupported():
+    query = {"fieldManager": "me", "force": "true"}
+    validate_write_options(Request("patch", "", "v1", "pods", query=query, content_type="application/apply-patch+cbor"))

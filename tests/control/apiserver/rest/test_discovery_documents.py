@@ -17,6 +17,9 @@ async def test_aggregated_and_legacy_discovery_and_openapi_are_served_with_http_
             assert (await answer.json())["apiVersion"] == f"apidiscovery.k8s.io/{version}"
         plain = await session.get("/apis")
         assert (await plain.json())["kind"] == "APIGroupList"
+        as_yaml = await session.get("/apis", headers={"Accept": "application/yaml"})
+        assert (as_yaml.content_type, "kind: APIGroupList" in await as_yaml.text()) == ("application/yaml", True)
+        assert (await session.get("/apis", headers={"Accept": "image/png"})).status == 406
         known = {"Accept": wanted.format("v2beta1"), "If-None-Match": answer.headers["ETag"]}
         again = await session.get("/apis", headers=known)
         assert again.status == 304

@@ -89,3 +89,10 @@ def test_an_old_client_that_sends_only_one_cluster_ip_keeps_both():
     assert updated("Service", service(clusterIP="10.0.0.2"), old)["spec"]["clusterIPs"] == ["10.0.0.2"]
     name = service(type="ExternalName", externalName="a.b", clusterIP="10.0.0.1")
     assert "clusterIPs" not in updated("Service", name, old)["spec"]
+
+
+def test_change_to_external_name_may_clear_only_the_singular_cluster_ip():
+    old = created("Service", GIVEN)
+    spec = GIVEN["spec"] | {"type": "ExternalName", "externalName": "a.b", "clusterIPs": old["spec"]["clusterIPs"]}
+    del spec["clusterIP"]
+    assert "clusterIPs" not in updated("Service", GIVEN | {"spec": spec}, old)["spec"]

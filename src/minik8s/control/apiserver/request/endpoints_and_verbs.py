@@ -55,6 +55,8 @@ def check_verb_supported(resource: Resource, request: Request) -> None:
     if subresource:
         if not request.name or (verb or "get") not in subresource_verbs(subresource):
             raise _method_not_allowed_error(resource, verb)
+    elif request.name and not resource.custom and _OF_OBJECTS.isdisjoint(supported_verbs(resource)):
+        raise errors.unknown_path()  # Bindings and reviews have no paths of objects.
     elif verb not in supported_verbs(resource):
         raise _method_not_allowed_error(resource, verb)
     elif verb == "deletecollection" and request.name:  # Over gRPC. A rule with resourceNames must not allow it.

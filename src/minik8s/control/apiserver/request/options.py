@@ -9,16 +9,22 @@ from collections.abc import Iterable
 
 from minik8s.api import errors
 from minik8s.api.errors import Cause
-from minik8s.api.request import APPLY_PATCH, Request
+from minik8s.api.request import APPLY_PATCH, JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, Request
 
 MANAGER_LENGTH_MAX = 128
 _VALIDATIONS = ("", "Ignore", "Strict", "Warn")
+# Other types get the status 415 later, on which client-go falls back from CBOR to YAML.
+_PLAIN_PATCHES = (JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH)
 _KINDS = {"create": "CreateOptions", "update": "UpdateOptions", "patch": "PatchOptions"}
 
 
 def is_apply(request: Request) -> bool:
     """Whether a patch request is a server-side apply."""
-    return request.content_type.partition(";")[0].strip().lower() == APPLY_PATCH
+    return _media_type(request) == APPLY_PATCH
+
+
+def _media_type(request: Request) -> str:
+    return request.content_type.partition(";")[0].strip().lower()
 
 
 def validate_write_options(request: Request) -> None:
@@ -44,7 +50,7 @@ def _field_manager_errors(request: Request) -> list[Cause]:
     if request.verb == "patch" and is_apply(request):
         required = Cause("FieldValueRequired", "Required value: is required for apply patch", "fieldManager")
         return [] if manager else [required]
-    if request.verb == "patch" and "force" in request.query:
+    if request.verb == "patch" and "force" in request.query and _media_type(request) in _PLAIN_PATCHES:
         return [Cause("FieldValueForbidden", "Forbidden: may not be specified for non-apply patch", "force")]
     return []
 

@@ -69,7 +69,8 @@ def _keep_cluster_ips(spec: Document, before: Document) -> None:
 
 
 def _clear_unchanged_cluster_ips(spec: Document, before: Document) -> None:
-    if all(spec.get(field) == before.get(field) for field in ("clusterIP", "clusterIPs")):
+    is_cleared_or_unchanged = not spec.get("clusterIP") or spec["clusterIP"] == before.get("clusterIP")
+    if is_cleared_or_unchanged and spec.get("clusterIPs") == before.get("clusterIPs"):
         spec.pop("clusterIP", None)
         spec.pop("clusterIPs", None)
     for field in _OF_ADDRESSES:
