@@ -13,6 +13,7 @@ from typing import Any
 
 import msgspec
 
+from minik8s.api.conditions import is_ready
 from minik8s.api.core_v1 import SERVICES, Pod, Service
 from minik8s.api.discovery_v1 import ENDPOINTSLICES, EndpointSlice
 from minik8s.api.documents import Document
@@ -167,7 +168,7 @@ def endpoint_of(service: Service, pod: Pod, family: str = "IPv4") -> Document | 
     addresses = [address for address in pod_rules.pod_ips(pod) if (":" in address) == (family == "IPv6")]
     if not addresses:
         return None
-    serving = pod_rules.is_ready(pod)
+    serving = is_ready(pod)
     terminating = pod_rules.is_terminating(pod)
     endpoint: Document = {
         "addresses": addresses[:1],

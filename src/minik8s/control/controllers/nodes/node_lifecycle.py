@@ -9,7 +9,7 @@ import math
 from collections import defaultdict
 from collections.abc import Iterable
 
-from minik8s.api.conditions import conditions_of
+from minik8s.api.conditions import conditions_of, is_ready
 from minik8s.api.coordination_v1 import LEASES, Lease
 from minik8s.api.core_v1 import NODES, PODS, Node, Pod
 from minik8s.api.errors import StatusError
@@ -33,7 +33,6 @@ from minik8s.control.controllers.nodes.node_health import (
     ready_status,
     unknown_conditions,
 )
-from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.kit.process.log import get_logger
 from minik8s.kit.time.clock import clock_offset_s, timestamp
@@ -191,7 +190,7 @@ class NodeLifecycleController:
 
     async def _mark_not_ready(self, pod: Pod, writes: Writes) -> Pod:
         """Marks a pod of a lost node as not ready, so that Services skip it. Returns the pod as it is afterwards."""
-        if not pod_rules.is_ready(pod):
+        if not is_ready(pod):
             return pod
         condition = {"type": "Ready", "status": "False", "lastTransitionTime": timestamp(self._context.clock)}
         patch = {"metadata": {"uid": pod.metadata.uid}, "status": {"conditions": [condition]}}

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 import msgspec
 
 from minik8s.api.apps_v1 import DaemonSet
+from minik8s.api.conditions import is_ready
 from minik8s.api.core_v1 import Pod
 from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.workloads.revision_history import HASH
@@ -102,7 +103,7 @@ def _plan_with_surge(places: Sequence[NodeWithDaemonPods], allowed: int) -> tupl
             continue
         if not new:
             (rest if place.pod_available_in_s(old[0]) == 0 else urgent).append(place.node)
-        elif place.pod_available_in_s(new[0]) == 0 or not pod_rules.is_ready(old[0]):
+        elif place.pod_available_in_s(new[0]) == 0 or not is_ready(old[0]):
             delete.append(old[0])
         else:
             allowed -= 1

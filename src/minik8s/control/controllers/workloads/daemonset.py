@@ -13,6 +13,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.apps_v1 import DAEMONSETS, DaemonSet
+from minik8s.api.conditions import is_ready
 from minik8s.api.core_v1 import Node, Pod
 from minik8s.api.meta_v1 import key_of
 from minik8s.api.pod_phases import has_ended
@@ -229,7 +230,7 @@ def _daemonset_status(daemonset: DaemonSet, places: Sequence[NodeWithDaemonPods]
         "desiredNumberScheduled": len(places),
         "currentNumberScheduled": sum(bool(place.pods) for place in places),
         "numberMisscheduled": misplaced,
-        "numberReady": sum(bool(place.pods) and pod_rules.is_ready(place.pods[0]) for place in places),
+        "numberReady": sum(bool(place.pods) and is_ready(place.pods[0]) for place in places),
         "updatedNumberScheduled": sum(bool(place.pods) and place.is_pod_updated(place.pods[0]) for place in places),
         "numberAvailable": available,
         "numberUnavailable": len(places) - available,

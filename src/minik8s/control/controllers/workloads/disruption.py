@@ -13,7 +13,7 @@ from typing import Any
 
 import msgspec
 
-from minik8s.api.conditions import transition_time
+from minik8s.api.conditions import is_ready, transition_time
 from minik8s.api.core_v1 import Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import LabelSelector, NamespacedObject, OwnerReference, controller_of, key_of, split_key
@@ -81,7 +81,7 @@ def compute_budget_counts(
         name: _epoch_seconds(at) + DELETION_TIMEOUT_S - now_s for name, at in disrupted_pods.items() if name in there
     }
     disrupted = {name: disrupted_pods[name] for name, left in left_s.items() if left >= 0}
-    healthy = sum(pod_rules.is_ready(pod) for name, pod in there.items() if name not in disrupted)
+    healthy = sum(is_ready(pod) for name, pod in there.items() if name not in disrupted)
     return DisruptionBudgetCounts(
         expected, desired, healthy, disrupted, min((left_s[name] for name in disrupted), default=None)
     )

@@ -13,6 +13,7 @@ from itertools import islice
 from typing import Any
 
 from minik8s.api.batch_v1 import JOBS, Job
+from minik8s.api.conditions import is_ready
 from minik8s.api.core_v1 import PODS, Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import controller_of, key_of, split_key
@@ -257,7 +258,7 @@ def _first_pending_indexes(job: Job, counts: JobPodCounts, count: int) -> list[i
 def _duplicate_index_pods(job: Job, active: Sequence[Pod]) -> list[Pod]:
     """Returns pods whose index another pod has, or that have no valid index."""
     surplus, seen = [], set[int]()
-    for pod in sorted(active, key=lambda pod: not pod_rules.is_ready(pod)):
+    for pod in sorted(active, key=lambda pod: not is_ready(pod)):
         index = job_pods.completion_index_of(job, pod)
         if index is None or index in seen:
             surplus.append(pod)

@@ -9,8 +9,8 @@ from typing import Any
 import msgspec
 
 from minik8s.api.batch_v1 import Job
+from minik8s.api.conditions import is_ready
 from minik8s.client.events import NORMAL, WARNING
-from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.workloads import completion_indexes
 from minik8s.control.controllers.workloads.job_completion import FINAL, MET, JobCompletion
 from minik8s.control.controllers.workloads.job_pod_counts import JobPodCounts
@@ -31,7 +31,7 @@ def calculate_status(
     # None removes a field that upstream omits.
     status: dict[str, Any] = {
         "active": len(counts.active) or None,
-        "ready": sum(map(pod_rules.is_ready, counts.active)),
+        "ready": sum(map(is_ready, counts.active)),
         "terminating": len(counts.terminating),
         "succeeded": counts.succeeded or None,
         "failed": counts.failed or None,

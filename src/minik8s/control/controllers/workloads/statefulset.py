@@ -15,6 +15,7 @@ from typing import Any
 import msgspec
 
 from minik8s.api.apps_v1 import STATEFULSETS, StatefulSet
+from minik8s.api.conditions import is_ready
 from minik8s.api.core_v1 import PERSISTENTVOLUMECLAIMS, PODS, PersistentVolumeClaim, Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import ObjectWithMetadata, key_of
@@ -309,7 +310,7 @@ def _available_in_s(pod: Pod, min_ready_s: int, now_s: float) -> float | None:
 
 
 def _is_running_and_ready(pod: Pod) -> bool:
-    return pod_rules.phase(pod) == "Running" and pod_rules.is_ready(pod)
+    return pod_rules.phase(pod) == "Running" and is_ready(pod)
 
 
 def _has_identity(pod: Pod) -> bool:
