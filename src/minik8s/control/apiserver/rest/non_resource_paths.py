@@ -101,4 +101,5 @@ class NonResourceHandler:
 
 
 def _prefers_yaml(http: web.Request) -> bool:
-    return content_negotiation.negotiate_error_format(http.headers.get("Accept", "")).is_yaml
+    """Raises StatusError NotAcceptable if the client accepts no format of discovery."""
+    return content_negotiation.negotiate(http.headers.get("Accept", ""), has_forms=False).is_yaml
