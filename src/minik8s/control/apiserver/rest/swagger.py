@@ -19,7 +19,7 @@ _METHODS = ("get", "put", "post", "delete", "patch")
 def to_openapi_v2(documents: Iterable[Document], version: str) -> Document:
     """Returns the OpenAPI v2 document for these OpenAPI v3 documents."""
     paths: Document = {}
-    schemas: Document = {}
+    schemas: dict[str, Document] = {}
     definitions: Document = {}
     for document in documents:
         for path, item in document["paths"].items():
