@@ -5,10 +5,10 @@ import asyncio
 import pytest
 
 from minik8s.api.apps_v1 import DEPLOYMENTS
+from minik8s.api.conditions import find_condition, is_ready
 from minik8s.api.core_v1 import EVENTS, NODES, PODS
 from minik8s.api.policy_v1 import PODDISRUPTIONBUDGETS
 from minik8s.api.scheduling_v1 import PRIORITYCLASSES
-from minik8s.control.controllers.shared import pod_states as pod_rules
 from tests.sim.control.faulty import Faults
 from tests.sim.control.world import deployment, world
 from tests.sim.store.virtual_loop import run
@@ -54,7 +54,7 @@ def test_pods_with_anti_affinity_never_share_a_node(seed):
                 await made.client.patch(DEPLOYMENTS, "web", {"spec": image}, namespace="default")
             await made.settle("web", within_s=300)
             assert len({pod.spec.nodeName for pod in made.active("web")}) == 4
-            assert all(map(pod_rules.is_ready, made.active("web")))
+            assert all(map(is_ready, made.active("web")))
 
     run(main())
 
@@ -118,7 +118,7 @@ def test_preemption_victim_gets_a_disruption_condition_and_a_preempted_event():
             assert made.pods.get("default/urgent").status.nominatedNodeName is None, "it has what it was promised"
             [victim] = left
             assert victim.metadata.name == "b"
-            why = pod_rules.find_condition(victim, "DisruptionTarget")
+            why = find_condition(victim, "DisruptionTarget")
             assert (why.reason, why.message) == (
                 "PreemptionByScheduler",
                 "default-scheduler: preempting to accommodate a higher priority pod",

@@ -6,10 +6,10 @@ import pytest
 
 from minik8s.api.apps_v1 import DAEMONSETS, DEPLOYMENTS, REPLICASETS, STATEFULSETS
 from minik8s.api.batch_v1 import JOBS
+from minik8s.api.conditions import find_condition, is_ready
 from minik8s.api.core_v1 import NAMESPACES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, SERVICES
 from minik8s.api.discovery_v1 import ENDPOINTSLICES
 from minik8s.api.errors import StatusError
-from minik8s.control.controllers.shared import pod_states as pod_rules
 from tests.sim.control.world import deployment, world
 from tests.sim.store.virtual_loop import run
 from tests.waiting import until
@@ -45,7 +45,7 @@ async def test_pods_of_a_dead_node_are_replaced_and_its_taints_are_removed_on_re
         dead = made.active("web")[0].spec.nodeName
         [alive] = made.kubelets_alive.keys() - {dead}
         made.kubelets_alive[dead] = False
-        await made.until(lambda: sum(map(pod_rules.is_ready, made.active("web"))) < 4, within_s=70)
+        await made.until(lambda: sum(map(is_ready, made.active("web"))) < 4, within_s=70)
         assert 30 < made.clock.monotonic_s() - began_s < 60
         lost = await made.client.get(NODES, dead)
         assert {(one.key, one.effect) for one in lost.spec.taints} == {
@@ -55,7 +55,7 @@ async def test_pods_of_a_dead_node_are_replaced_and_its_taints_are_removed_on_re
         # Default tolerations: 300 s.
         await made.until(
             lambda: (
-                sum(map(pod_rules.is_ready, made.active("web"))) == 4
+                sum(map(is_ready, made.active("web"))) == 4
                 and {pod.spec.nodeName for pod in made.active("web")} == {alive}
             ),
             within_s=400,
@@ -138,7 +138,7 @@ async def test_deleting_a_namespace_deletes_all_objects_in_it():
         spec = {"selector": {"matchLabels": {"app": "web"}}, "template": template}
         for kind in (DAEMONSETS, STATEFULSETS):
             await made.client.create(kind, {"metadata": {"name": "set"}, "spec": spec}, namespace="t")
-        await made.until(lambda: sum(map(pod_rules.is_ready, made.active("web"))) == 3 + 1 + 2 + 1)
+        await made.until(lambda: sum(map(is_ready, made.active("web"))) == 3 + 1 + 2 + 1)
         await made.client.delete(NAMESPACES, "t")
         await made.until(lambda: not made.pods.items and not made.deployments.items)
 
@@ -154,12 +154,12 @@ async def test_pod_with_insufficient_cpu_is_unschedulable_until_cpu_is_freed():
     async with world(1) as made:
         await made.client.create(PODS, _pod("hog-a", "3"), namespace="default")
         await made.client.create(PODS, _pod("hog-b", "3"), namespace="default")
-        await made.until(lambda: sum(map(pod_rules.is_ready, made.pods.items.values())) == 2)
+        await made.until(lambda: sum(map(is_ready, made.pods.items.values())) == 2)
         await made.client.create(PODS, _pod("late", "2"), namespace="default")
 
         def reason():
             late = made.pods.get("default/late")
-            found = pod_rules.find_condition(late, "PodScheduled") if late else None
+            found = find_condition(late, "PodScheduled") if late else None
             return found.message if found else None
 
         await made.until(
@@ -169,7 +169,7 @@ async def test_pod_with_insufficient_cpu_is_unschedulable_until_cpu_is_freed():
             )
         )
         await made.client.delete(PODS, "hog-a", namespace="default")
-        await made.until(lambda: pod_rules.is_ready(made.pods.get("default/late")), within_s=15)
+        await made.until(lambda: is_ready(made.pods.get("default/late")), within_s=15)
 
 
 @scene
@@ -181,7 +181,7 @@ async def test_a_pod_waits_until_its_claim_is_bound():
 
         def reason():
             pod = made.pods.get("default/p")
-            found = pod_rules.find_condition(pod, "PodScheduled") if pod else None
+            found = find_condition(pod, "PodScheduled") if pod else None
             return found.message.partition(" preemption: ")[0] if found else None
 
         await made.until(lambda: reason() == '0/2 nodes are available: persistentvolumeclaim "data" not found.')
@@ -193,7 +193,7 @@ async def test_a_pod_waits_until_its_claim_is_bound():
         await made.until(lambda: reason() == unbound)
         volume = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "hostPath": {"path": "/v"}}
         await made.client.create(PERSISTENTVOLUMES, {"metadata": {"name": "v"}, "spec": volume})
-        await made.until(lambda: pod_rules.is_ready(made.pods.get("default/p")), within_s=15)
+        await made.until(lambda: is_ready(made.pods.get("default/p")), within_s=15)
 
 
 @scene
@@ -274,9 +274,7 @@ async def test_pod_with_another_scheduler_name_is_not_scheduled():
         other["spec"]["schedulerName"] = "mine"
         await made.client.create(PODS, other, namespace="default")
         await made.client.create(PODS, _pod("ours", "1"), namespace="default")
-        await made.until(
-            lambda: "default/ours" in made.pods.items and pod_rules.is_ready(made.pods.get("default/ours"))
-        )
+        await made.until(lambda: "default/ours" in made.pods.items and is_ready(made.pods.get("default/ours")))
         assert made.pods.get("default/other").spec.nodeName is None
 
 

@@ -7,11 +7,11 @@ from collections import Counter
 import pytest
 
 from minik8s.api.apps_v1 import STATEFULSETS
+from minik8s.api.conditions import is_ready
 from minik8s.api.core_v1 import PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS
 from minik8s.api.storage_v1 import STORAGECLASSES
 from minik8s.api.volumes import volume_matching
 from minik8s.client.informer import Informer
-from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.volumes.local_volumes import PROVISIONER
 from tests.api.storage import on_node
 from tests.sim.control.faulty import CALM, Faults
@@ -104,7 +104,7 @@ def test_claims_and_volumes_stay_bound_one_to_one_under_faults(seed):
             made.set_faults(CALM)
 
             def all_run():
-                return len(made.pods.items) == 9 and all(map(pod_rules.is_ready, made.pods.items.values()))
+                return len(made.pods.items) == 9 and all(map(is_ready, made.pods.items.values()))
 
             await made.until(lambda: all_run() and pairs.settled(), within_s=400)
             for pod in made.pods.items.values():

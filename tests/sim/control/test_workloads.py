@@ -8,6 +8,7 @@ import pytest
 
 from minik8s.api.apps_v1 import CONTROLLERREVISIONS, DAEMONSETS, STATEFULSETS
 from minik8s.api.batch_v1 import CRONJOBS, JOBS
+from minik8s.api.conditions import is_ready
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import controller_of
 from minik8s.client.informer import Informer
@@ -108,7 +109,7 @@ def test_a_daemon_set_has_one_pod_on_each_node_through_rollouts(seed):
             def watch(type_, old, new):
                 pods = of(made, "DaemonSet", "agent")
                 most.append(max(Counter(map(daemon_pods.target_node_name, pods)).values(), default=0))
-                served.append(sum(pod_rules.is_active(pod) and pod_rules.is_ready(pod) for pod in pods))
+                served.append(sum(pod_rules.is_active(pod) and is_ready(pod) for pod in pods))
 
             async def is_settled():
                 found = await made.client.get(DAEMONSETS, "agent", namespace="default")
@@ -146,7 +147,7 @@ def test_stateful_set_scales_up_updates_and_scales_down_in_ordinal_order(seed):
 
             def watch(type_, old, new):
                 pods = {pod.metadata.name: pod for pod in of(made, "StatefulSet", "db")}
-                ready = {name for name, pod in pods.items() if pod_rules.is_active(pod) and pod_rules.is_ready(pod)}
+                ready = {name for name, pod in pods.items() if pod_rules.is_active(pod) and is_ready(pod)}
                 served.append(len(ready))
                 below = {f"db-{number}" for number in range(int(new.metadata.name[3:]))}
                 if type_ == "ADDED" and not below <= ready:
@@ -200,7 +201,7 @@ def test_recreated_workload_adopts_its_orphaned_pods_without_replacing_them(kind
 
             def uids():
                 pods = of(made, kind.name, "set")
-                return {pod.metadata.uid for pod in pods if pod_rules.is_ready(pod)}
+                return {pod.metadata.uid for pod in pods if is_ready(pod)}
 
             spec = {"selector": {"matchLabels": LABELS}, "template": template()}
             document = {"metadata": {"name": "set"}, "spec": spec | ({"replicas": 2} if kind is STATEFULSETS else {})}

@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator
 from typing import Any
 
 from minik8s.api.apps_v1 import DEPLOYMENTS, REPLICASETS, Deployment
+from minik8s.api.conditions import is_ready
 from minik8s.api.core_v1 import NODES, PODS, Pod
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import controller_of
@@ -140,7 +141,7 @@ class World:
         lines += [f"{key}: {one.spec.replicas} {one.status}" for key, one in self.deployments.items.items()]
         lines += [f"{key}: {one.spec.replicas} {one.status}" for key, one in self.replicasets.items.items()]
         for key, pod in self.pods.items.items():
-            lines.append(f"{key} on {pod.spec.nodeName} {pod_rules.phase(pod)} ready={pod_rules.is_ready(pod)}")
+            lines.append(f"{key} on {pod.spec.nodeName} {pod_rules.phase(pod)} ready={is_ready(pod)}")
         return "\n".join(lines)
 
     def active(self, deployment: str) -> list[Pod]:
@@ -161,7 +162,7 @@ class World:
             deployment is not None
             and self.is_settled_status(deployment)
             and len(self.active(name)) == deployment.spec.replicas
-            and all(pod_rules.is_ready(pod) for pod in self.active(name))
+            and all(is_ready(pod) for pod in self.active(name))
         )
 
     def _belongs(self, pod: Pod, deployment: str) -> bool:
@@ -182,7 +183,7 @@ class World:
         active = self.active(name)
         if name in self.max_pods and len(active) > self.max_pods[name]:
             self.violations.append(f"{now_s:.2f}: {len(active)} pods of {name}, at most {self.max_pods[name]} allowed")
-        available = sum(map(pod_rules.is_ready, active))
+        available = sum(map(is_ready, active))
         if name in self.min_available and available < self.min_available[name]:
             self.violations.append(f"{now_s:.2f}: {available} of {name} available, not {self.min_available[name]}")
         owner = controller_of(new)
@@ -229,7 +230,7 @@ class World:
             await self.client.delete(PODS, meta.name, namespace=meta.namespace, uid=meta.uid, grace_period_s=0)
         elif pod_rules.phase(pod) in ("Succeeded", "Failed"):
             return
-        elif not pod_rules.is_ready(pod) and "broken" not in pod.spec.containers[0].image:
+        elif not is_ready(pod) and "broken" not in pod.spec.containers[0].image:
             self._running.add(meta.uid)
             number = 2 + int(meta.uid[:4], 16) % 250
             status = {"phase": "Running", "podIP": f"10.0.0.{number}", "conditions": [self._ready_condition()]}

@@ -11,8 +11,8 @@ from sortedcontainers import SortedList
 
 from minik8s.api.core_v1 import Pod, Service
 from minik8s.api.documents import Document
+from minik8s.api.meta_v1 import is_terminating
 from minik8s.control.controllers.network.endpointslice import endpoint_of, ip_families_of, ports_of
-from minik8s.control.controllers.shared import pod_states as pod_rules
 
 ADDRESSES_MAX = 1000
 KINDS = ("addresses", "notReadyAddresses")
@@ -92,7 +92,7 @@ class ServiceAddresses:
 
     def _place_of(self, pod: Pod) -> tuple[_Ports, str, _Address] | None:
         service = self._service
-        if pod_rules.is_terminating(pod) and not service.spec.publishNotReadyAddresses:
+        if is_terminating(pod) and not service.spec.publishNotReadyAddresses:
             return None
         if (endpoint := endpoint_of(service, pod, self._family)) is None:
             return None

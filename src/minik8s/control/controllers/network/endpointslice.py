@@ -18,7 +18,7 @@ from minik8s.api.core_v1 import SERVICES, Pod, Service
 from minik8s.api.discovery_v1 import ENDPOINTSLICES, EndpointSlice
 from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
-from minik8s.api.meta_v1 import controller_of, document_of, key_of
+from minik8s.api.meta_v1 import controller_of, document_of, is_terminating, key_of
 from minik8s.api.pod_phases import has_ended
 from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.compact_pods import COMPACT_PODS
@@ -169,7 +169,7 @@ def endpoint_of(service: Service, pod: Pod, family: str = "IPv4") -> Document | 
     if not addresses:
         return None
     serving = is_ready(pod)
-    terminating = pod_rules.is_terminating(pod)
+    terminating = is_terminating(pod)
     endpoint: Document = {
         "addresses": addresses[:1],
         "conditions": {

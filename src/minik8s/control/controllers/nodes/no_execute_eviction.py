@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 from minik8s.api.core_v1 import PODS, Node, Pod
 from minik8s.api.errors import StatusError
-from minik8s.api.meta_v1 import key_of
+from minik8s.api.meta_v1 import is_terminating, key_of
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.controller import Writes
@@ -20,7 +20,6 @@ from minik8s.control.controllers.nodes.node_health import (
     ready_status,
     seconds_until_eviction,
 )
-from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.concurrent_writes import write_concurrently
 from minik8s.control.controllers.shared.context import Context
 from minik8s.kit.time.clock import timestamp
@@ -73,7 +72,7 @@ class NoExecuteEviction:
         taints, before = no_execute_taints(node), self._countdowns.pop(key_of(node), {})
         scheduled = []
         for pod in pods:
-            if pod_rules.is_terminating(pod):
+            if is_terminating(pod):
                 continue
             running = before.get(pod.metadata.uid)
             left_s = seconds_until_eviction(pod, taints, now_s, running)

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from minik8s.api.core_v1 import PODS, Node, Pod
+from minik8s.api.meta_v1 import is_terminating
 from minik8s.api.pod_phases import has_ended
 from minik8s.api.request import STRATEGIC_MERGE_PATCH
 from minik8s.client.compact_nodes import COMPACT_NODES
@@ -125,7 +126,7 @@ class PodGarbageCollector:
             live = await read_again(self._context.client, COMPACT_NODES, node)
             return live is not None and is_out_of_service(live)
 
-        terminating = filter(pod_rules.is_terminating, pods)
+        terminating = filter(is_terminating, pods)
         await self._force_delete_pods(await Victim.confirmed(PODS, terminating, is_still_off, may_change=True), writes)
 
     async def _force_delete_pods(self, victims: Iterable[Victim[Pod]], writes: Writes, *, message: str = "") -> None:
@@ -147,7 +148,7 @@ class PodGarbageCollector:
     def _keys_of_pod(self, pod: Pod) -> Iterable[str]:
         name = pod.spec.nodeName if pod.spec else None
         node = self._nodes.get(name) if name else None
-        if name and (node is None or (pod_rules.is_terminating(pod) and is_out_of_service(node))):
+        if name and (node is None or (is_terminating(pod) and is_out_of_service(node))):
             yield name
         if _is_unscheduled_terminating(pod):
             yield _UNPLACED

@@ -13,6 +13,7 @@ import msgspec
 from minik8s.api.apps_v1 import DaemonSet
 from minik8s.api.conditions import is_ready
 from minik8s.api.core_v1 import Pod
+from minik8s.api.meta_v1 import is_terminating
 from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.workloads.revision_history import HASH
 from minik8s.control.controllers.workloads.rollout import resolve_int_or_percent
@@ -37,7 +38,7 @@ class NodeWithDaemonPods(msgspec.Struct, frozen=True):
 
     def live_pods(self, *, new: bool) -> list[Pod]:
         """Returns the new or the old pods that are not being deleted."""
-        return [pod for pod in self.pods if not pod_rules.is_terminating(pod) and self.is_pod_updated(pod) == new]
+        return [pod for pod in self.pods if not is_terminating(pod) and self.is_pod_updated(pod) == new]
 
     @property
     def is_available(self) -> bool:
@@ -71,7 +72,7 @@ def _surplus_pods(place: NodeWithDaemonPods, *, surge: int) -> list[Pod]:
     new, old = place.live_pods(new=True), place.live_pods(new=False)
     if surge:
         return new[1:] + old[1:]
-    return [pod for pod in place.pods if not pod_rules.is_terminating(pod)][1:]
+    return [pod for pod in place.pods if not is_terminating(pod)][1:]
 
 
 def _plan_without_surge(places: Sequence[NodeWithDaemonPods], allowed: int) -> list[Pod]:

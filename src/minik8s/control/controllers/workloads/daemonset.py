@@ -15,7 +15,7 @@ import msgspec
 from minik8s.api.apps_v1 import DAEMONSETS, DaemonSet
 from minik8s.api.conditions import is_ready
 from minik8s.api.core_v1 import Node, Pod
-from minik8s.api.meta_v1 import key_of
+from minik8s.api.meta_v1 import is_terminating, key_of
 from minik8s.api.pod_phases import has_ended
 from minik8s.client.compact_nodes import COMPACT_NODES
 from minik8s.client.compact_pods import COMPACT_PODS
@@ -72,7 +72,7 @@ def plan_daemonset(
     by_node: dict[str, list[Pod]] = {}
     for pod in sorted(claimed.owned, key=_pod_sort_key):
         # As upstream, a pod that only a finalizer keeps does not occupy its node.
-        if pod_rules.is_terminating_unfinished(pod) or not pod_rules.is_terminating(pod):
+        if pod_rules.is_terminating_unfinished(pod) or not is_terminating(pod):
             by_node.setdefault(daemon_pods.target_node_name(pod), []).append(pod)
     places, misplaced = [], 0
     for node in sorted(nodes, key=lambda node: node.metadata.name):
@@ -85,11 +85,9 @@ def plan_daemonset(
         elif here:
             misplaced += 1
         if may_stay:
-            _replace_finished_pods(
-                actions, [pod for pod in here if not pod_rules.is_terminating(pod)], resting or {}, now_s
-            )
+            _replace_finished_pods(actions, [pod for pod in here if not is_terminating(pod)], resting or {}, now_s)
         else:
-            actions.displaced += [pod for pod in here if not pod_rules.is_terminating(pod)]
+            actions.displaced += [pod for pod in here if not is_terminating(pod)]
     # Delete unscheduled pods of deleted nodes: they can never run. Scheduled ones are garbage-collected.
     actions.displaced += [pod for here in by_node.values() for pod in here if not (pod.spec and pod.spec.nodeName)]
     del actions.displaced[BURST:]

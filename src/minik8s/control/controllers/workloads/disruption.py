@@ -16,13 +16,20 @@ import msgspec
 from minik8s.api.conditions import is_ready, transition_time
 from minik8s.api.core_v1 import Pod
 from minik8s.api.errors import StatusError
-from minik8s.api.meta_v1 import LabelSelector, NamespacedObject, OwnerReference, controller_of, key_of, split_key
+from minik8s.api.meta_v1 import (
+    LabelSelector,
+    NamespacedObject,
+    OwnerReference,
+    controller_of,
+    is_terminating,
+    key_of,
+    split_key,
+)
 from minik8s.api.policy_v1 import PODDISRUPTIONBUDGETS, PodDisruptionBudget
 from minik8s.api.syntax.selectors import from_label_selector
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.events import NORMAL, WARNING
-from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.context import Context, Watch
 from minik8s.control.controllers.shared.controller_refs import Workload
 from minik8s.control.controllers.shared.reconcile_pacing import ReconcilePacing
@@ -75,7 +82,7 @@ def compute_budget_counts(
     elif spec and spec.minAvailable is not None:
         expected = _expected_pod_count(pods, scale) if isinstance(spec.minAvailable, str) else len(pods)
         desired = _resolve_int_or_percent(spec.minAvailable, expected)
-    there = {pod.metadata.name: pod for pod in pods if not pod_rules.is_terminating(pod)}
+    there = {pod.metadata.name: pod for pod in pods if not is_terminating(pod)}
     disrupted_pods = (status.disruptedPods if status else None) or {}
     left_s = {
         name: _epoch_seconds(at) + DELETION_TIMEOUT_S - now_s for name, at in disrupted_pods.items() if name in there

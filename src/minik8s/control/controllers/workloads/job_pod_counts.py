@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 
 from minik8s.api.batch_v1 import Job
 from minik8s.api.core_v1 import Pod
+from minik8s.api.meta_v1 import is_terminating
 from minik8s.api.pod_phases import has_ended
 from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.workloads import completion_indexes, job_pods
@@ -56,7 +57,7 @@ def count_job_pods(job: Job, pods: Sequence[Pod], *, end: str) -> JobPodCounts:
     """
     counts = _counts_from_status(job, {pod.metadata.uid for pod in pods if job_pods.has_tracking_finalizer(pod)})
     counts.active = [pod for pod in pods if pod_rules.is_active(pod)]
-    counts.terminating = [pod for pod in pods if pod_rules.is_terminating(pod) and not has_ended(pod)]
+    counts.terminating = [pod for pod in pods if is_terminating(pod) and not has_ended(pod)]
     tracked = [pod for pod in pods if job_pods.has_tracking_finalizer(pod)]
     if job_pods.is_indexed(job):
         succeeded = (job_pods.completion_index_of(job, pod) for pod in tracked if pod_rules.phase(pod) == "Succeeded")
@@ -69,7 +70,7 @@ def count_job_pods(job: Job, pods: Sequence[Pod], *, end: str) -> JobPodCounts:
         if len(counts.new_succeeded) + len(counts.new_failed) >= _UNCOUNTED_MAX:
             break
         is_countable = pod_rules.phase(pod) == "Succeeded" or job_pods.has_failed(job, pod)
-        if (is_countable and pod.metadata.uid not in kept) or (end and pod_rules.is_terminating(pod)):
+        if (is_countable and pod.metadata.uid not in kept) or (end and is_terminating(pod)):
             counts.counted.append(pod)
             _count_finished_pod(job, pod, counts, end=end)
     noted = {*counts.new_succeeded, *counts.new_failed}

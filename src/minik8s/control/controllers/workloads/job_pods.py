@@ -11,8 +11,9 @@ from minik8s.api.batch_v1 import (
     PodFailurePolicyOnExitCodesRequirement,
     PodFailurePolicyOnPodConditionsPattern,
 )
-from minik8s.api.conditions import conditions_of
+from minik8s.api.conditions import conditions_of, find_condition
 from minik8s.api.core_v1 import ContainerStatus, Pod
+from minik8s.api.meta_v1 import is_terminating
 from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.pod_control import generate_name, pod_document
 
@@ -55,7 +56,7 @@ def has_failed(job: Job, pod: Pod) -> bool:
     phase = pod_rules.phase(pod)
     if phase == "Failed" or replaces_only_failed_pods(job):
         return phase == "Failed"
-    return pod_rules.is_terminating(pod) and phase != "Succeeded"
+    return is_terminating(pod) and phase != "Succeeded"
 
 
 def completion_index_of(job: Job, pod: Pod) -> int | None:
@@ -91,7 +92,7 @@ def finish_time_s(pod: Pod) -> float:
     times = [state.finishedAt for state in states if state and state.finishedAt]
     if times and len(times) == len(states):
         return max(times).timestamp()
-    ready = pod_rules.find_condition(pod, "Ready")
+    ready = find_condition(pod, "Ready")
     if ready is not None and ready.status == "False" and ready.lastTransitionTime:
         return ready.lastTransitionTime.timestamp()
     if pod.metadata.deletionTimestamp:

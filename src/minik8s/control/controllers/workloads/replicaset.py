@@ -15,7 +15,7 @@ from minik8s.api.apps_v1 import REPLICASETS, ReplicaSet
 from minik8s.api.conditions import conditions_of
 from minik8s.api.core_v1 import Pod
 from minik8s.api.kind import Kind
-from minik8s.api.meta_v1 import ObjectWithMetadata, controller_of, key_of
+from minik8s.api.meta_v1 import ObjectWithMetadata, controller_of, is_terminating, key_of
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
 from minik8s.client.informer import Informer
@@ -181,7 +181,7 @@ class ReplicaSetController:
             _surplus_pod_count(replicaset, counts) <= 0
             and sum(counts.pods.values()) == len(self._owners.controlled_by(replicaset))
             and all(selector is not None and selector.matches(dict(labels)) for labels in counts.pods)
-            and all(map(pod_rules.is_terminating, self._owners.matching_orphans(replicaset)))
+            and all(map(is_terminating, self._owners.matching_orphans(replicaset)))
         )
 
     def _related_pods(self, replicaset: ReplicaSet) -> Iterator[Pod]:

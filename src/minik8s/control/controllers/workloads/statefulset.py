@@ -18,7 +18,7 @@ from minik8s.api.apps_v1 import STATEFULSETS, StatefulSet
 from minik8s.api.conditions import is_ready
 from minik8s.api.core_v1 import PERSISTENTVOLUMECLAIMS, PODS, PersistentVolumeClaim, Pod
 from minik8s.api.errors import StatusError
-from minik8s.api.meta_v1 import ObjectWithMetadata, key_of
+from minik8s.api.meta_v1 import ObjectWithMetadata, is_terminating, key_of
 from minik8s.api.pod_phases import has_ended
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
@@ -75,7 +75,7 @@ def plan_statefulset(
     actions.mislabeled = [pod for pod in actions.kept if pod_rules.is_active(pod) and not _has_identity(pod)]
     actions.surplus = [owned[number] for number in sorted(owned, reverse=True) if number not in ordinals]
     available = {number for number, wait in waits.items() if wait == 0}
-    ready = {number for number in available if not pod_rules.is_terminating(owned[number])}
+    ready = {number for number in available if not is_terminating(owned[number])}
     actions.status = _statefulset_status(statefulset, owned, available, len(ordinals), current=current, update=update)
     is_ordered = statefulset.spec.podManagementPolicy != "Parallel"
     is_complete = _plan_scale_up(actions, ordinals, owned, ready, is_ordered=is_ordered)
@@ -222,7 +222,7 @@ def _plan_scale_up(
         pod = owned.get(number)
         if pod is None:
             actions.create[number] = ""
-        elif has_ended(pod) and not pod_rules.is_terminating(pod):
+        elif has_ended(pod) and not is_terminating(pod):
             actions.delete.append(pod)
         elif number in ready:
             continue
@@ -241,7 +241,7 @@ def _choose_revisions(
 
 def _plan_scale_down(actions: StatefulSetPlan, *, ready: Collection[str], is_ordered: bool) -> bool:
     """Adds surplus pods to delete to the plan, the highest first. Returns whether there are none."""
-    staying = [pod for pod in actions.surplus if not pod_rules.is_terminating(pod)]
+    staying = [pod for pod in actions.surplus if not is_terminating(pod)]
     if not is_ordered:
         actions.delete += staying[:BURST]
     elif staying and len(staying) == len(actions.surplus):
@@ -285,7 +285,7 @@ def _update_partition(statefulset: StatefulSet) -> int:
 def _statefulset_status(
     statefulset: StatefulSet, owned: Mapping[int, Pod], available: set[int], desired: int, *, current: str, update: str
 ) -> dict[str, Any]:
-    revisions = [revision_of(pod) for pod in owned.values() if not pod_rules.is_terminating(pod)]
+    revisions = [revision_of(pod) for pod in owned.values() if not is_terminating(pod)]
     updated = revisions.count(update)
     strategy = statefulset.spec.updateStrategy
     if updated == len(owned) == len(available) == desired and not (strategy and strategy.type == "OnDelete"):
