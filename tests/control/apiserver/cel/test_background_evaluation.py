@@ -1,6 +1,7 @@
 """A long evaluation does not keep others waiting, and costs and ends as if it had been a short one."""
 
 import asyncio
+import threading
 
 import pytest
 
@@ -51,3 +52,20 @@ async def test_division_by_zero_is_reported_without_a_background_evaluation():
     with pytest.raises(CelError, match="division by zero"):
         await evaluate_in_thread_if_slow(budget, lambda: cel.compile("1 / 0").evaluate({}, budget.sub_budget()))
     assert 0 < CostBudget().left - budget.left < 10
+
+
+@scenario
+async def test_a_charge_that_takes_no_time_counts_but_needs_no_thread():
+    budget = CostBudget()
+    threads = []
+
+    def check_authorization():
+        threads.append(threading.current_thread())
+        budget.sub_budget().charge(350_000)
+
+    for left in (650_000, 300_000):
+        await evaluate_in_thread_if_slow(budget, check_authorization)
+        assert budget.left == left
+    assert threads == [threading.current_thread()] * 2
+    with pytest.raises(CostExceeded):
+        await evaluate_in_thread_if_slow(budget, check_authorization)

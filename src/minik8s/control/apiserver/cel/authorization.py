@@ -92,7 +92,7 @@ def _evaluate_check(budget: CostBudget, check: CelAuthorizerCheck, verb: str) ->
     result = check.authorizer.answers.get(question)
     if result is None:
         raise AuthorizationResultNeeded(question)
-    budget.spend(_CHECK_COST)
+    budget.charge(_CHECK_COST)
     return CelAuthorizationDecision(result)
 
 

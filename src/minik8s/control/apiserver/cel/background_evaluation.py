@@ -26,13 +26,16 @@ async def evaluate_in_thread_if_slow(budget: CostBudget, evaluate: Callable[[], 
     """
     allowed = budget.left
     budget.left = min(allowed, _SHORT_STEPS)
-    held_back = allowed - budget.left
+    budget.held_back = allowed - budget.left
     failure = None
     try:
         result = evaluate()
     except CelError as error:
         failure = error
-    if budget.left < 0 and held_back:  # The short budget was exceeded, so the result does not count.
+    finally:
+        held_back = budget.held_back
+        budget.held_back = 0
+    if budget.left < 0 and allowed > _SHORT_STEPS:  # The short budget was exceeded, so the result does not count.
         budget.left = allowed
         return await asyncio.get_running_loop().run_in_executor(_beside, evaluate)
     budget.left += held_back

@@ -41,16 +41,23 @@ class BudgetExhausted(EvaluationAborted):
 class CostBudget:
     """The remaining steps of an evaluation. Several evaluations can share a budget."""
 
-    __slots__ = ("left",)
+    __slots__ = ("held_back", "left")
 
     def __init__(self, steps: int = COST_MAX) -> None:
         self.left = steps
+        self.held_back = 0  # further steps, for which the event loop has no time
 
     def spend(self, steps: int) -> None:
         """Subtracts steps. Raises CostExceeded if there are not enough left."""
         self.left -= steps
         if self.left < 0:
             raise CostExceeded
+
+    def charge(self, steps: int) -> None:
+        """Subtracts steps that take no time, first from those that are held back. Raises CostExceeded."""
+        covered = min(steps, self.held_back)
+        self.held_back -= covered
+        CostBudget.spend(self, steps - covered)
 
     def sub_budget(self) -> "CostBudget":
         """Returns a budget for one evaluation, whose steps also count for this one."""
@@ -69,6 +76,10 @@ class _PerEvaluationSubBudget(CostBudget):
     def spend(self, steps: int) -> None:
         super().spend(steps)
         self._whole.spend(steps)
+
+    def charge(self, steps: int) -> None:
+        super().charge(steps)
+        self._whole.charge(steps)
 
 
 def error_at_position(source: str, position: int, message: str) -> CelError:
