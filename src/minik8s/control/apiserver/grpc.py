@@ -227,6 +227,7 @@ class GrpcServer:
             intent = await self._authenticator.impersonate(intent, credentials)
         except StatusError as error:
             self._calls.audit_failed_authentication(intent, origin, audit_id, error)
+            await self._calls.wait_until_audited()
             raise
         flow = self._calls.flow_for_request(intent, request)
         return intent, self._calls.serving(intent, request, origin, audit_id, flow=flow)

@@ -7,8 +7,10 @@ from msgspec.structs import replace
 from prometheus_client import CollectorRegistry
 
 from minik8s.api.request import Request
+from minik8s.control.apiserver.audit.event import AuditedRequest
 from minik8s.control.apiserver.audit.file import AuditFileConfig
 from minik8s.control.apiserver.audit.log import AuditConfig, AuditLog
+from minik8s.control.apiserver.audit.policy import AuditDecision, AuditLevel
 from minik8s.control.apiserver.metrics import Metrics
 from minik8s.control.apiserver.request.authorization import Attributes, attributes_from_request
 from minik8s.control.apiserver.request.users import User
@@ -178,3 +180,9 @@ async def test_patches_of_webhooks_are_logged_only_where_request_bodies_are(tmp_
 
     (event,) = await lines(tmp_path, parsed({"level": level}), work)
     assert (key in event["annotations"]) == is_logged
+
+
+def test_the_size_of_a_queued_event_includes_its_annotations():
+    intent = attributes_from_request(BOB, Request("create", "", "v1", "pods"))
+    event = AuditedRequest("id", "ResponseComplete", AuditDecision(AuditLevel.METADATA), intent, ORIGIN, "", "")
+    assert replace(event, annotations={"patch": "x" * 5000}).size_bytes == event.size_bytes + 5000

@@ -48,7 +48,8 @@ class AuditedRequest(msgspec.Struct, frozen=True):
     @property
     def size_bytes(self) -> int:
         """The approximate memory use."""
-        return 1000 + len(self.request_body) + len(self.response_body)
+        annotation_bytes = sum(map(len, self.annotations.values()))  # Some hold the whole patch of a webhook.
+        return 1000 + len(self.request_body) + len(self.response_body) + annotation_bytes
 
 
 def encode_audit_event(note: AuditedRequest) -> bytes:
