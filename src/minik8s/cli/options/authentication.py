@@ -222,7 +222,7 @@ authentication_flags = option_group(
         metavar="NAME,…",
         help="Names of headers, separated by commas, in which authenticating proxies send the UID of the user. The "
         "first one with a value counts. Name X-Remote-Uid only if your proxies remove it from their clients' requests. "
-        "Ignored without --requestheader-client-ca-file.",
+        "Ignored without --requestheader-client-ca-file. [default: none]",
     ),
     click.option(
         "--requestheader-group-headers",

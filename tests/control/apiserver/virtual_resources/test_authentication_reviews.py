@@ -51,7 +51,7 @@ async def test_token_review_with_an_empty_token_returns_400():
 
 
 @pytest.mark.parametrize("verb", ["get", "list", "watch", "update", "patch", "delete", "deletecollection"])
-def test_token_reviews_return_405_for_every_verb_but_create(verb):
+def test_token_reviews_refuse_every_verb_but_create(verb):
     @scenario
     async def check():
         async with local_api() as api:
@@ -59,6 +59,6 @@ def test_token_reviews_return_405_for_every_verb_but_create(verb):
             with pytest.raises(StatusError) as caught:
                 handler = api.as_user(ADMIN)
                 await (handler.watch(request) if verb == "watch" else handler.call(request))
-            assert caught.value.code == 405
+            assert caught.value.code == (404 if request.name else 405)  # A review has no path of its own.
 
     check()
