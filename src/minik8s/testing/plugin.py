@@ -15,8 +15,6 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 if TYPE_CHECKING:
-    from _pytest.terminal import TerminalReporter
-
     from minik8s.api.redaction import Redactor
     from minik8s.testing.cluster import Cluster
     from minik8s.testing.fault_injection import FaultInjection
@@ -173,7 +171,7 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
         _hide_secrets(item, report, used)
 
 
-def pytest_terminal_summary(terminalreporter: "TerminalReporter") -> None:
+def pytest_terminal_summary(terminalreporter: "pytest.TerminalReporter") -> None:
     """Name the API faults that hit nothing. A warning would fail the tests of projects that make warnings errors."""
     lines = []
     for report in chain.from_iterable(terminalreporter.stats.values()):
