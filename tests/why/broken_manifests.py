@@ -22,6 +22,7 @@ from tests.why.manifests import (
     situation,
     workload,
 )
+from tests.why.tls_secret import tls_secret
 
 PORT = ", ports: [{containerPort: 8080}]"
 CPU = ", resources: {requests: {cpu: 10m}}"
@@ -122,7 +123,7 @@ MISTAKES = (
     situation("ingress-class", "ingress/web", "there is no IngressClass minik8, but minik8s", COMMAND,
               *SERVER, ingress(more=", ingressClassName: minik8")),
     situation("ingress-certificate", "ingress/web", "there is no Secret NS/shop-tsl, but shop-tls", COMMAND,
-              manifest("Secret", "shop-tls", "type: kubernetes.io/tls, stringData: {tls.crt: '', tls.key: ''}"),
+              tls_secret("shop-tls"),
               *SERVER, ingress(more=", tls: [{hosts: [NS.example.com], secretName: shop-tsl}]")),
     situation("no-role", "--as bob list pods", "none of its roles allows it", COMMAND),
     situation("api-group", "--as alice list deployments", "lacks 'apps' in apiGroups", COMMAND, *reader("deployments")),
