@@ -5,7 +5,7 @@ from typing import Any
 
 Document = dict[str, Any]
 HOLD = "example.com/hold"
-"""The finalizer of users."""
+"""The finalizer that simulated users add and remove."""
 OUT_OF_SERVICE = "node.kubernetes.io/out-of-service"
 
 
