@@ -5,12 +5,14 @@
 So no run depends on those before it. `simulator` starts this program, and sends it orders.
 """
 
+import asyncio
 import contextlib
 import gc
 import importlib
 import logging
 import os
 import pkgutil
+import random
 import signal
 import sys
 import tempfile
@@ -31,14 +33,18 @@ from tests.sim.cluster.world import World
 _RUN_CPU_MAX_S = 30  # A run that takes longer is in an endless loop.
 _PACKAGES = ("minik8s.control.apiserver", "minik8s.control.controllers", "minik8s.node.kubelet")
 _MEMORY = Path("/dev/shm")
+_WARM_THEME = "replicas"
+_WARM_S = 3.0
 
 
 def serve(client: Connection) -> None:
+    gc.disable()  # A collection would copy all pages of a fork, and end the tasks of dead processes.
     seams.install()
     for package in _PACKAGES:  # Each run would repeat a late import.
         for module in pkgutil.walk_packages(importlib.import_module(package).__path__, f"{package}."):
             if ".removed_versions" not in module.name:
                 importlib.import_module(module.name)
+    _warm_up()
     world = _start_world(has_raft=False)
     themes: dict[str, Connection] = {}
     reported_s = 0.0
@@ -65,8 +71,21 @@ def serve(client: Connection) -> None:
 def _start_world(*, has_raft: bool) -> World:
     world = World(has_raft=has_raft)
     world.run(world.start_servers())
-    gc.freeze()  # A collection would copy all pages of a fork.
     return world
+
+
+def _warm_up() -> None:
+    """Run a few pods in a world that is then abandoned. It fills the caches of Python and of the code for all runs."""
+    world, plan = _start_world(has_raft=False), draw_plan(0, _WARM_THEME)
+    world.run(story.prepare(world, THEMES[_WARM_THEME]))
+    steps = [step for step in plan.steps if step.action == "create" and step.at_s < _WARM_S]
+    with _new_home() as home, contextlib.chdir(home):
+        world.loop.spawn(story.tell(world, plan._replace(steps=tuple(steps))))
+        world.run(asyncio.sleep(_WARM_S))
+
+
+def _new_home() -> tempfile.TemporaryDirectory[str]:
+    return tempfile.TemporaryDirectory(prefix="sim-", dir=_MEMORY if os.access(_MEMORY, os.W_OK) else None)
 
 
 def _serve_theme(world: World, name: str, parent: Connection) -> None:
@@ -74,15 +93,12 @@ def _serve_theme(world: World, name: str, parent: Connection) -> None:
         seams.install_for_members(world.network.settings)
         world = _start_world(has_raft=True)
     world.run(story.prepare(world, THEMES[name]))
-    gc.freeze()
     reported_s = 0.0
     with contextlib.suppress(EOFError):
         while True:
             plan, shows_logs = parent.recv()
             ours, theirs = Pipe()
-            with tempfile.TemporaryDirectory(
-                prefix="sim-", dir=_MEMORY if os.access(_MEMORY, os.W_OK) else None
-            ) as home:
+            with _new_home() as home:
                 _fork(lambda: theirs.send(_run(world, plan, home, shows_logs)), closing=[ours, parent])  # noqa: B023
                 theirs.close()
                 outcome = ours.recv()
@@ -94,7 +110,7 @@ def _serve_theme(world: World, name: str, parent: Connection) -> None:
 
 def _run(world: World, plan: Plan, home: str, shows_logs: bool) -> Outcome:
     os.chdir(home)
-    gc.disable()  # The process ends soon.
+    seams.vary(random.Random(plan.seed))
     logging.getLogger("minik8s").setLevel(logging.INFO if shows_logs else logging.ERROR)
     signal.signal(signal.SIGVTALRM, lambda *_: world.fail("no busy loop", f"no end after {_RUN_CPU_MAX_S} s of CPU"))
     signal.setitimer(signal.ITIMER_VIRTUAL, _RUN_CPU_MAX_S)

@@ -3,6 +3,7 @@
 import itertools
 import math
 import zlib
+from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextvars import ContextVar
 from dataclasses import dataclass
@@ -74,6 +75,7 @@ class History:
         self.fingerprint = 0
         """A checksum of the keys and times of all writes."""
         self._scheduler = scheduler
+        self._by_kind: defaultdict[str, list[Change]] = defaultdict(list)
         self._by_key: dict[bytes, Object] = {}
         self._writers: dict[tuple[bytes, bytes | int], Writer] = {}  # by key, and new value or deleted revision
 
@@ -119,7 +121,7 @@ class History:
             yield state
 
     def changes_of(self, kind: str, name: str | None = None) -> list[Change]:
-        return [change for change in self.changes if change.obj.kind == kind and name in (None, change.obj.name)]
+        return [change for change in self._by_kind[kind] if name is None or change.obj.name == name]
 
     def earliest_read_s(self, host: str, work_s: float) -> float:
         """Return when a host may have read what it acts on now, if that takes `work_s` without faults."""
@@ -149,6 +151,7 @@ class History:
 
     def _apply(self, key: bytes, change: Change) -> None:
         self.changes.append(change)
+        self._by_kind[change.obj.kind].append(change)
         self.now.replace(change.before, change.after)
         if change.after:
             self._by_key[key] = change.after

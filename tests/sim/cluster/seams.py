@@ -36,6 +36,7 @@ from tests.sim.store import seams as store_seams
 from tests.sim.store.plan import Settings
 
 _run_informer = Informer.run
+_record_event = EventRecorder.event
 _NEVER_CLOSED = contextlib.ExitStack()
 
 
@@ -64,20 +65,24 @@ def install_for_members(settings: Settings) -> None:
     _NEVER_CLOSED.enter_context(store_seams.replaced(settings))
 
 
-def take_paths_of_large_clusters() -> None:
+def vary(rng: random.Random) -> None:
+    """Choose for a run what clusters differ in, but no flag says."""
+    # All hosts share the count of connections by which a process decides how often it pings.
+    keepalive._TOGETHER_MAX = 1_000_000 if rng.random() < 0.2 else 0
+    # Events are a third of all writes, and no rule reads them.
+    EventRecorder.event = _drop_event if rng.random() < 0.9 else _record_event
+    if rng.random() < 0.3:
+        _take_paths_of_large_clusters()
+
+
+def _take_paths_of_large_clusters() -> None:
     for path, size in SIZES.items():
         module, _, name = path.rpartition(".")
         setattr(importlib.import_module(module), name, size)
 
 
-def drop_events() -> None:
-    """Save a third of all writes. No rule reads Events."""
-    EventRecorder.event = lambda *arguments, **options: None
-
-
-def ping_eagerly(is_eager: bool) -> None:
-    """Choose how often clients ping. All hosts share the count of connections by which a process decides that."""
-    keepalive._TOGETHER_MAX = 1_000_000 if is_eager else 0
+def _drop_event(*arguments: Any, **options: Any) -> None:
+    pass
 
 
 async def _do_nothing(*arguments: Any) -> None:

@@ -21,10 +21,12 @@ class Simulator:
 
     def __init__(self) -> None:
         self._connection, theirs = Pipe()
+        # Without compiled files, each start would take as long as five seeds.
+        environment = {**os.environ, "PYTHONHASHSEED": "0", "PYTHONDONTWRITEBYTECODE": ""}
         self._process = subprocess.Popen(
             [sys.executable, "-m", "tests.sim.cluster.forks", str(theirs.fileno())],
             cwd=_ROOT,
-            env={**os.environ, "PYTHONHASHSEED": "0"},
+            env=environment,
             pass_fds=[theirs.fileno()],
         )
         theirs.close()

@@ -4,7 +4,6 @@ import asyncio
 from functools import partial
 from random import Random
 
-from tests.sim.cluster import seams
 from tests.sim.cluster.caches import Operator, stale_informers, stale_servers
 from tests.sim.cluster.faults import FAULTS, Fault
 from tests.sim.cluster.goals import Complaint, complaints
@@ -36,12 +35,6 @@ async def prepare(world: World, theme: Theme) -> None:
 
 
 async def tell(world: World, plan: Plan) -> None:
-    rng = Random(plan.seed)
-    seams.ping_eagerly(rng.random() < 0.2)
-    if rng.random() < 0.9:
-        seams.drop_events()
-    if rng.random() < 0.3:
-        seams.take_paths_of_large_clusters()
     world.history.observers += [partial(check_reasons, world), partial(check_limits, world)]
     world.start_nodes(plan.seed)
     users = Users(world)

@@ -11,6 +11,8 @@ from collections import Counter, deque
 from collections.abc import Callable, Coroutine
 from typing import Any, NamedTuple
 
+import msgspec
+
 _STEP_S = 1e-6  # Time passes even if no callback waits.
 _STEPS_MAX = 1_000_000
 
@@ -105,13 +107,13 @@ class Scheduler:
                 task.cancel()
 
 
-class Callback:
+class Callback(msgspec.Struct, eq=False):
     """What `call_soon` and `call_at` return."""
 
-    __slots__ = ("arguments", "function", "is_of_future", "loop")
-
-    def __init__(self, loop: "ProcessLoop", function: Any, arguments: tuple[Any, ...], is_of_future: bool) -> None:
-        self.loop, self.function, self.arguments, self.is_of_future = loop, function, arguments, is_of_future
+    loop: "ProcessLoop"
+    function: Any
+    arguments: tuple[Any, ...]
+    is_of_future: bool
 
     def cancel(self) -> None:
         self.function = None
@@ -171,7 +173,9 @@ class ProcessLoop(asyncio.AbstractEventLoop):
         return callback
 
     def call_later(self, delay_s: float, function: Callable[..., Any], *arguments: Any) -> Callback:
-        return self.call_at(self.scheduler.now_s + delay_s, function, *arguments)
+        callback, scheduler = Callback(self, function, arguments, False), self.scheduler
+        heapq.heappush(scheduler.timers, (scheduler.now_s + delay_s, next(scheduler.numbers), callback))
+        return callback
 
     def create_future(self) -> asyncio.Future[Any]:
         return asyncio.Future(loop=self)
@@ -180,8 +184,7 @@ class ProcessLoop(asyncio.AbstractEventLoop):
         self.tasks.append(_NumberedTask(coroutine, self))
         return self.tasks[-1]
 
-    def get_debug(self) -> bool:
-        return False
+    get_debug = staticmethod(bool)  # False. Each future asks, and a method would take longer.
 
     def call_exception_handler(self, context: dict[str, Any]) -> None:
         """Ignores the reports of the garbage collector, whose timing is not part of the run."""
