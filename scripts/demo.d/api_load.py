@@ -17,6 +17,7 @@ import ssl
 import sys
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from itertools import count, pairwise
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -27,6 +28,8 @@ from minik8s.kit.crypto.tls import client_context
 
 PATH = "/api/v1/namespaces/default/configmaps"
 SELECTOR = "labelSelector=demo%3Dload"
+# On a machine that is too slow for the rate, connections would otherwise queue up until every client times out.
+IN_FLIGHT_MAX = 12
 
 
 class WatchError(Exception):
@@ -74,7 +77,7 @@ class Api:
 
 
 class Load:
-    """One writer at a fixed rate of starts, one watcher."""
+    """One writer at a fixed rate of starts, as far as the cluster keeps up, and one watcher."""
 
     def __init__(self, api: Api) -> None:
         self._api = api
@@ -100,18 +103,18 @@ class Load:
     def run(self, per_second: float) -> None:
         """Create until standard input closes."""
         threading.Thread(target=lambda: (sys.stdin.read(), self._stop.set()), daemon=True).start()
-        writers = []
+        free = threading.Semaphore(IN_FLIGHT_MAX)
         due = time.monotonic()
         print("started", flush=True)
-        for number in count():
-            if self._stop.is_set():
-                break
-            writers.append(threading.Thread(target=self._create, args=(f"load-{os.getpid()}-{number:06}",)))
-            writers[-1].start()
-            due += 1 / per_second
-            time.sleep(max(0.0, due - time.monotonic()))
-        for writer in writers:
-            writer.join()
+        with ThreadPoolExecutor(IN_FLIGHT_MAX) as writers:
+            for number in count():
+                free.acquire()
+                if self._stop.is_set():
+                    break
+                write = writers.submit(self._create, f"load-{os.getpid()}-{number:06}")
+                write.add_done_callback(lambda _: free.release())
+                due = max(due + 1 / per_second, time.monotonic())
+                time.sleep(max(0.0, due - time.monotonic()))
 
     def _create(self, name: str) -> None:
         document = {"metadata": {"name": name, "labels": {"demo": "load"}}, "data": {"name": name}}
