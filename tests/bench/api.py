@@ -150,8 +150,9 @@ class Api:
 
     async def fill(self, count: int) -> None:
         """Have exactly so many pods, or a few more."""
+        ready = str(self._directory / "connected")  # On a slow machine, the handshakes would use up all the time.
         while (missing := count - len(await self.names())) > 0:
-            await self.load(job="create", connections=16, seconds=max(missing / 3000, 0.05))
+            await self.load(job="create", connections=16, seconds=max(missing / 3000, 0.05), ready=ready)
         names = await self.names()
         await self.load(job="delete", connections=16, seconds=60, names=names[count:])
 
