@@ -1,6 +1,7 @@
 """Waits for a future that continues when the caller is cancelled."""
 
 import asyncio
+from functools import partial
 from typing import TypeVar
 
 T = TypeVar("T")
@@ -9,9 +10,14 @@ T = TypeVar("T")
 async def await_shielded(future: "asyncio.Future[T]") -> T:
     """As `asyncio.shield`, but a failure after the caller has left is not logged, as it is from Python 3.14 on."""
     if not future.done():
-        try:
-            await asyncio.wait([future])
-        except asyncio.CancelledError:
-            future.add_done_callback(lambda done: done.cancelled() or done.exception())
-            raise
+        waiter: asyncio.Future[None] = future.get_loop().create_future()
+        future.add_done_callback(partial(_wake, waiter))
+        await waiter
     return future.result()
+
+
+def _wake(waiter: "asyncio.Future[None]", done: "asyncio.Future[T]") -> None:
+    if not done.cancelled():
+        done.exception()  # Marks it as retrieved, in case the caller has left.
+    if not waiter.done():
+        waiter.set_result(None)

@@ -40,6 +40,10 @@ _Rewrite = Callable[[Any], Any]
 
 def canonicalize(document: Document, model: type[msgspec.Struct], *, is_complete: bool = False) -> None:
     """Normalizes a document of a model in place. `is_complete`: no required field is missing."""
+    _normalize_object(model, is_complete, document)
+
+
+def _normalize_object(model: type[msgspec.Struct], is_complete: bool, document: Document) -> Document:
     plan = _build_normalization_plan(model, is_complete)
     for name, value in document.items():
         if (rewrite := plan.rewrites.get(name)) and value is not None:  # New definitions have null conditions.
@@ -50,6 +54,7 @@ def canonicalize(document: Document, model: type[msgspec.Struct], *, is_complete
     if not all(document.values()):  # Most objects have no empty fields.
         for name in [name for name, value in document.items() if not value and name in plan.omitted]:
             del document[name]
+    return document
 
 
 class _NormalizationPlan(msgspec.Struct, frozen=True):
@@ -122,11 +127,6 @@ def _normalizer_for_type(shape: FieldType, is_complete: bool) -> _Rewrite:
         "microtime": _normalize_microtime,
         "bytes": _normalize_base64,
     }[shape.form]
-
-
-def _normalize_object(model: type[msgspec.Struct], is_complete: bool, document: Document) -> Document:
-    canonicalize(document, model, is_complete=is_complete)
-    return document
 
 
 def _normalize_quantity(value: str | float) -> str:

@@ -16,6 +16,7 @@ from minik8s.api.request import Request
 from minik8s.control.apiserver.resource import Resource
 
 _VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "update", "watch")
+_VERBS_WITHOUT_DELETECOLLECTION = tuple(verb for verb in _VERBS if verb != "deletecollection")
 _CUSTOM_VERBS = ("delete", "deletecollection", "get", "list", "patch", "create", "update", "watch")
 # Subresource → its verbs, and its (group, version, kind) if that differs from the resource.
 SUBRESOURCES: dict[str, tuple[tuple[str, ...], tuple[str, str, str] | None]] = {
@@ -86,7 +87,7 @@ def supported_verbs(resource: Resource) -> list[str]:
         return list(resource.verbs)
     if resource.custom:
         return list(_CUSTOM_VERBS)  # in upstream's order
-    return [verb for verb in _VERBS if verb != "deletecollection" or resource.allows_delete_collection]
+    return list(_VERBS if resource.allows_delete_collection else _VERBS_WITHOUT_DELETECOLLECTION)
 
 
 def subresource_verbs(name: str) -> tuple[str, ...]:

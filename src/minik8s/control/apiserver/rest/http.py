@@ -84,6 +84,7 @@ _IS_AUDIT_ID = re.compile(r"[A-Za-z0-9._-]{1,64}")
 _AUDIT_ID = web.RequestKey("audit_id", str)
 _CONTEXT = web.RequestKey("context", RequestContext)
 _FLOW = web.RequestKey("flow", Flow)
+_UNAUDITED_ORIGIN = RequestOrigin("")
 
 
 class RestDependencies(msgspec.Struct, frozen=True):
@@ -171,7 +172,8 @@ class _RestHandlers:
 
     async def serve(self, http: web.Request) -> web.StreamResponse:
         """Handles a request for any path."""
-        origin, audit_id = _request_origin(http), http[_AUDIT_ID]
+        lifecycle = self._dependencies.calls
+        origin = _request_origin(http) if lifecycle.is_audited else _UNAUDITED_ORIGIN
         # As in Go, the first value of a repeated parameter counts.
         query = {name: http.query[name] for name in http.query} if http.query_string else {}
         info = routes.request_info(http.method, http.path, query)
@@ -181,7 +183,6 @@ class _RestHandlers:
             await self._dependencies.api.reader.wait_until_started()
         remote = self._find_extension_server(http.path)
         is_stream = remote is not None and upgrade_protocol(http.headers) != ""
-        lifecycle = self._dependencies.calls
         if flow := lifecycle.flow_for_request(attributes, request):
             http[_FLOW] = flow
         deferred = deferred_protocol_of_request(http)
@@ -190,7 +191,7 @@ class _RestHandlers:
             attributes,
             request,
             origin,
-            audit_id,
+            http[_AUDIT_ID],
             flow=flow,
             ticket=ticket,
             is_stream=is_stream,

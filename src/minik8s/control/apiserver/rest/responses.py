@@ -109,7 +109,7 @@ def indent_json(body: bytes) -> bytes:
 
 def wants_pretty(http: web.Request) -> bool:
     """Whether the client is a person: a browser or curl, or one that set the `pretty` parameter."""
-    parameter = http.query.get("pretty")
+    parameter = http.query.get("pretty") if http.query_string else None
     if parameter is not None:
         return parameter in ("1", "true")
     return http.headers.get("User-Agent", "").startswith(_BROWSERS)

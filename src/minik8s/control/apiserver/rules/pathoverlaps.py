@@ -14,6 +14,7 @@ _KINDS = {
     "secret": ("Secret", "secretName"),
 }
 _File = tuple[str, str]  # (path, source of the file if a volume has several)
+_quote = json.JSONEncoder(ensure_ascii=False).encode
 
 
 def overlap_warnings(volumes: Sequence[Document]) -> Iterator[str]:
@@ -97,7 +98,3 @@ class _PathOverlapIndex:
 
 def _describe_file(path: str, source: str) -> str:
     return f"{_quote(path)} ({source})" if source else _quote(path)
-
-
-def _quote(text: str) -> str:
-    return json.dumps(text, ensure_ascii=False)
