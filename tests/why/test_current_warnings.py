@@ -36,15 +36,17 @@ def warning(about: Document, reason: str, message: str = "") -> Document:
     return event(about, reason, message) | {"type": "Warning"}
 
 
-def ask_at(minute: int, *documents: Document) -> Diagnosis:
-    now_s = datetime.fromisoformat(f"2030-01-01T00:0{minute}:00Z").timestamp()
+def ask_at(minute: float, *documents: Document) -> Diagnosis:
+    now_s = datetime.fromisoformat("2030-01-01T00:00:00Z").timestamp() + 60 * minute
     objects = cluster_objects_from_documents([*documents, node()])
     return diagnose(resource_of(documents[0]), documents[0], objects, now_s=now_s)
 
 
-@pytest.mark.parametrize(("node_port", "minute", "is_named"), [(30080, 3, True), (30081, 3, False), (30080, 7, False)])
+@pytest.mark.parametrize(
+    ("node_port", "minute", "is_named"), [(30080, 3, True), (30080, 6.2, True), (30081, 3, False), (30080, 7, False)]
+)
 def test_node_port_of_another_program_is_named_while_the_proxy_warns(
-    node_port: int, minute: int, is_named: bool
+    node_port: int, minute: float, is_named: bool
 ) -> None:
     written = [{"time": "2030-01-01T00:02:00Z"}]
     web = service(ports=f"port: 8080, nodePort: {node_port}", managedFields=written)

@@ -14,9 +14,10 @@ from minik8s.why.diagnosis import Diagnosis, unknown_diagnosis
 from minik8s.why.event_log import events_of, last_seen
 
 _CURRENT_S = 300  # Kubernetes writes a lasting warning at least this often.
+_UNSERVED_S = 330  # The proxy tries once a minute, so the limit on events delays its warning a little longer.
 _FIRST_UNPRIVILEGED_PORT = 1024
 _FRONTEND = re.compile(r"\S+:(?P<port>[0-9]{1,5})/(?P<protocol>\w+): (?P<why>.*)")
-_RETRIED = "The proxy takes a free port within seconds, but its warning counts for five more minutes."
+_RETRIED = "The proxy takes a free port within seconds, but its warning counts for about five more minutes."
 _TAKEN_PORT = f"Stop the program that has this port. A pod must listen on $POD_IP, not on all addresses. {_RETRIED}"
 
 
@@ -45,7 +46,7 @@ def diagnose_unserved_port(service: Document, objects: ClusterObjects, now_s: fl
         number, protocol = int(frontend["port"]), frontend["protocol"]
         is_taken = "in use" in frontend["why"]
         is_permanent = not is_taken and (number < _FIRST_UNPRIVILEGED_PORT or protocol == "SCTP")
-        if not is_permanent and _is_old(event, now_s):
+        if not is_permanent and _is_older(event, _UNSERVED_S, now_s):
             continue
         ports = [port for port in service["spec"].get("ports") or () if port.get("protocol", "TCP") == protocol]
         why = f"{display_name(service)} is not served to the programs of this machine at {event['message']}"
@@ -66,7 +67,7 @@ def _current_warning(document: Document, objects: ClusterObjects, now_s: float |
     events = events_of(document, objects)
     warnings = [event for event in events if event.get("type") == "Warning"]
     warning = max(warnings, key=_moment_of_event, default=None)
-    if warning is None or _is_old(warning, now_s):
+    if warning is None or _is_older(warning, _CURRENT_S, now_s):
         return None
     times = [str(condition.get("lastTransitionTime")) for condition in conditions_of(document.get("status"))]
     times += [entry.get("time") or "" for entry in document["metadata"].get("managedFields") or ()]
@@ -75,8 +76,8 @@ def _current_warning(document: Document, objects: ClusterObjects, now_s: float |
     return warning if all(change < _moment_of_event(warning) for change in changes) else None
 
 
-def _is_old(event: Document, now_s: float | None) -> bool:
-    return now_s is not None and now_s - _whole_seconds(last_seen(event)) > _CURRENT_S
+def _is_older(event: Document, age_s: int, now_s: float | None) -> bool:
+    return now_s is not None and now_s - _whole_seconds(last_seen(event)) > age_s
 
 
 def _moment_of_event(event: Document) -> tuple[int, int]:
