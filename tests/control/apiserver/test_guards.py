@@ -5,6 +5,7 @@ The routes come from discovery and from the forms of paths that the router knows
 
 import contextlib
 import json
+import time
 from collections.abc import Iterator
 
 import msgspec
@@ -16,8 +17,9 @@ from minik8s.api.request import JSON, MERGE_PATCH, Request
 from minik8s.control.apiserver.admission.dynamic import matching
 from minik8s.control.apiserver.aggregation.default_backends import DefaultBackend
 from minik8s.control.apiserver.audit import policy as audit_policy
-from minik8s.control.apiserver.audit.file import AuditFileConfig
+from minik8s.control.apiserver.audit.file import AuditFile, AuditFileConfig
 from minik8s.control.apiserver.audit.log import AuditConfig
+from minik8s.control.apiserver.authn.authenticator import Authenticator
 from minik8s.control.apiserver.request_lifecycle import LONG_SUBRESOURCES
 from tests.control.apiserver.admission.dynamic import hooks, test_validating_policies
 from tests.control.apiserver.admission.dynamic.webhook_server import saying, webhook_server
@@ -94,11 +96,13 @@ class Server:
 
 
 @contextlib.asynccontextmanager
-async def audited_server(world, tmp_path):
+async def audited_server(world, tmp_path, *, is_blocking=False):
     rules = [{"level": "None", "nonResourceURLs": ["/api*"]}, {"level": "Metadata"}]
     omitted = ["RequestReceived", "ResponseStarted"]
     policy = {"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "omitStages": omitted, "rules": rules}
-    audit = AuditConfig(audit_policy.parse(policy), AuditFileConfig(str(tmp_path / "audit.log")))
+    audit = AuditConfig(
+        audit_policy.parse(policy), AuditFileConfig(str(tmp_path / "audit.log")), is_blocking=is_blocking
+    )
     async with webhook_server(tmp_path / "extension") as extension:
         backend = DefaultBackend("127.0.0.1", extension.port, "127.0.0.1", tmp_path / "extension/ca.crt")
         authentication = replace(world.config.core.authentication, accounts=accounts())
@@ -184,6 +188,27 @@ async def test_the_audit_log_names_the_caller_of_a_refused_impersonation(world, 
         assert (await session.get("/api/v1/secrets", headers={"Impersonate-User": "root"})).status == 403
         (event,) = await server.audit_events(1)
     assert (event["user"]["username"], event["responseStatus"]["code"]) == ("bob", 403)
+
+
+@pytest.mark.parametrize("protocol", ["REST", "gRPC"])
+@scenario
+async def test_in_the_mode_blocking_a_failed_authentication_is_logged_before_its_response(
+    world, tmp_path, monkeypatch, protocol
+):
+    async def refuse(self, credentials):
+        raise StatusError("Unauthorized", "Unauthorized")
+
+    def write_slowly(*arguments):
+        time.sleep(0.2)
+        return write(*arguments)
+
+    write = AuditFile.write
+    async with audited_server(world, tmp_path, is_blocking=True) as server, server.client(protocol, world.bob) as send:
+        monkeypatch.setattr(Authenticator, "authenticate", refuse)
+        monkeypatch.setattr(AuditFile, "write", write_slowly)
+        assert (await send(Request("list", "", "v1", "secrets")))[0] == 401
+        event = json.loads((tmp_path / "audit.log").read_bytes())
+    assert (event["responseStatus"]["code"], event["sourceIPs"]) == (401, ["127.0.0.1"])
 
 
 def _routes_of_version(resource_list) -> Iterator[Route]:

@@ -3,7 +3,8 @@
 The leader sends its snapshot file in chunks: a few at a time, at a limited rate, between Raft's other messages, so that
 heartbeats and writes continue. The follower writes the chunks to a file, checks it, and makes it durable. Only then
 does it load the state, beside its old one, and replace its log and its state in one step. It acknowledges the snapshot
-when its log on disk refers to it. A crash before that leaves the member as it was.
+when its log on disk refers to it. After a crash, the member continues from the snapshot if its file was durable, and
+otherwise from its old state.
 
 The leader checks its file before each transfer, and replaces a damaged one from its state in memory. A transfer that
 fails is reported as a problem on both sides, and is repeated at growing intervals.
