@@ -6,18 +6,16 @@ after the component has read and decided.
 
 from collections.abc import AsyncIterator, Sequence
 
-import msgspec
-
 from minik8s.api import errors
 from minik8s.api.request import Request, Response, WatchEvent
 from minik8s.client.client import Client
 from minik8s.client.transport import WatchStream
 from minik8s.client.transport_grpc import GrpcTransport
+from tests.sim.cluster import write_rules
 from tests.sim.cluster.hosts import Process
-from tests.sim.cluster.objects import field
 
 SERVER_HOSTS = ("apiserver-0", "apiserver-1")
-WRITES, CREATES, DESTROYS = "writes", "creates", "destroys"
+WRITES, CREATES, DESTROYS, DELETES = "writes", "creates", "destroys", "deletes"
 _ROUTINE = ("leases", "events")
 _TAKEN = (b"finalizers", b"ownerReferences", b"claimRef", b"volumesAttached", b"DisruptionTarget")
 
@@ -31,9 +29,7 @@ class HeldWrite:
         self.released = process.create_future()
 
     def __str__(self) -> str:
-        request = self.request
-        target = "/".join(filter(None, (request.resource, request.name, request.subresource)))
-        return f"{self.host.name} is about to {request.verb} {target}"
+        return write_rules.describe(self.host.name, self.request)
 
     def release(self) -> None:
         if not self.released.done():
@@ -58,40 +54,45 @@ class FaultyConnection:
         self.close = inner.close
 
     async def call(self, request: Request) -> Response:
-        if request.verb in ("get", "list"):
+        is_write = request.verb not in ("get", "list")
+        loses_response = is_write and self._process.rng.random() < self._world.weather.loss_rate(self._process.name)
+        if request.resource in _ROUTINE:
+            return await self._send(request, loses_response=loses_response)
+        if not is_write:
+            self._refuse_some(is_write=False)
             return await self._inner.call(request)
-        loses_response = self._process.rng.random() < self._world.weather.loss_rate(self._process.name)
-        if request.resource not in _ROUTINE:
-            self._check_write(request)
-            if trap := self._world.take_trap(_moments(request)):
+        with write_rules.judging(self._process, request):
+            is_kubelet = self._process.host.component == "kubelet"  # What it destroys has ended for good.
+            if trap := self._world.take_trap([WRITES] if is_kubelet else _moments(request)):
                 held = HeldWrite(self._process, request)
                 trap.set_result(held)
                 await held.released
                 loses_response |= held.loses_response
+            self._refuse_some(is_write=True)
+            return await self._send(request, loses_response=loses_response)
+
+    async def watch(self, request: Request) -> WatchStream:
+        return _LaggingWatch(self._process, request.resource, await self._inner.watch(request))
+
+    async def _send(self, request: Request, *, loses_response: bool) -> Response:
         response = await self._inner.call(request)
         if loses_response:
             self._world.scheduler.reach("a lost response")
             raise errors.timeout("the response is lost")
         return response
 
-    async def watch(self, request: Request) -> WatchStream:
-        return _LaggingWatch(self._process, request.resource, await self._inner.watch(request))
-
-    def _check_write(self, request: Request) -> None:
-        process, world = self._process, self._world
-        if request.verb == "delete" or request.subresource == "binding":
-            body = msgspec.json.decode(request.body)
-            if not field(body, "preconditions.uid") and not field(body, "metadata.uid"):
-                world.fail("a late write spares a namesake", f"{HeldWrite(process, request)} without its uid")
-        lease = world.history.now.get("Lease", process.lease, "kube-system")
-        is_deposed = lease and lease["spec.holderIdentity"] != process.identity
-        if is_deposed and not world.may_be_unaware(process.host):
-            world.fail("only a leader writes", f"{HeldWrite(process, request)} without its Lease", lease)
+    def _refuse_some(self, *, is_write: bool) -> None:
+        for refusal in self._world.weather.refusals:
+            applies = refusal.host == self._process.name and (is_write or not refusal.spares_reads)
+            if applies and self._process.rng.random() < refusal.share:
+                raise errors.StatusError(refusal.reason, "the request is refused")
 
 
 def _moments(request: Request) -> list[str]:
     if request.verb == "create":
         return [DESTROYS if request.subresource else CREATES, WRITES]
+    if request.verb == "delete":
+        return [DELETES, DESTROYS, WRITES]
     is_destructive = request.verb != "patch" or any(word in request.body for word in _TAKEN)
     return [DESTROYS, WRITES] if is_destructive else [WRITES]
 

@@ -32,6 +32,7 @@ _FACTS = {
         capabilities=[{"rpc": {"type": "STAGE_UNSTAGE_VOLUME"}}]
     ),
 }
+_SOURCE_PROTECTION = "snapshot.storage.kubernetes.io/pvc-as-source-protection"
 _CONFIRMATION_S = 12.0  # Caches may take this long to catch up before a call.
 
 
@@ -41,9 +42,11 @@ class Driver:
     def __init__(self, world: "World") -> None:
         self.attached: dict[str, set[str]] = defaultdict(set)  # handle → nodes
         self.mounts: dict[tuple[str, str], str] = {}  # node and path → handle
+        self.deleted: set[str] = set()  # handles
         self._world = world
+        self._ready_s: dict[str, float] = {}  # when each snapshot is done
         self._unfinished: dict[str, str] = {}  # the names of snapshots and clones that were asked for → their source
-        self._doubtful: set[str] = set()  # the handles for which a call came late: drivers know no preconditions
+        self.doubtful: set[str] = set()  # the handles for which a call came late: drivers know no preconditions
         self._awaited: list[asyncio.Future[str]] = []
 
     def next_call(self) -> asyncio.Future[str]:
@@ -63,7 +66,7 @@ class Driver:
                 future.set_result(name)
         await asyncio.sleep(0.001 + process.rng.random() * 0.05)
         if name == "CreateSnapshot":
-            self._unfinished[request.name] = request.source_volume_id
+            self._begin_snapshot(request.name, request.source_volume_id, process.rng.choice((0, 1, 3)))
         if name in self._world.weather.outages:
             self._world.scheduler.reach("a call of the driver that fails")
             raise CsiConnectionError("UNAVAILABLE", "the storage system is busy")
@@ -81,8 +84,10 @@ class Driver:
                     volume.content_source.CopyFrom(request.volume_content_source)
                 return csi.CreateVolumeResponse(volume=volume)
             case csi.CreateSnapshotRequest():
-                self._unfinished.pop(request.name, None)
-                return csi.CreateSnapshotResponse(snapshot={"snapshot_id": request.name, "ready_to_use": True})
+                is_ready = self._ready_s[request.name] <= self._world.scheduler.now_s
+                if is_ready:
+                    self._unfinished.pop(request.name, None)
+                return csi.CreateSnapshotResponse(snapshot={"snapshot_id": request.name, "ready_to_use": is_ready})
             case csi.DeleteVolumeRequest():
                 self._delete(request.volume_id, host)
             case csi.ControllerPublishVolumeRequest():
@@ -98,6 +103,14 @@ class Driver:
             case csi.NodeUnstageVolumeRequest():
                 self.mounts.pop((host, request.staging_target_path), None)
         return None
+
+    def _begin_snapshot(self, name: str, handle: str, duration_s: float) -> None:
+        if name in self._ready_s:
+            return
+        self._unfinished[name], self._ready_s[name] = handle, self._world.scheduler.now_s + duration_s
+        claims = [change.obj for change in self._world.history.changes_of("PersistentVolumeClaim")]
+        if not any(_SOURCE_PROTECTION in claim.finalizers for claim in claims if handle == f"pvc-{claim.uid}"):
+            self._fail("a volume with data stays", handle, "is copied, although no finalizer keeps its claim")
 
     def _mount(self, handle: str, node: str, path: str) -> None:
         if node not in self.attached[handle]:
@@ -136,6 +149,7 @@ class Driver:
     def _delete(self, handle: str, host: str) -> None:
         self._world.scheduler.tell(f"{host} deletes {handle} at the driver")
         self._world.scheduler.reach("a deleted volume")
+        self.deleted.add(handle)
         history = self._world.history
         states = history.states(history.earliest_read_s(host, _CONFIRMATION_S))
         if not any(_is_disposable(handle, state) for state in states):
@@ -148,10 +162,10 @@ class Driver:
     def _note_call(self, handle: str, host: str, action: str) -> None:
         self._world.scheduler.tell(f"{host} {action}")
         if self._world.may_be_unaware(self._world.hosts[host]):
-            self._doubtful.add(handle)
+            self.doubtful.add(handle)
 
     def _fail(self, rule: str, handle: str, details: str, *involved: Object) -> None:
-        if handle not in self._doubtful:
+        if handle not in self.doubtful:
             volumes = _volumes(handle, self._world.history.now)
             self._world.fail(rule, f"the volume {handle} {details}", *volumes, *involved)
 

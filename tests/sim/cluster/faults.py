@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import itertools
 import math
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from random import Random
@@ -11,12 +12,13 @@ from minik8s.wire.etcd import rpc_pb2 as rpc
 from tests.sim.cluster.connections import SERVER_HOSTS, HeldWrite
 from tests.sim.cluster.history import SERVERS
 from tests.sim.cluster.hosts import Host
+from tests.sim.cluster.nodes import Node
 from tests.sim.cluster.plan import Step
 from tests.sim.cluster.stores import STORE
-from tests.sim.cluster.weather import Lag, lasting
+from tests.sim.cluster.weather import Lag, Refusal, lasting
 from tests.sim.cluster.world import World
 
-_DURATIONS_S = (0.3, 1, 1, 2, 2, 3, 3, 6, 12, 20)  # The last one outlasts a Lease.
+_DURATIONS_S = (0.3, 1, 1, 1, 2, 2, 2, 2, 3, 3, 6, 12, 20)  # The last one outlasts a Lease.
 
 
 class Fault:
@@ -27,14 +29,16 @@ class Fault:
         self._duration_s = math.inf if step.is_lasting else self._rng.choice(_DURATIONS_S)
 
     async def lag(self) -> None:
-        """Let the watches of one resource lag at all instances of a component."""
+        """Let the watches of one resource, or of all others, lag at all instances of a component."""
         theme, rng = self._world.theme, self._rng
         resource = rng.choice((theme.samples[self._step.sample].kind.plural, rng.choice(theme.resources)))
-        component = rng.choice(("controllers", "controllers", *theme.components, *["kubelet"] * bool(theme.nodes)))
-        delay_s = rng.choice((math.inf, math.inf, 0.5, 1.5))
-        lags = [Lag(host.name, resource, delay_s) for host in self._world.hosts.values() if host.component == component]
-        with lasting(self._world.weather.lags, *lags):
-            await self._last(f"the watches of {resource} at {component} {_lag_words(delay_s)}")
+        others = [other for other in theme.resources if other != resource]
+        resources = others if rng.random() < 0.3 else [resource]
+        component = rng.choice(("controllers", *theme.components, *["kubelet"] * bool(theme.nodes)))
+        delay_s = rng.choice((math.inf, math.inf, math.inf, 0.5, 1.5))
+        hosts = [host.name for host in self._world.hosts.values() if host.component == component]
+        with self._world.lagging(*(Lag(host, name, delay_s) for host, name in itertools.product(hosts, resources))):
+            await self._last(f"the watches of {', '.join(resources)} at {component} {_lag_words(delay_s)}")
 
     async def lag_store(self) -> None:
         server = self._choose_server()
@@ -53,7 +57,7 @@ class Fault:
         if self._held:
             self._held.release()
             await asyncio.sleep(0.0005)
-        with self._world.delaying(host.name):
+        with self._world.delaying(host.name, reorders=False):
             await self._keep_down(host, "is killed")
 
     async def freeze(self) -> None:
@@ -84,14 +88,25 @@ class Fault:
             self._world.scheduler.tell("its response is lost")
             return
         host = self._choose_host()
-        with self._world.delaying(SERVERS), lasting(self._world.weather.losses, (host.name, 0.3)):
+        with self._world.delaying(host.name, reorders=False), lasting(self._world.weather.losses, (host.name, 0.3)):
             await self._last(f"some writes of {host.name} get no response")
+
+    async def fail_requests(self) -> None:
+        """Refuse reads and writes of a client, as a server does that is overloaded, or whose webhook fails."""
+        host = self._choose_host()
+        reason = self._rng.choice(("TooManyRequests", "InternalError", "ServiceUnavailable"))
+        refusal = Refusal(host.name, reason, share=self._rng.choice((0.3, 0.6)))
+        with self._world.delaying(host.name, reorders=False), lasting(self._world.weather.refusals, refusal):
+            if self._held:
+                self._held.release()
+            await self._last(f"some requests of {host.name} fail with {reason}")
 
     async def break_connections(self) -> None:
         host = self._choose_host()
         self._world.scheduler.tell(f"the connections of {host.name} break")
-        for socket in list(host.process.sockets if host.process else ()):
-            socket.close()
+        with self._world.delaying(host.name):
+            for socket in list(host.process.sockets if host.process else ()):
+                socket.close()
 
     async def compact(self) -> None:
         """Compact the store while an API server is cut off from it."""
@@ -111,12 +126,12 @@ class Fault:
                 restore()
 
     async def reboot(self) -> None:
-        """Stop a kubelet. Its runtime may lose all pods meanwhile."""
-        node = self._rng.choice(list(self._world.nodes.values()))
-        if self._rng.random() < 0.5:
-            await self._keep_down(node.kubelet, "has no kubelet")
-        else:
-            await self._keep_down(node.kubelet, "reboots", node.lose_pods)
+        """Stop a kubelet, or all of them, as for an upgrade. A runtime may lose all pods meanwhile."""
+        nodes = list(self._world.nodes.values())
+        loses_pods = self._rng.random() < 0.5
+        async with asyncio.TaskGroup() as tasks:
+            for node in self._rng.choice((nodes, nodes, [self._rng.choice(nodes)])):
+                tasks.create_task(self._stop_kubelet(node, loses_pods=loses_pods))
 
     async def lose_node(self) -> None:
         """Cut a node off for longer than the controllers wait for it. Its containers run on."""
@@ -162,6 +177,13 @@ class Fault:
         with self._world.delaying(SERVERS), self._cutting([name], list(self._world.store.members.machines)):
             await self._last(f"the store's member {name} is cut off from its peers")
 
+    async def _stop_kubelet(self, node: Node, *, loses_pods: bool) -> None:
+        with self._world.delaying(node.name, reorders=False):
+            if loses_pods:
+                await self._keep_down(node.kubelet, "reboots", node.lose_pods)
+            else:
+                await self._keep_down(node.kubelet, "has no kubelet")
+
     def _choose_host(self) -> Host:
         """Choose a host, and prefer leaders. A lasting fault leaves an instance of each component."""
         if self._held:
@@ -206,7 +228,9 @@ class Fault:
 
     async def _last(self, story: str, *disabled: str) -> None:
         """Wait for the end of the fault. Nothing is expected of what it has `disabled`."""
-        self._world.scheduler.tell(story + (" from now on" if self._step.is_lasting else f" for {self._duration_s} s"))
+        self._world.scheduler.tell(
+            story + (" from now on" if self._step.is_lasting else f" for {self._duration_s:g} s")
+        )
         with lasting(self._world.weather.disabled, *disabled):
             await asyncio.sleep(min(self._duration_s, 1e6))
 

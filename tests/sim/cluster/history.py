@@ -19,6 +19,7 @@ from tests.sim.store.processes import Scheduler
 
 USER, RESTORE = "user", "restore"
 SERVERS = "apiserver"
+_RECONNECT_S = 3.0  # After a fault, a request may wait this long for a connection.
 UNREAD = ("events", "ranges", "clusterroles", "clusterrolebindings", "roles", "rolebindings")
 
 
@@ -28,6 +29,10 @@ class Writer(NamedTuple):
     host: str
     verb: str = ""
     subresource: str = ""
+
+    @property
+    def component(self) -> str:
+        return self.host.partition("-")[0]
 
     @property
     def is_component(self) -> bool:
@@ -59,6 +64,7 @@ class Delay:
     host: str
     start_s: float
     end_s: float = math.inf
+    reorders: bool = False  # A write may take effect after its sender, or a successor, has gone on without it.
 
 
 class History:
@@ -70,6 +76,7 @@ class History:
         self.changes: list[Change] = []
         self.observers: list[Callable[[Change], None]] = []
         self.delays: list[Delay] = []
+        self.lags: list[Delay] = []  # the times in which watches of a host have lagged
         self.times_s: dict[int, float] = {}  # by revision
         self.restored_s = -math.inf
         self.fingerprint = 0
@@ -127,12 +134,9 @@ class History:
         """Return when a host may have read what it acts on now, if that takes `work_s` without faults."""
         earliest_s = self._scheduler.now_s - work_s
         for delay in reversed(self.delays):
-            if delay.host in (host, SERVERS) and delay.end_s >= earliest_s:
+            if delay.host in (host, SERVERS) and delay.end_s + max(0, _RECONNECT_S - work_s) >= earliest_s:
                 earliest_s = min(earliest_s, delay.start_s - work_s)
         return earliest_s
-
-    def was_delayed(self, host: str, within_s: float) -> bool:
-        return self.earliest_read_s(host, within_s) < self._scheduler.now_s - within_s
 
     def _record(self, revision: int, events: list[kv_pb2.Event]) -> None:
         at_s, first = self._scheduler.now_s, len(self.changes)

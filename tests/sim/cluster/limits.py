@@ -5,24 +5,23 @@ The nodes check the room and the runs of their pods, and the driver checks its v
 
 from collections.abc import Callable, Iterable
 
+from tests.sim.cluster import devices, jobs, placement, rollouts
 from tests.sim.cluster.history import Change
-from tests.sim.cluster.objects import Object, cpus, is_active, is_finished, is_ready
+from tests.sim.cluster.objects import Object, is_active, is_finished, is_ready
+from tests.sim.cluster.views import earliest_cached_s
 from tests.sim.cluster.world import World
 
-_LAG_MAX_S = 30.0  # of any watch; a leader that is replaced takes as long
 _CREATIONS_MAX = 150  # of one kind in one run
 
 
 def check_limits(world: World, change: Change) -> None:
-    if change.after is None:
-        return
-    _check_unique_values(world, change.after)
-    if change.before is None and len(_creations(world, change.after.kind)) > _CREATIONS_MAX:
-        world.fail(
-            "nothing is created without bound", f"more than {_CREATIONS_MAX} times a {change.after.kind}", change.after
-        )
-    if not world.is_restored:
-        for check in _CHECKS.get(change.after.kind, ()):
+    obj = change.obj
+    if change.after:
+        _check_unique_values(world, obj)
+    if change.before is None and len(_creations(world, obj.kind)) > _CREATIONS_MAX:
+        world.fail("nothing is created without bound", f"more than {_CREATIONS_MAX} times a {obj.kind}", obj)
+    if not world.is_restored and (change.after or obj.kind == "Pod"):
+        for check in _CHECKS.get(obj.kind, ()):
             check(world, change)
 
 
@@ -53,82 +52,47 @@ def _check_unique_values(world: World, obj: Object) -> None:
                 world.fail("a name or an address is given out once", f"{obj} and {other} have {shared[0]}", obj, other)
 
 
-def _was_any_leader_delayed(world: World, component: str) -> bool:
-    """Whether a write may come from a leader that was replaced, or follow one whose outcome its sender cannot know."""
-    hosts = [host.name for host in world.hosts.values() if host.component == component]
-    return any(world.history.was_delayed(host, _LAG_MAX_S) for host in hosts)
-
-
-def _check_binding(world: World, change: Change) -> None:
-    """The scheduler counts all pods that it has bound. Those that users bind are left to the kubelet."""
-    pod, node = change.after, change.after["spec.nodeName"]
-    if change.before is None or change.before["spec.nodeName"] == node:
-        return
-    if change.before["spec.nodeName"]:
-        world.fail("a pod is bound once", f"{change.writer.host} moves {pod} to {node}", pod)
-    bound = {other.obj.uid for other in world.history.changes_of("Pod") if other.writer.subresource == "binding"}
-    pods = [other for other in world.history.now.pods_on(node) if other.uid in bound]
-    capacity = world.history.now.get("Node", node)
-    is_overfull = capacity and sum(map(cpus, pods)) > int(capacity["status.allocatable.cpu"])
-    if is_overfull and not _was_any_leader_delayed(world, "scheduler"):
-        world.fail(
-            "a node's room is given out once", f"{change.writer.host} binds {pod} to the full node {node}", *pods
-        )
-
-
 def _check_phase(world: World, change: Change) -> None:
-    if change.before and is_finished(change.before) and not is_finished(change.after):
-        world.fail("a pod runs once", f"{change.writer.host} revives {change.after}", change.after)
-
-
-def _check_replicas(world: World, change: Change) -> None:
-    """A controller counts its own creations, however its caches lag. It may not know a smaller size yet."""
-    pod, history = change.after, world.history
-    owner = history.now.owner(pod, pod.controller)
-    if change.before or owner is None or owner.kind not in ("ReplicaSet", "Job"):
-        return
-    versions = [other.obj for other in history.changes_of(owner.kind, owner.name) if other.obj.uid == owner.uid]
-    allowed = max(version["spec.replicas"] or version["spec.parallelism"] or 0 for version in versions)
-    created = {other.after.uid for other in _creations(world, "Pod") if other.after.controller == pod.controller}
-    released = {other.obj.uid for other in history.changes_of("Pod") if other.obj.controller != pod.controller}
-    pods = [other for other in history.now.all("Pod") if other.uid in created - released and is_active(other)]
-    is_relabelled = any(not other.labels for other in pods)
-    if len(pods) > allowed and not is_relabelled and not _was_any_leader_delayed(world, "controllers"):
-        world.fail("a workload has no more pods than it asks for", f"{owner} gets {len(pods)} pods", owner, *pods)
+    pod = change.obj
+    if change.before and is_finished(change.before) and change.before["status.phase"] != pod["status.phase"]:
+        world.fail("a pod runs once", f"{change.writer.host} changes the result of {pod}", pod)
+    node = world.nodes.get(change.writer.host)
+    if node and change.after and is_finished(pod) and pod.uid in node.running.values():
+        world.fail("a pod ends after its containers", f"{node.name} reports the end of {pod}, which runs", pod)
 
 
 def _check_eviction(world: World, change: Change) -> None:
-    """A budget knows of all evictions, but of other losses only after a while."""
+    """A budget knows of all evictions, but of other losses only when its controller does."""
     pod, history = change.before, world.history
-    if change.writer.subresource != "eviction" or not is_ready(pod) or not change.after.is_deleting:
+    if change.writer.subresource != "eviction" or not is_ready(pod) or not change.obj.is_deleting:
         return
     world.scheduler.reach("an eviction")
     evictions = [other for other in history.changes_of("Pod") if other.writer.subresource == "eviction"]
     evicted = {other.obj.uid for other in evictions if other.obj.is_deleting}
-    for state in history.states(history.earliest_read_s("", _LAG_MAX_S)):
-        budgets = [
-            budget for budget in state.all("PodDisruptionBudget") if pod.matches(budget["spec.selector.matchLabels"])
-        ]
-        left = [
-            other for other in state.all("Pod") if is_ready(other) and other.labels.get("app") == pod.labels.get("app")
-        ]
-        if not budgets or sum(other.uid not in evicted for other in left) >= budgets[0]["spec.minAvailable"]:
+    for state in history.states(min(earliest_cached_s(history, host, change.at_s) for host in world.hosts)):
+        budget = state.get("PodDisruptionBudget", pod.labels.get("app"), pod.namespace)
+        left = [other for other in state.all("Pod") if is_ready(other) and other.uid not in evicted]
+        if budget is None:
+            return
+        if sum(other.labels.get("app") == budget.name for other in left) >= (budget["status.desiredHealthy"] or 0):
             return
     world.fail("budgets hold", f"{pod} is evicted", pod, *history.now.all("PodDisruptionBudget"))
 
 
 def _check_quota(world: World, change: Change) -> None:
     """As upstream, a quota holds for the objects that are created once the API servers know it."""
-    obj, history = change.after, world.history
-    quota = history.now.get("ResourceQuota", "q", obj.namespace)
-    if change.before or quota is None:
+    obj, history = change.obj, world.history
+    resource = f"{obj.kind.lower()}s"
+    quotas = [quota for quota in history.now.all("ResourceQuota") if quota[f"spec.hard.{resource}"]]
+    if change.before or not quotas:
         return
-    count = sum(other.namespace == obj.namespace for other in history.now.all("ConfigMap"))
+    others = [other for other in history.now.all(obj.kind) if other.namespace == obj.namespace]
+    count = sum(other.kind != "Pod" or is_active(other) for other in others)
     for state in history.states(history.earliest_read_s("", 3)):
-        version = state.version_of(quota)
-        if version is None or count <= int(version["status.hard.configmaps"] or count):
+        version = state.version_of(quotas[0])
+        if version is None or count <= int(version[f"status.hard.{resource}"] or count):
             return
-    world.fail("quotas hold", f"{obj} is number {count} under {quota}", obj, quota)
+    world.fail("quotas hold", f"{obj} is number {count} under {quotas[0]}", obj, quotas[0])
 
 
 def _check_claim(world: World, change: Change) -> None:
@@ -140,7 +104,18 @@ def _check_claim(world: World, change: Change) -> None:
 
 
 def _check_volume(world: World, change: Change) -> None:
-    uid = change.before and change.before["spec.claimRef.uid"]
+    uid, volume = change.before and change.before["spec.claimRef.uid"], change.after
+    claim = world.history.now.get("PersistentVolumeClaim", volume["spec.claimRef.name"], world.theme.namespace)
+    if (
+        change.before
+        and not uid
+        and claim
+        and claim.uid == volume["spec.claimRef.uid"]
+        and not claim["spec.volumeName"]
+    ):
+        is_small = volume["spec.capacity.storage"] < claim["spec.resources.requests.storage"]
+        if is_small or (volume["spec.storageClassName"] or "") != claim["spec.storageClassName"]:
+            world.fail("a claim gets a volume that fits", f"{change.writer.host} gives {volume} to {claim}", volume)
     if not uid or uid == change.after["spec.claimRef.uid"] or not change.writer.is_component:
         return
     for claim in world.history.now.all("PersistentVolumeClaim"):
@@ -153,21 +128,22 @@ def _check_volume(world: World, change: Change) -> None:
             )
 
 
-def _check_job_counts(world: World, change: Change) -> None:
-    job = change.after
-    pods = [
-        other.obj for other in world.history.changes_of("Pod") if (other.obj.controller or {}).get("uid") == job.uid
-    ]
-    succeeded = {pod.uid for pod in pods if pod["status.phase"] == "Succeeded"}
-    counted = (job["status.succeeded"] or 0) + (job["status.failed"] or 0)
-    if (job["status.succeeded"] or 0) > len(succeeded) or counted > len({pod.uid for pod in pods}):
-        world.fail("a Job counts each pod once", f"{job} has the status {job['status']}", job)
-
-
 _CHECKS = {
-    "Pod": (_check_binding, _check_phase, _check_replicas, _check_eviction),
+    "Pod": (
+        placement.check_binding,
+        placement.check_rejection,
+        devices.check_binding,
+        rollouts.check_pod,
+        _check_phase,
+        _check_eviction,
+        _check_quota,
+    ),
+    "ReplicaSet": (rollouts.check_replicaset, rollouts.check_availability),
+    "StatefulSet": (rollouts.check_availability,),
+    "DaemonSet": (rollouts.check_availability,),
+    "Job": (jobs.check_status, jobs.check_schedule),
     "ConfigMap": (_check_quota,),
     "PersistentVolumeClaim": (_check_claim,),
     "PersistentVolume": (_check_volume,),
-    "Job": (_check_job_counts,),
+    "ResourceClaim": (devices.check_claim,),
 }

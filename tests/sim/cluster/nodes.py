@@ -1,7 +1,6 @@
 """Nodes: a real kubelet above a real runtime with the engine `fake`, and the record of the containers that run."""
 
 import asyncio
-from collections import Counter
 from collections.abc import AsyncGenerator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -18,12 +17,12 @@ from minik8s.node.runtime import server as runtime
 from minik8s.node.runtime.engines.fake.engine import FakeEngine
 from tests.sim.cluster.connections import connect
 from tests.sim.cluster.hosts import Host, Process, current_process, run_in
-from tests.sim.cluster.objects import Object, cpus
+from tests.sim.cluster.objects import CPUS, Object, cpus, host_ports, is_active, is_finished
 
 if TYPE_CHECKING:
     from tests.sim.cluster.world import World
 
-CPUS = 4
+_CRITICAL = 1_000_000_000  # Pods with a higher priority are critical.
 _HOME = Path("/proc/self/cwd")  # Each run has its own directory, and the same paths.
 
 
@@ -36,7 +35,8 @@ class Node:
         self.running: dict[str, str] = {}  # the uid of the pod, by the id of its container
         self._runtime_host = Host(world, name, "runtime", self._run_runtime)
         self._runtime: runtime.RuntimeServer
-        self._starts: Counter[str] = Counter()  # by the uid of the pod
+        self._results: dict[tuple[str, str], int | None] = {}  # pod and container → its last exit code; None: it runs
+        self._reboots = 0  # that go on
 
     def start(self) -> None:
         self._runtime_host.start()
@@ -45,27 +45,58 @@ class Node:
     async def lose_pods(self) -> None:
         """Do what a reboot does to the pods. A pod may run again if nobody has learned of its first run."""
         cri = CriClient("", connection=self)
-        for view in (await cri.pod_views()).values():
-            for sandbox in view.sandboxes:
-                await cri.stop_sandbox(sandbox.id)
-                await cri.remove_sandbox(sandbox.id)
+        self._reboots += 1
+        try:
+            for view in (await cri.pod_views()).values():
+                for sandbox in view.sandboxes:
+                    await cri.stop_sandbox(sandbox.id)
+                    await cri.remove_sandbox(sandbox.id)
+        finally:
+            self._reboots -= 1
+            for pod in self.world.history.now.pods_on(self.name):
+                if pod["status.phase"] == "Pending" or pod["spec.restartPolicy"] != "Never":
+                    self._results = {key: code for key, code in self._results.items() if key[0] != pod.uid}
         self.world.driver.unmount_all(self.name)
-        for pod in self.world.history.now.pods_on(self.name):
-            if pod["status.phase"] == "Pending":
-                del self._starts[pod.uid]
 
-    def on_start(self, container: str, uid: str) -> None:
-        self.running[container] = uid
-        self._starts[uid] += 1
-        world = self.world
+    def on_start(self, container: str, uid: str, name: str) -> None:
+        world, pod = self.world, self._find_pod(uid)
+        if pod and not world.is_restored and (why := self._objection_to_start(pod, name)):
+            world.fail("a pod runs once", f"{self.name} starts the container {name} of {pod}, {why}", pod)
+        self.running[container], self._results[uid, name] = uid, None
         pods = [pod for pod in world.history.now.all("Pod") if pod.uid in self.running.values() and not pod.is_deleting]
-        started = next((pod for pod in pods if pod.uid == uid), None)
-        if started is None or world.is_restored:
-            return
-        if started["spec.restartPolicy"] == "Never" and self._starts[uid] > 1:
-            world.fail("a pod runs once", f"{self.name} starts {started} again, whose restartPolicy is Never", started)
-        if sum(map(cpus, pods)) > CPUS:
+        is_overfull = sum(map(cpus, pods)) > CPUS or sum(bool(host_ports(pod)) for pod in pods) > 1
+        if is_overfull and pod in pods and not world.is_restored:
             world.fail("a node's room is given out once", f"{self.name} runs {_with_cpus(pods)}", *pods)
+
+    def on_stop(self, uid: str) -> None:
+        """A kubelet stops a pod that has not ended only to make room for a critical one."""
+        pod = self._find_pod(uid)
+        if pod is None or not is_active(pod) or self._reboots or self.world.is_restored:
+            return
+        pods = [change.obj for change in self.world.history.changes_of("Pod")]
+        if not any(other["spec.nodeName"] == self.name and other["spec.priority"] > _CRITICAL for other in pods):
+            self.world.fail("nothing is destroyed without a reason", f"{self.name} stops a container of {pod}", pod)
+
+    def on_exit(self, container: str, name: str, exit_code: int) -> None:
+        uid = self.running.pop(container, "")
+        if (uid, name) in self._results:
+            self._results[uid, name] = exit_code
+
+    def _find_pod(self, uid: str) -> Object | None:
+        return next((pod for pod in self.world.history.now.all("Pod") if pod.uid == uid), None)
+
+    def _objection_to_start(self, pod: Object, name: str) -> str | None:
+        policy, key = pod["spec.restartPolicy"], (pod.uid, name)
+        if is_finished(pod) and not pod.condition("DisruptionTarget") and not pod.is_deleting:
+            return "which has ended"
+        if name != "init" and pod["spec.initContainers"] and self._results.get((pod.uid, "init")) != 0:
+            return "whose init container has not succeeded"
+        if key not in self._results:
+            return None
+        if self._results[key] is None:
+            return "which runs already"
+        is_over = policy == "Never" or (policy == "OnFailure" and self._results[key] == 0)
+        return f"again, although its restartPolicy is {policy}" if is_over and name != "init" else None
 
     async def call_unary(self, request: Message, *, timeout_s: float | None) -> Any:
         call = self._runtime.connection.call_unary(request, timeout_s=timeout_s)
@@ -104,12 +135,22 @@ class RecordingEngine(FakeEngine):
 
     async def start(self, bundle: Any) -> Any:
         program = await super().start(bundle)
-        _current_node().on_start(bundle.id, bundle.sandbox.metadata.uid)
+        _current_node().on_start(bundle.id, bundle.sandbox.metadata.uid, bundle.config.metadata.name)
         return program
 
+    def terminate(self, bundle: Any) -> bool:
+        _current_node().on_stop(bundle.sandbox.metadata.uid)
+        return super().terminate(bundle)
+
+    def kill(self, bundle: Any) -> None:
+        if bundle.id in _current_node().running:
+            _current_node().on_stop(bundle.sandbox.metadata.uid)
+        super().kill(bundle)
+
     def collect_exit(self, bundle: Any) -> Any:
-        _current_node().running.pop(bundle.id, None)
-        return super().collect_exit(bundle)
+        if ending := super().collect_exit(bundle):
+            _current_node().on_exit(bundle.id, bundle.config.metadata.name, ending.code)
+        return ending
 
 
 def _current_node() -> Node:

@@ -1,12 +1,19 @@
 """Objects and states of the cluster as the rules see them: plain JSON, read without the code under test."""
 
 from collections.abc import Iterator, Mapping
+from datetime import datetime
 from typing import Any
 
 Document = dict[str, Any]
 HOLD = "example.com/hold"
 """The finalizer that simulated users add and remove."""
 OUT_OF_SERVICE = "node.kubernetes.io/out-of-service"
+HOSTNAME = "kubernetes.io/hostname"
+REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+JOB_TRACKING = "batch.kubernetes.io/job-tracking"
+CPUS = 4  # of a node
+DEVICES = ("device-0", "device-1")  # of a cluster
+_EPOCH_S = 1_700_000_000  # at the start of a simulation
 
 
 class Object:
@@ -120,6 +127,15 @@ def field(document: Any, path: str) -> Any:
     return document
 
 
+def seconds(timestamp: str) -> float:
+    """Return the time of the simulation that a timestamp stands for."""
+    return datetime.fromisoformat(timestamp).timestamp() - _EPOCH_S
+
+
+def begins_deletion(before: Object, after: Object | None) -> bool:
+    return not before.is_deleting and (after is None or after.is_deleting)
+
+
 def is_finished(pod: Object) -> bool:
     return pod["status.phase"] in ("Succeeded", "Failed")
 
@@ -132,9 +148,24 @@ def is_ready(pod: Object) -> bool:
     return not pod.is_deleting and pod.condition("Ready") == "True"
 
 
+def is_available(pod: Object, since_s: float) -> bool:
+    """Whether a pod has been ready since a time."""
+    ready = [entry for entry in pod["status.conditions"] or () if (entry["type"], entry["status"]) == ("Ready", "True")]
+    return bool(ready) and seconds(ready[0]["lastTransitionTime"]) <= since_s
+
+
+def ordinal(pod: Object) -> int:
+    return int(pod.name.rpartition("-")[2])
+
+
+def host_ports(pod: Object) -> set[int]:
+    return {port["hostPort"] for port in pod["spec.containers"][0].get("ports", ())}
+
+
 def is_updated(obj: Object, workload: Object) -> bool:
-    """Whether a pod or a ReplicaSet has the template of a workload. Each template has an image of its own."""
-    containers = obj["spec.containers"] or obj["spec.template.spec.containers"]
+    """Whether a pod or a revision has the template of a workload. Each template has an image of its own."""
+    template = obj["spec.template"] or obj["data.spec.template"] or obj.document
+    containers = template["spec"]["containers"]
     return containers[0]["image"] == workload["spec.template.spec.containers"][0]["image"]
 
 

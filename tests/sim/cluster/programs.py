@@ -39,7 +39,7 @@ LEASES = {
     "storage": f"external-storage-{DRIVER.replace('.', '-')}",
 }
 _CONTROLLERS_USER = "system:kube-controller-manager"
-_CONTROLLERS_OF_ALL_KINDS = ("garbage", "namespace")
+_CONTROLLERS_OF_ALL_KINDS = ("garbage", "namespace", "resourcequota")
 
 
 async def run_api_server(process: Process) -> None:

@@ -10,25 +10,34 @@ import math
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
+from tests.sim.cluster import devices, jobs
 from tests.sim.cluster.driver import DRIVER
 from tests.sim.cluster.history import Change, History
 from tests.sim.cluster.objects import (
+    JOB_TRACKING,
     Object,
     State,
+    begins_deletion,
     is_active,
     is_eligible,
     is_finished,
     is_out_of_service,
     is_updated,
+    ordinal,
+    seconds,
     taints,
     target_node,
     tolerated_s,
 )
+from tests.sim.cluster.views import earliest_cached_s
 from tests.sim.cluster.world import World
 
-_READ_S = 3.0  # from a read at the server to its write
+_READ_S = 0.7  # from a read at the server to its write
 _CATCH_UP_S = 12.0  # the same if the component waits for its caches
 _CONFIRMED_BY_CACHES = ("VolumeAttachment", "VolumeSnapshotContent", "PersistentVolume")
+_OF_COLLECTOR = ("orphan", "foregroundDeletion")
+_MEMBERS = ("Pod", "ReplicaSet", "ControllerRevision")  # that workloads adopt and release
+_GRACE_S = 40.0  # for the heartbeats of a node
 _QUARANTINE_S = 40.0  # for the pods of a Node that is gone
 _EARLY_S = 0.1  # Timers are not exact.
 
@@ -36,10 +45,14 @@ _EARLY_S = 0.1  # Timers are not exact.
 class Case(NamedTuple):
     """A destructive write, and a state of the store in which its reason is sought."""
 
-    history: History
+    world: World
     change: Change
     state: State
     victim: Object  # as it is in `state`
+
+    @property
+    def history(self) -> History:
+        return self.world.history
 
 
 Reason = Callable[[Case], object]
@@ -53,26 +66,48 @@ def check_reasons(world: World, change: Change) -> None:
     def require(action: str, work_s: float, *reasons: Reason) -> None:
         world.scheduler.reach(f"a component {action} a {before.kind}")
         since_s = world.history.earliest_read_s(change.writer.host, work_s)
-        if not any(reason(case) for case in _cases(world.history, change, since_s) for reason in reasons):
+        if before.kind == "Pod" and before.name in world.doubted_s:  # Such a write is repeated unchanged.
+            since_s = -math.inf
+        if not any(reason(case) for case in _cases(world, change, since_s) for reason in reasons):
             world.fail("nothing is destroyed without a reason", f"{change.writer.host} {action} {before}", before)
 
-    if not before.is_deleting and (after is None or after.is_deleting):
-        is_by_caches = before.kind in _CONFIRMED_BY_CACHES or change.writer.host.startswith("scheduler")
+    by_caches_s = _confirmation_by_caches_s(world, change.writer.host)
+    if begins_deletion(before, after):
+        is_by_caches = before.kind in _CONFIRMED_BY_CACHES or change.writer.component == "scheduler"
         reasons = (_is_in_deleted_namespace, _has_lost_its_owners, *_DELETIONS.get(before.kind, ()))
-        require("deletes", _CATCH_UP_S if is_by_caches else _READ_S, *reasons)
+        require("deletes", by_caches_s if is_by_caches else _READ_S, *reasons)
         _check_retention(world, change)
     if _ends_grace(change) and any(before.uid in node.running.values() for node in world.nodes.values()):
         require("removes at once", math.inf, _is_node_off)
     for finalizer in _removed_finalizers(change):
-        require(f"removes {finalizer} from", _CATCH_UP_S, _FINALIZERS.get(finalizer, lambda case: False))
+        work_s = _CATCH_UP_S if finalizer in _OF_COLLECTOR else by_caches_s
+        require(f"removes {finalizer} from", work_s, _FINALIZERS.get(finalizer, lambda case: False))
     if before.kind == "Namespace" and before["spec.finalizers"] and not (after and after["spec.finalizers"]):
         require("finalizes", _CATCH_UP_S, lambda case: not case.state.content(case.victim))
+    if after and before.kind in _MEMBERS and before.controller and not after.controller:
+        require("takes the controller from", _READ_S, _is_released_by_controller)
+    if after and before.kind in _MEMBERS and after.controller and not before.controller:
+        require("gives a controller to", _READ_S, _may_be_adopted)
+    if (
+        after
+        and before.kind == "Node"
+        and before.condition("Ready") == "True"
+        and after.condition("Ready") == "Unknown"
+    ):
+        require("gives up", _READ_S, _is_silent)
 
 
-def _cases(history: History, change: Change, since_s: float) -> Iterator[Case]:
-    for state in history.states(since_s):
+def _confirmation_by_caches_s(world: World, host: str) -> float:
+    """Caches that are held back confirm nothing, but those that were slow may have kept the others waiting."""
+    has_lag_ended = any(0 <= world.scheduler.now_s - lag.end_s < _CATCH_UP_S for lag in world.history.lags)
+    is_slow = any(lag.host == host and lag.delay_s < math.inf for lag in world.weather.lags)
+    return _CATCH_UP_S if has_lag_ended or is_slow or host.startswith("storage") else _READ_S
+
+
+def _cases(world: World, change: Change, since_s: float) -> Iterator[Case]:
+    for state in world.history.states(since_s):
         if victim := state.version_of(change.before):
-            yield Case(history, change, state, victim)
+            yield Case(world, change, state, victim)
 
 
 def _ends_grace(change: Change) -> bool:
@@ -83,7 +118,7 @@ def _ends_grace(change: Change) -> bool:
 def _removed_finalizers(change: Change) -> list[str]:
     """A deletion chooses among the garbage collector's finalizers anew."""
     left = change.after.finalizers if change.after else ()
-    chosen = ("orphan", "foregroundDeletion") if change.writer.verb == "delete" else ()
+    chosen = _OF_COLLECTOR if change.writer.verb == "delete" else ()
     return [name for name in change.before.finalizers if name not in left and name not in chosen]
 
 
@@ -96,6 +131,25 @@ def _has_lost_its_owners(case: Case) -> object:
     owners = [case.state.owner(case.victim, reference) for reference in case.change.before.owners]
     is_waiting = [owner.is_deleting and "foregroundDeletion" in owner.finalizers for owner in owners if owner]
     return owners and all(is_waiting)
+
+
+def _is_released_by_controller(case: Case) -> bool:
+    owner = case.state.owner(case.victim, case.change.before.controller)
+    return owner is None or owner.is_deleting or not case.victim.matches(owner["spec.selector.matchLabels"])
+
+
+def _may_be_adopted(case: Case) -> object:
+    """An owner that is being deleted would take the object with it."""
+    owner = case.state.owner(case.victim, case.change.after.controller)
+    return owner and not owner.is_deleting
+
+
+def _is_silent(case: Case) -> bool:
+    """Whether a node's Lease has not been renewed for the grace period, at the last moment of the state."""
+    lease = case.state.get("Lease", case.victim.name, "kube-node-lease")
+    renewals_s = [change.at_s for change in case.history.changes_of("Lease", case.victim.name)]
+    renewed_s = case.history.times_s.get(lease.revision, 0) if lease else 0
+    return min((at_s for at_s in renewals_s if at_s > renewed_s), default=case.change.at_s) - renewed_s > _GRACE_S - 1
 
 
 def _is_definition_deleted(case: Case) -> object:
@@ -112,7 +166,7 @@ def _is_account_gone(case: Case) -> object:
 
 def _is_unwanted_by_workload(case: Case) -> bool:
     """Whether the workload, as it is in the state, has no place for the pod, among pods as a cache may have them."""
-    for cached in _cases(case.history, case.change, -math.inf):
+    for cached in _cases(case.world, case.change, -math.inf):
         workload = case.state.owner(cached.victim, cached.victim.controller)
         if workload and _SURPLUS[workload.kind](workload, cached.victim, cached.state, case.state):
             return True
@@ -126,7 +180,7 @@ def _is_surplus_replica(replicaset: Object, pod: Object, cached: State, state: S
 
 
 def _is_surplus_member(statefulset: Object, pod: Object, cached: State, state: State) -> bool:
-    is_beyond = int(pod.name.rpartition("-")[2]) >= statefulset["spec.replicas"]
+    is_beyond = ordinal(pod) >= statefulset["spec.replicas"]
     return is_beyond or is_finished(pod) or not is_updated(pod, statefulset)
 
 
@@ -140,7 +194,10 @@ def _is_surplus_daemon(daemonset: Object, pod: Object, cached: State, state: Sta
 
 def _is_surplus_worker(job: Object, pod: Object, cached: State, state: State) -> bool:
     pods = cached.controlled("Pod", job)
-    may_be_over = job["status.succeeded"] or job["status.failed"] or not all(map(is_active, pods))
+    has_results = job["status.succeeded"] or job["status.failed"] or not all(map(is_active, pods))
+    may_be_over = (
+        has_results or job["spec.activeDeadlineSeconds"] or any((job["status.uncountedTerminatedPods"] or {}).values())
+    )
     is_beyond = len(pods) > min(job["spec.parallelism"], job["spec.completions"])
     indexes = [other.labels.get("batch.kubernetes.io/job-completion-index", other.uid) for other in pods]
     return bool(
@@ -156,8 +213,21 @@ def _has_outstayed_toleration(case: Case) -> object:
         return False
     allowed_s = min(min(tolerated_s(pod["spec"], taint), default=0) for taint in taints(node, "NoExecute"))
     bound_s = _first_s(case.history, "Pod", pod.name, lambda obj: obj and obj.uid == pod.uid and obj["spec.nodeName"])
-    tainted_s = _first_s(case.history, "Node", name, lambda obj: obj and taints(obj, "NoExecute"))
-    return case.change.at_s + _EARLY_S >= max(bound_s, tainted_s) + allowed_s
+    return case.change.at_s + _EARLY_S >= max(bound_s, _tainted_s(case, node)) + allowed_s
+
+
+def _tainted_s(case: Case, node: Object) -> float:
+    """Return since when a node has had a NoExecute taint, apart from pauses that the writer may have missed."""
+    tainted_s, free_s = 0.0, -math.inf
+    for change in case.history.changes_of("Node", node.name):
+        was_tainted, is_tainted = (bool(obj and taints(obj, "NoExecute")) for obj in (change.before, change.after))
+        if change.revision > node.revision or was_tainted == is_tainted:
+            continue
+        if was_tainted:
+            free_s = change.at_s
+        elif not tainted_s or earliest_cached_s(case.history, case.change.writer.host, change.at_s) > free_s:
+            tainted_s = change.at_s
+    return tainted_s
 
 
 def _is_node_off(case: Case) -> object:
@@ -172,7 +242,8 @@ def _is_node_off(case: Case) -> object:
 
 def _is_preempted(case: Case) -> bool:
     waiting = [pod for pod in case.state.all("Pod") if not pod["spec.nodeName"]]
-    return any(pod["spec.priority"] > case.victim["spec.priority"] for pod in waiting)
+    is_weaker = any(pod["spec.priority"] > case.victim["spec.priority"] for pod in waiting)
+    return is_weaker and case.change.writer.component == "scheduler"
 
 
 def _first_s(history: History, kind: str, name: str, is_so: Callable[[Object | None], object]) -> float:
@@ -183,16 +254,27 @@ def _is_old_revision(case: Case) -> object:
     workload = case.state.owner(case.victim, case.victim.controller)
     if workload is None or case.victim["spec.replicas"]:
         return False
-    template = case.victim["spec.template"] or case.victim["data.spec.template"]
-    return template["spec"]["containers"][0]["image"] != workload["spec.template.spec.containers"][0]["image"]
+    others = [other for other in case.state.controlled(case.victim.kind, workload) if other is not case.victim]
+    return not is_updated(case.victim, workload) or any(is_updated(other, workload) for other in others)
 
 
 def _is_job_over(case: Case) -> object:
     job = case.victim
     cronjob = case.state.owner(job, job.controller)
-    if "True" in (job.condition("Complete"), job.condition("Failed")):
-        return cronjob or job["spec.ttlSecondsAfterFinished"] is not None
-    return cronjob and cronjob["spec.concurrencyPolicy"] == "Replace"
+    if not jobs.has_ended(job):
+        return cronjob and cronjob["spec.concurrencyPolicy"] == "Replace"
+    ttl_s, ended_s = job["spec.ttlSecondsAfterFinished"], seconds(job["status.conditions"][-1]["lastTransitionTime"])
+    return cronjob or (ttl_s is not None and ended_s + ttl_s <= case.change.at_s + _EARLY_S)
+
+
+def _is_pod_done(case: Case) -> bool:
+    pod = case.state.owner(case.victim, case.victim.controller)
+    return pod is not None and devices.is_done(pod)
+
+
+def _is_deleted_at_driver(case: Case) -> bool:
+    is_kept = case.victim["spec.persistentVolumeReclaimPolicy"] != "Delete"
+    return is_kept or case.victim["spec.csi.volumeHandle"] in case.world.driver.deleted
 
 
 def _is_service_gone(case: Case) -> bool:
@@ -292,7 +374,7 @@ def _is_claim_unused(case: Case) -> bool:
 def _is_counted_or_free(case: Case) -> object:
     job = case.state.owner(case.victim, case.victim.controller)
     is_over = job is None or job.is_deleting or job["spec.suspend"] or job["status.conditions"]
-    return is_over or not is_active(case.victim) or _is_surplus_worker(job, case.victim, case.state, case.state)
+    return is_over or not is_active(case.victim) or not case.victim.labels or _is_unwanted_by_workload(case)
 
 
 def _is_detached(case: Case) -> bool:
@@ -320,6 +402,7 @@ _DELETIONS: dict[str, tuple[Reason, ...]] = {
     "ReplicaSet": (_is_old_revision,),
     "ControllerRevision": (_is_old_revision,),
     "Job": (_is_job_over,),
+    "ResourceClaim": (_is_pod_done,),
     "Secret": (_is_account_gone,),
     "Endpoints": (_is_service_gone,),
     "EndpointSlice": (lambda case: True,),  # Slices are made again; the goals check their content.
@@ -336,12 +419,13 @@ _FINALIZERS: dict[str, Reason] = {
     "customresourcecleanup.apiextensions.k8s.io": lambda case: (
         not (case.victim.name.startswith("widgets.") and case.state.is_served("Widget") and case.state.all("Widget"))
     ),
-    "batch.kubernetes.io/job-tracking": _is_counted_or_free,
+    JOB_TRACKING: _is_counted_or_free,
     "networking.k8s.io/service-cidr-finalizer": lambda case: not is_range_in_use(case.state, case.victim),
     "kubernetes.io/pvc-protection": _is_claim_unused,
     "kubernetes.io/pv-protection": lambda case: case.victim["status.phase"] != "Bound",
     "external-attacher/disks-example-com": lambda case: _is_being_deleted(case) and _is_detached(case),
-    "external-provisioner.volume.kubernetes.io/finalizer": _is_judged_by_driver,
+    "external-provisioner.volume.kubernetes.io/finalizer": _is_deleted_at_driver,
+    "resource.kubernetes.io/delete-protection": lambda case: not devices.consumers(case.victim),
     "provisioner.storage.kubernetes.io/cloning-protection": _is_judged_by_driver,
     "snapshot.storage.kubernetes.io/pvc-as-source-protection": _is_judged_by_driver,
     "snapshot.storage.kubernetes.io/volumesnapshot-bound-protection": _is_being_deleted,

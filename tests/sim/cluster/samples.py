@@ -8,16 +8,17 @@ from collections.abc import Callable, Sequence
 from random import Random
 from typing import Any, NamedTuple
 
-from minik8s.api import apps_v1, batch_v1, core_v1, networking_v1, policy_v1
+from minik8s.api import apps_v1, batch_v1, core_v1, networking_v1, policy_v1, resource_v1
 from minik8s.api.admissionregistration_v1 import VALIDATINGWEBHOOKCONFIGURATIONS
 from minik8s.api.apiextensions_v1 import CUSTOMRESOURCEDEFINITIONS
 from minik8s.api.discovery_v1 import ENDPOINTSLICES
 from minik8s.api.kind import Kind
+from minik8s.api.scheduling_v1 import PRIORITYCLASSES
 from minik8s.api.storage_v1 import STORAGECLASSES
 from minik8s.client.unstructured import PartialObject
 from minik8s.control.storage.snapshot_kinds import VOLUMESNAPSHOTCLASSES, VOLUMESNAPSHOTS
 from tests.sim.cluster.driver import DRIVER
-from tests.sim.cluster.objects import HOLD, OUT_OF_SERVICE, Document
+from tests.sim.cluster.objects import DEVICES, HOLD, HOSTNAME, OUT_OF_SERVICE, REQUIRED, Document
 
 WIDGETS = Kind(PartialObject, "example.com", "v1", "widgets", name="Widget")
 _WEBHOOK = {"url": "https://webhook.invalid/"}
@@ -31,6 +32,7 @@ class Sample(NamedTuple):
     draw: Callable[[Random, str], Document] = lambda rng, name: {}
     fields: Sequence[str] = ()  # that users change
     actions: Sequence[str] = ()  # that users do besides those for all kinds
+    share: float = 0.95  # of the names that exist from the start
 
 
 def _some(rng: Random, share: float, **fields: Any) -> Document:
@@ -41,10 +43,11 @@ def _template(rng: Random, app: str, *, cpus: Sequence[int] = (0, 1), **spec: An
     """Draw the metadata and the spec of a pod. The tag of the image stands for the whole draw."""
     toleration = {"operator": "Exists", "effect": "NoExecute", "tolerationSeconds": rng.choice((3, 6))}
     spec |= _some(rng, 0.7, tolerations=[toleration])
-    cpu = rng.choice(cpus)
-    metadata = {"labels": {"app": app}} | _some(rng, 0.25, finalizers=[HOLD])
-    image = f"app:{zlib.crc32(repr((metadata, spec, cpu)).encode()):x}"
-    container = {"name": "c", "image": image, "resources": {"requests": {"cpu": str(cpu)}}}
+    metadata = {"labels": {"app": app}} | _some(rng, 0.2, finalizers=[HOLD])
+    metadata["annotations"] = _behaviour(**_some(rng, 0.25, ready_after_seconds=2))
+    container = {"name": "c", "resources": {"requests": {"cpu": str(rng.choice(cpus))}}}
+    container |= _some(rng, 0.3, lifecycle={"preStop": {"sleep": {"seconds": 2}}})
+    container["image"] = f"app:{zlib.crc32(repr((metadata, spec, container)).encode()):x}"
     if "volumes" in spec:
         container["volumeMounts"] = [
             {"name": volume["name"], "mountPath": f"/{volume['name']}"} for volume in spec["volumes"]
@@ -52,86 +55,154 @@ def _template(rng: Random, app: str, *, cpus: Sequence[int] = (0, 1), **spec: An
     return {"metadata": metadata, "spec": {"containers": [container], **spec}}
 
 
+def _behaviour(container: str = "c", **settings: object) -> dict[str, str]:
+    """Return the annotations that tell the engine `fake` what a container does."""
+    return {f"{container}.fake.minik8s.io/{name.replace('_', '-')}": str(value) for name, value in settings.items()}
+
+
 def _workload(rng: Random, name: str, template: Document, **spec: Any) -> Document:
+    spec["minReadySeconds"] = rng.choice((0, 0, 0, 3))
     return {"spec": {"selector": {"matchLabels": {"app": name}}, "template": template, **spec}}
 
 
 def _deployment(rng: Random, name: str) -> Document:
-    rolling = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1, "maxUnavailable": rng.choice((0, 1))}}
-    strategy = rng.choice((rolling, rolling, {"type": "Recreate"}))
-    spec = {"replicas": rng.choice((0, 1, 2, 2, 3)), "strategy": strategy, "revisionHistoryLimit": rng.choice((0, 2))}
+    surge, unavailable = rng.choice(((1, 0), (1, 0), (0, 1), (1, 1)))
+    rolling = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": surge, "maxUnavailable": unavailable}}
+    spec = {
+        "replicas": rng.choice((0, 1, 2, 2, 2, 3, 3)),
+        "strategy": rng.choice((rolling, rolling, {"type": "Recreate"})),
+        "revisionHistoryLimit": rng.choice((0, 1)),
+        "paused": rng.random() < 0.1,
+    }
     return _workload(rng, name, _template(rng, name), **spec)
 
 
 def _replicaset(rng: Random, name: str) -> Document:
-    return _workload(rng, name, _template(rng, name), replicas=rng.randint(0, 3))
+    return _workload(rng, name, _template(rng, name), replicas=rng.randint(0, 2))
 
 
 def _daemonset(rng: Random, name: str) -> Document:
     surge = rng.choice((0, 1))
-    strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": surge, "maxUnavailable": 1 - surge}}
-    template = _template(rng, name, cpus=[0], **_some(rng, 0.3, nodeSelector={"pool": "a"}))
+    rolling = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": surge, "maxUnavailable": 1 - surge}}
+    strategy = rolling if rng.random() < 0.85 else {"type": "OnDelete"}
+    template = _template(rng, name, cpus=[0], **_some(rng, 0.2, nodeSelector={"pool": "a"}))
     return _workload(rng, name, template, updateStrategy=strategy, revisionHistoryLimit=1)
 
 
 def _statefulset(rng: Random, name: str) -> Document:
+    """Draw a StatefulSet. That with the name `db` has claims."""
     template = _template(rng, name, cpus=[0])
-    template["spec"]["containers"][0]["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
-    return _workload(
-        rng,
-        name,
-        template,
-        replicas=rng.choice((0, 1, 1, 2, 2)),
-        podManagementPolicy=rng.choice(("OrderedReady", "Parallel")),
-        volumeClaimTemplates=[{"metadata": {"name": "data"}, "spec": _claim_spec(rng.choice(("disks", "late")))}],
-        persistentVolumeClaimRetentionPolicy={
-            "whenScaled": rng.choice(("Retain", "Delete")),
-            "whenDeleted": rng.choice(("Retain", "Delete")),
-        },
-    )
+    rolling = {"type": "RollingUpdate", "rollingUpdate": {"partition": rng.choice((0, 0, 1))}}
+    spec = {
+        "replicas": rng.choice((0, 1, 1, 2, 2) if name == "db" else (1, 2, 3, 3)),
+        "podManagementPolicy": rng.choice(("OrderedReady", "OrderedReady", "Parallel")),
+        "updateStrategy": rolling if rng.random() < 0.85 else {"type": "OnDelete"},
+        "revisionHistoryLimit": rng.choice((0, 1)),
+    }
+    if name == "db":
+        template["spec"]["containers"][0]["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
+        claim = {"metadata": {"name": "data"}, "spec": _claim_spec(rng.choice(("disks", "late")))}
+        policy = {when: rng.choice(("Retain", "Delete")) for when in ("whenScaled", "whenDeleted")}
+        spec |= {"volumeClaimTemplates": [claim], "persistentVolumeClaimRetentionPolicy": policy}
+    return _workload(rng, name, template, **spec)
 
 
 def _job(rng: Random, name: str) -> Document:
     template = _template(rng, name, cpus=[0], restartPolicy="Never")
-    behaviour = {"exit-after-seconds": rng.choice((1, 3, 6)), "exit-code": rng.choice((0, 0, 0, 1))}
-    template["metadata"]["annotations"] = {f"fake.minik8s.io/{key}": str(value) for key, value in behaviour.items()}
+    ending = _behaviour(exit_after_seconds=rng.choice((1, 3, 8, 20)), exit_code=rng.choice((0, 0, 1)))
+    template["metadata"]["annotations"] |= ending
     spec = {
         "template": template,
         "completions": rng.randint(1, 3),
         "parallelism": rng.randint(1, 2),
         "completionMode": rng.choice(("NonIndexed", "Indexed")),
-        "backoffLimit": rng.randint(0, 1),
-        "suspend": rng.random() < 0.25,
+        "backoffLimit": rng.randint(0, 2),
+        "podReplacementPolicy": rng.choice(("TerminatingOrFailed", "Failed")),
+        "suspend": rng.random() < 0.2,
     }
-    return {"spec": spec | _some(rng, 0.3, ttlSecondsAfterFinished=2)}
+    if spec["completionMode"] == "Indexed" and rng.random() < 0.3:
+        spec |= {"backoffLimitPerIndex": rng.randint(0, 1), "backoffLimit": 99}
+    spec |= _some(rng, 0.2, activeDeadlineSeconds=6)
+    return {"spec": spec | _some(rng, 0.5, ttlSecondsAfterFinished=rng.choice((0, 2, 2, 9999)))}
 
 
 def _cronjob(rng: Random, name: str) -> Document:
-    policy = rng.choice(("Allow", "Forbid", "Replace"))
+    """Draw a CronJob. Half of its Jobs outlast a minute."""
+    template = _job(rng, name)
+    template["spec"]["template"]["metadata"]["annotations"] |= rng.choice(({}, _behaviour(exit_after_seconds=70)))
+    policy = rng.choice(("Allow", "Forbid", "Forbid", "Replace"))
     spec = {"schedule": "* * * * *", "concurrencyPolicy": policy, "successfulJobsHistoryLimit": rng.randint(0, 1)}
-    return {"spec": spec | {"jobTemplate": _job(rng, name), "suspend": rng.random() < 0.2}}
+    return {"spec": spec | {"jobTemplate": template, "suspend": rng.random() < 0.1}}
 
 
 def _pod(rng: Random, name: str) -> Document:
-    """Draw a pod without an owner, which may be bound from the start, and runs until it is stopped."""
-    spec = _some(rng, 0.5, nodeName=rng.choice(("n0", "n0", "n1"))) | {"restartPolicy": rng.choice(("Always", "Never"))}
+    """Draw a pod without an owner, which may be bound from the start. Most run until they are stopped."""
+    spec = {"restartPolicy": rng.choice(("Always", "Never", "Never", "OnFailure"))}
+    spec |= _some(rng, 0.6, nodeName=rng.choice(("n0", "n0", "n1")))
     spec |= _some(rng, 0.2, priorityClassName="system-cluster-critical") if "nodeName" not in spec else {}
-    pod = _template(rng, rng.choice(("web", "solo", "solo")), cpus=(1, 3, 3), **spec)
-    pod["metadata"]["annotations"] = {"fake.minik8s.io/completion": "never"}
+    spec |= _some(rng, 0.2, initContainers=[{"name": "init", "image": "init"}])
+    pod = _template(rng, "solo", cpus=(1, 3, 3), **spec)
+    ending = _behaviour(exit_after_seconds=2, exit_code=rng.choice((0, 1)), times=1)
+    pod["metadata"]["annotations"] |= _behaviour(completion="never") | _behaviour("init", exit_after_seconds=1)
+    pod["metadata"]["annotations"] |= ending if rng.random() < 0.25 else {}
     return pod
 
 
+def _backend(rng: Random, name: str) -> Document:
+    pod = _template(rng, rng.choice(("web", "solo", "solo")), cpus=[0], restartPolicy="Never")
+    ending = _behaviour(exit_after_seconds=4) if rng.random() < 0.15 else _behaviour(completion="never")
+    pod["metadata"]["annotations"] |= ending
+    return pod
+
+
+def _choosy_pod(rng: Random, name: str) -> Document:
+    """Draw a pod with some demands on its node and its neighbours."""
+    app = rng.choice("ab")
+    term = {"labelSelector": {"matchLabels": {"app": rng.choice("ab")}}, "topologyKey": HOSTNAME}
+    spread = {"labelSelector": {"matchLabels": {"app": app}}, "topologyKey": HOSTNAME, "maxSkew": 1}
+    demands = (
+        {"affinity": {"podAntiAffinity": {REQUIRED: [term]}}},
+        {"affinity": {"podAntiAffinity": {REQUIRED: [term]}}},
+        {"affinity": {"podAffinity": {REQUIRED: [term]}}},
+        {"topologySpreadConstraints": [spread | {"whenUnsatisfiable": "DoNotSchedule"}]},
+        {"nodeSelector": {"pool": "a"}},
+        {"schedulingGates": [{"name": "example.com/gate"}]},
+        {"nodeName": "n0"},
+        *[{}] * 3,
+    )
+    spec = rng.choice(demands) | _some(rng, 0.35, priorityClassName=rng.choice(("high", "higher")))
+    pod = _template(rng, app, cpus=(1, 1, 2, 3, 3), restartPolicy="Never", **spec)
+    pod["spec"]["containers"][0] |= _some(rng, 0.3, ports=[{"containerPort": 80, "hostPort": 8080}])
+    ending = _behaviour(exit_after_seconds=4) if rng.random() < 0.2 else _behaviour(completion="never")
+    pod["metadata"]["annotations"] |= ending
+    return pod
+
+
+def _claim_volumes(claims: Sequence[str]) -> list[Document]:
+    return [{"name": claim, "persistentVolumeClaim": {"claimName": claim}} for claim in claims]
+
+
 def _pod_with_claims(rng: Random, name: str) -> Document:
-    claims = rng.choice((["c0"], ["c0", "c1"], *[[f"c{name[-1]}"]] * 6))
-    volumes = [{"name": claim, "persistentVolumeClaim": {"claimName": claim}} for claim in claims]
-    return _template(rng, "solo", cpus=[1], volumes=volumes, **_some(rng, 0.4, nodeName=f"n{name[-1]}"))
+    volumes = _claim_volumes(rng.choice((["c0"], ["c0", "c1"], *[[f"c{name[-1]}"]] * 6)))
+    return _template(rng, "solo", cpus=[1], volumes=volumes, **_some(rng, 0.6, nodeName=f"n{name[-1]}"))
+
+
+def _pod_with_reservations(rng: Random, name: str) -> Document:
+    """Draw a pod for which the scheduler reserves local volumes or a device."""
+    if name.startswith("p"):
+        return _template(rng, "solo", volumes=_claim_volumes(rng.choice((["c0", "c1"], *[[f"c{name[-1]}"]] * 3))))
+    source = rng.choice(({"resourceClaimName": "shared"}, *[{"resourceClaimTemplateName": "device"}] * 2))
+    pod = _template(rng, "solo", resourceClaims=[{"name": "device"} | source], restartPolicy="Never")
+    ending = _behaviour(exit_after_seconds=3) if rng.random() < 0.3 else _behaviour(completion="never")
+    pod["metadata"]["annotations"] |= ending
+    return pod
 
 
 def _node(rng: Random, name: str) -> Document:
     taint = {"key": "maintenance", "effect": "NoExecute"} | _some(rng, 0.5, timeAdded="2023-01-01T00:00:00Z")
     off = {"key": OUT_OF_SERVICE, "effect": "NoExecute"}
-    taints = rng.choice(([], [taint], [taint], [taint], [{"key": "reserved", "effect": "NoSchedule"}], [off]))
-    labels = {"kubernetes.io/hostname": name, "pool": rng.choice("ab")}
+    taints = rng.choice(([], [], [taint], [taint], [taint], [{"key": "reserved", "effect": "NoSchedule"}], [off]))
+    labels = {HOSTNAME: name, "pool": rng.choice("aab")}
     return {"metadata": {"labels": labels}, "spec": {"taints": taints, "unschedulable": rng.random() < 0.4}}
 
 
@@ -139,16 +210,48 @@ def _service(rng: Random, name: str) -> Document:
     spec = {
         "type": rng.choice(("ClusterIP", "NodePort")),
         "selector": {"app": rng.choice(("web", "solo", "solo"))},
-        "ports": [{"port": 80}],
+        "ports": [{"port": 80, "targetPort": rng.choice((80, 8080))}],
         "ipFamilyPolicy": rng.choice(("SingleStack", "PreferDualStack")),
+        "publishNotReadyAddresses": rng.random() < 0.15,
     }
     if spec["type"] == "NodePort":
-        spec["ports"] = [{"port": 80} | _some(rng, 0.7, nodePort=30000)]
-    return {"spec": spec | _some(rng, 0.3, clusterIP="10.97.0.2")}
+        spec["ports"][0] |= _some(rng, 0.7, nodePort=30000)
+    return {"spec": spec | _some(rng, 0.2, clusterIP="10.97.0.2")}
+
+
+def _endpoints(rng: Random, name: str) -> Document:
+    addresses = [{"ip": f"192.0.2.{number}"} for number in rng.sample((1, 2, 3), rng.randint(1, 2))]
+    return {"subsets": [{"addresses": addresses, "ports": [{"port": rng.choice((80, 8080))}]}]}
 
 
 def _budget(rng: Random, name: str) -> Document:
-    return {"spec": {"selector": {"matchLabels": {"app": "web"}}, "minAvailable": rng.randint(1, 2)}}
+    limit = rng.choice(({"minAvailable": 1}, {"minAvailable": 2}, {"maxUnavailable": 1}))
+    return {"spec": {"selector": {"matchLabels": {"app": "web"}}} | limit}
+
+
+def _quota(rng: Random, name: str) -> Document:
+    return {"spec": {"hard": {"configmaps": rng.choice("12")} if name == "q" else {"pods": rng.choice("459")}}}
+
+
+def _local_volume(rng: Random, name: str) -> Document:
+    term = {"matchExpressions": [{"key": HOSTNAME, "operator": "In", "values": [rng.choice(("n0", "n0", "n1"))]}]}
+    spec = {"capacity": {"storage": rng.choice(("1Gi", "2Gi"))}, "accessModes": ["ReadWriteOnce"], "claimRef": None}
+    spec |= {"local": {"path": "/mnt"}, "nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}}
+    return {"spec": spec | {"storageClassName": "local"}}
+
+
+def _local_claim(rng: Random, name: str) -> Document:
+    return {"spec": _claim_spec("local") | {"resources": {"requests": {"storage": rng.choice(("1Gi", "1Gi", "2Gi"))}}}}
+
+
+def _device_claim(rng: Random, name: str) -> Document:
+    return {"spec": {"devices": {"requests": [{"name": "device", "exactly": {"deviceClassName": "device"}}]}}}
+
+
+def _device_slice(rng: Random, name: str) -> Document:
+    pool = {"name": "pool", "generation": 1, "resourceSliceCount": 1}
+    devices = [{"name": device} for device in DEVICES]
+    return {"spec": {"driver": "devices.example.com", "allNodes": True, "pool": pool, "devices": devices}}
 
 
 def _claim_spec(class_name: str) -> Document:
@@ -160,7 +263,7 @@ def _claim_spec(class_name: str) -> Document:
 
 
 def _claim_of_any_class(rng: Random, name: str) -> Document:
-    return {"spec": _claim_spec(rng.choice(("", "", "", "", "disks", "late")))}
+    return {"spec": _claim_spec(rng.choice((*[""] * 8, "disks", "late")))}
 
 
 def _claim_with_source(rng: Random, name: str) -> Document:
@@ -211,33 +314,66 @@ def _definition(rng: Random, name: str) -> Document:
 
 
 def _storage_class(rng: Random, name: str) -> Document:
-    return {"provisioner": DRIVER, "volumeBindingMode": "WaitForFirstConsumer" if name == "late" else "Immediate"}
+    provisioner = "kubernetes.io/no-provisioner" if name == "local" else DRIVER
+    return {"provisioner": provisioner, "volumeBindingMode": "Immediate" if name == "disks" else "WaitForFirstConsumer"}
 
 
-_SIZE_AND_TEMPLATE = ("spec.replicas", "spec.replicas", "spec.template")
+_SIZE_AND_TEMPLATE = ("spec.replicas", "spec.replicas", "spec.template", "spec.template")
 _RETENTION = "spec.persistentVolumeClaimRetentionPolicy"
-_POD_ACTIONS = ("evict", "release")
+_POD_ACTIONS = ("evict", "release", "delete slowly")
 
-DEPLOYMENT = Sample(apps_v1.DEPLOYMENTS, ["web"], _deployment, (*_SIZE_AND_TEMPLATE, "spec.template", "spec.strategy"))
+DEPLOYMENT = Sample(
+    apps_v1.DEPLOYMENTS,
+    ["web"],
+    _deployment,
+    (*_SIZE_AND_TEMPLATE, "spec.template", "spec.template", "spec.strategy", "spec.paused"),
+)
 REPLICASET = Sample(apps_v1.REPLICASETS, ["solo"], _replicaset, ["spec.replicas"], ["release"])
-DAEMONSET = Sample(apps_v1.DAEMONSETS, ["agent"], _daemonset, ["spec.template", "spec.updateStrategy"])
-STATEFULSET = Sample(apps_v1.STATEFULSETS, ["db"], _statefulset, (*_SIZE_AND_TEMPLATE, _RETENTION, _RETENTION))
-JOB = Sample(batch_v1.JOBS, ["j0", "j1"], _job, ["spec.suspend", "spec.parallelism"])
+DAEMONSET = Sample(apps_v1.DAEMONSETS, ["agent"], _daemonset, [*["spec.template"] * 3, "spec.updateStrategy"])
+STATEFULSET = Sample(apps_v1.STATEFULSETS, ["ring"], _statefulset, (*_SIZE_AND_TEMPLATE, "spec.updateStrategy"))
+STATEFULSET_WITH_CLAIMS = Sample(
+    apps_v1.STATEFULSETS, ["db"], _statefulset, (*_SIZE_AND_TEMPLATE[:3], _RETENTION, _RETENTION, _RETENTION)
+)
+JOB = Sample(batch_v1.JOBS, ["j0", "j1"], _job, ["spec.suspend", "spec.parallelism", "spec.ttlSecondsAfterFinished"])
 CRONJOB = Sample(batch_v1.CRONJOBS, ["tick"], _cronjob, ["spec.suspend", "spec.concurrencyPolicy"])
 OWNED_POD = Sample(core_v1.PODS, actions=_POD_ACTIONS)
-POD = Sample(core_v1.PODS, ["p0", "p1", "p2"], _pod, actions=_POD_ACTIONS)
-POD_WITH_CLAIMS = Sample(core_v1.PODS, ["p0", "p1"], _pod_with_claims)
+GUARDED_POD = Sample(core_v1.PODS, actions=(*_POD_ACTIONS, "drain"))
+POD = Sample(core_v1.PODS, ["p0", "p1", "p2", "p3"], _pod, actions=(*_POD_ACTIONS, "create", "replace"), share=0.6)
+BACKEND = Sample(core_v1.PODS, ["p0", "p1", "p2"], _backend, ["metadata.labels"], ["delete", "replace"])
+CHOOSY_POD = Sample(
+    core_v1.PODS,
+    [f"p{number}" for number in range(6)],
+    _choosy_pod,
+    ["metadata.labels", "spec.schedulingGates"],
+    ["create", "delete", "create again"],
+    share=0.7,
+)
+POD_WITH_CLAIMS = Sample(core_v1.PODS, ["p0", "p1"], _pod_with_claims, actions=["create again"])
+POD_WITH_RESERVATIONS = Sample(
+    core_v1.PODS, ["p0", "p1", "p2", "g0", "g1", "g2"], _pod_with_reservations, actions=["create again"], share=0.8
+)
 NODE = Sample(core_v1.NODES, (), _node, [*["spec.taints"] * 4, "spec.unschedulable", "metadata.labels"])
-SERVICE = Sample(core_v1.SERVICES, ["s0", "s1"], _service, ["spec.selector", "spec.type", "spec.ipFamilyPolicy"])
+PLAIN_NODE = Sample(core_v1.NODES, (), _node, ["spec.taints"], ["delete", "force"])
+LABELLED_NODE = Sample(core_v1.NODES, (), _node, ["spec.taints", "spec.unschedulable", *["metadata.labels"] * 2])
+SERVICE = Sample(
+    core_v1.SERVICES,
+    ["s0", "s1"],
+    _service,
+    ["spec.selector", "spec.ports", "spec.type", "spec.ipFamilyPolicy"],
+    ["delete slowly"],
+)
+EXTERNAL_SERVICE = Sample(core_v1.SERVICES, ["outside"], lambda rng, name: {"spec": {"ports": [{"port": 80}]}})
+EXTERNAL_ENDPOINTS = Sample(core_v1.ENDPOINTS, ["outside"], _endpoints, ["subsets"])
 SLICE = Sample(ENDPOINTSLICES)
 SERVICE_RANGE = Sample(networking_v1.SERVICECIDRS, ["more"], lambda rng, name: {"spec": {"cidrs": ["10.97.0.0/29"]}})
-BUDGET = Sample(policy_v1.PODDISRUPTIONBUDGETS, ["web"], _budget, ["spec.minAvailable"])
+BUDGET = Sample(policy_v1.PODDISRUPTIONBUDGETS, ["web"], _budget, ["spec"])
 OWNED_CLAIM = Sample(core_v1.PERSISTENTVOLUMECLAIMS)
 CLAIM = Sample(core_v1.PERSISTENTVOLUMECLAIMS, ["c0", "c1"], _claim_of_any_class)
 CLAIM_WITH_SOURCE = Sample(core_v1.PERSISTENTVOLUMECLAIMS, ["c0", "c1"], _claim_with_source)
-VOLUME = Sample(
-    core_v1.PERSISTENTVOLUMES, ["v0", "v1"], _volume, ["spec.claimRef", "spec.persistentVolumeReclaimPolicy"]
-)
+VOLUME = Sample(core_v1.PERSISTENTVOLUMES, ["v0", "v1"], _volume, ["spec.claimRef"], ["replace"])
+LOCAL_VOLUME = Sample(core_v1.PERSISTENTVOLUMES, ["v0", "v1", "v2"], _local_volume, ["spec.claimRef"], share=0.8)
+LOCAL_CLAIM = Sample(core_v1.PERSISTENTVOLUMECLAIMS, ["c0", "c1", "c2"], _local_claim)
+DEVICE_CLAIM = Sample(resource_v1.RESOURCECLAIMS, ["shared"], _device_claim)
 SNAPSHOT = Sample(VOLUMESNAPSHOTS, ["s0", "s1"], _snapshot)
 NAMESPACE = Sample(core_v1.NAMESPACES, ["shop"])
 CONFIGMAP = Sample(
@@ -246,7 +382,8 @@ CONFIGMAP = Sample(
 SECRET = Sample(core_v1.SECRETS, ["token", "k0"], _secret)
 PLAIN_SECRET = Sample(core_v1.SECRETS, ["k0", "k1"], _secret, ["data"])
 ACCOUNT = Sample(core_v1.SERVICEACCOUNTS, ["robot"])
-QUOTA = Sample(core_v1.RESOURCEQUOTAS, ["q"], lambda rng, name: {"spec": {"hard": {"configmaps": rng.choice("12")}}})
+QUOTA = Sample(core_v1.RESOURCEQUOTAS, ["q"], _quota, ["spec"])
+POD_QUOTA = Sample(core_v1.RESOURCEQUOTAS, ["pods"], _quota)
 WEBHOOK = Sample(VALIDATINGWEBHOOKCONFIGURATIONS, ["check"], _admission_webhook, ["webhooks"])
 DEFINITION = Sample(
     CUSTOMRESOURCEDEFINITIONS, ["widgets.example.com"], _definition, ["spec.versions", "spec.conversion"]
@@ -257,7 +394,13 @@ WIDGET = Sample(
 )
 
 # These are created before a run, and left alone.
-STORAGE_CLASS = Sample(STORAGECLASSES, ["disks", "late"], _storage_class)
+STORAGE_CLASS = Sample(STORAGECLASSES, ["disks", "late", "local"], _storage_class)
+PRIORITY_CLASS = Sample(PRIORITYCLASSES, ["high", "higher"], lambda rng, name: {"value": len(name)})
+DEVICE_CLASS = Sample(resource_v1.DEVICECLASSES, ["device"], lambda rng, name: {"spec": {}})
+DEVICE_SLICE = Sample(resource_v1.RESOURCESLICES, ["devices"], _device_slice)
+DEVICE_TEMPLATE = Sample(
+    resource_v1.RESOURCECLAIMTEMPLATES, ["device"], lambda rng, name: {"spec": _device_claim(rng, name)}
+)
 SNAPSHOT_CLASS = Sample(
     VOLUMESNAPSHOTCLASSES, ["snapshots"], lambda rng, name: {"driver": DRIVER, "deletionPolicy": "Delete"}
 )

@@ -1,24 +1,31 @@
 """One run: users work while faults strike. Then the faults end, and everything must come to rest."""
 
 import asyncio
+import math
 from functools import partial
 from random import Random
 
+from minik8s.kit.time.clock import LoopClock
 from tests.sim.cluster.caches import Operator, stale_informers, stale_servers
+from tests.sim.cluster.connections import HeldWrite
 from tests.sim.cluster.faults import FAULTS, Fault
 from tests.sim.cluster.goals import Complaint, complaints
 from tests.sim.cluster.history import Change
 from tests.sim.cluster.limits import check_limits
-from tests.sim.cluster.plan import WAIT, Plan, Step
+from tests.sim.cluster.plan import IDLE, MISLEAD, UNDO, WAIT, Plan, Step
 from tests.sim.cluster.reasons import check_reasons
 from tests.sim.cluster.samples import WIDGET
 from tests.sim.cluster.themes import Theme
 from tests.sim.cluster.users import User, Users
+from tests.sim.cluster.weather import Lag, Refusal, lasting
 from tests.sim.cluster.world import World
 
 _BOUND_S = 200  # The longest back-offs are two minutes.
 _QUIET_S = 5
 _HOLD_MAX_S = 4  # of a write, while a user acts
+_REACTION_S = 7  # An aimed fault waits this long for its write.
+_MISLED_S = 1.0  # A read that is this old confirms nothing.
+_PATIENCE_S = 3  # of users, for the end of faults
 
 
 async def prepare(world: World, theme: Theme) -> None:
@@ -44,9 +51,11 @@ async def tell(world: World, plan: Plan) -> None:
     for step in plan.steps:
         await asyncio.sleep(step.at_s - at_s)
         at_s = step.at_s
-        if step.action != WAIT:
+        if step.action == IDLE:
+            await asyncio.sleep(-(LoopClock().now_s() + 0.2) % 60)
+        elif step.action != WAIT:
             tasks.append((step, world.loop.spawn(_take_step(world, users, step))))
-        elif world.weather.is_calm:
+        elif await _becomes_calm(world):
             await _expect_work(world)
     await asyncio.sleep(max(0.1, plan.duration_s - at_s))
     await _cancel([task for step, task in tasks if not step.is_lasting])
@@ -58,24 +67,55 @@ async def tell(world: World, plan: Plan) -> None:
 
 
 async def _take_step(world: World, users: Users, step: Step) -> None:
-    held = await world.next_write(step.moment) if step.moment else None
+    held = None
+    if step.moment:
+        try:
+            held = await asyncio.wait_for(world.next_write(step.moment), _REACTION_S)
+        except TimeoutError:
+            return
+        world.scheduler.tell(str(held))
+        world.scheduler.reach(f"«{step.action}» between a read and its write")
     try:
-        if held:
-            world.scheduler.tell(str(held))
-            world.scheduler.reach(f"«{step.action}» between a read and its write")
         if step.action in FAULTS:
             world.scheduler.reach(f"the fault «{step.action}»" + " for long" * step.is_lasting)
             await FAULTS[step.action](Fault(world, step, held))
+        elif held and step.action == MISLEAD:
+            await _mislead(world, users, step, held)
         elif held:
-            with world.delaying(held.host.name):
-                action = world.loop.spawn(users.take(step, held.request))
-                await asyncio.wait([action], timeout=_HOLD_MAX_S)
-                await asyncio.sleep(0.1)
+            with world.delaying(held.host.name, reorders=False):
+                await _interfere(world, users, step, held)
         else:
             await users.take(step)
     finally:
         if held:
             held.release()
+
+
+async def _interfere(world: World, users: Users, step: Step, held: HeldWrite) -> None:
+    action = world.loop.spawn(users.take(step, held.request))
+    await asyncio.wait([action], timeout=_HOLD_MAX_S)
+    await asyncio.sleep(0.1)
+
+
+async def _mislead(world: World, users: Users, step: Step, held: HeldWrite) -> None:
+    """Only a component that asks the server again can know that its reason has ceased."""
+    host, start_s = held.host.name, world.scheduler.now_s
+    spared = Random(step.seed).choice((held.request.resource, ""))
+    world.scheduler.tell(f"its writes are refused for a while, and its watches are held back, but for «{spared}»")
+    with world.lagging(*(Lag(host, resource, math.inf) for resource in world.theme.resources if resource != spared)):
+        with lasting(world.weather.refusals, Refusal(host, "TooManyRequests", share=1.0, spares_reads=True)):
+            held.release()
+            await _interfere(world, users, step._replace(action=UNDO), held)
+            await asyncio.sleep(_MISLED_S)
+        await asyncio.sleep(world.scheduler.now_s - start_s + 0.3)  # the back-off
+
+
+async def _becomes_calm(world: World) -> bool:
+    for _ in range(_PATIENCE_S * 4):
+        if world.weather.is_calm:
+            return True
+        await asyncio.sleep(0.25)
+    return False
 
 
 async def _cancel(tasks: list[asyncio.Task[None]]) -> None:
@@ -86,16 +126,16 @@ async def _cancel(tasks: list[asyncio.Task[None]]) -> None:
 
 async def _expect_work(world: World) -> None:
     """Each piece of work is done within the bound, although users hold objects and one fault may go on."""
-    lasting = [*complaints(world), *stale_informers(world)]
+    unsolved = [*complaints(world), *stale_informers(world)]
     for pause_s in (0.1, 0.4, 0.5, *[1] * (_BOUND_S - 1)):
         await asyncio.sleep(pause_s)
         left = [*complaints(world), *stale_informers(world)]
         texts = {complaint.text for complaint in left}
-        lasting = [complaint for complaint in lasting if complaint.text in texts]
-        if not left or (not lasting and _has_churn(world)):
+        unsolved = [complaint for complaint in unsolved if complaint.text in texts]
+        if not left or (not unsolved and _has_churn(world)):
             return
-        lasting = lasting or left
-    _complain(world, "work is done within a bound", lasting[0])
+        unsolved = unsolved or left
+    _complain(world, "work is done within a bound", unsolved[0])
 
 
 def _has_churn(world: World) -> bool:

@@ -18,6 +18,7 @@ _SNAPSHOT_DEFINITION = Sample(
 )
 _NODE_CONTROLLERS = ("nodeipam", "nodelifecycle", "podgc", "garbage")
 _CLAIM_CONTROLLERS = ("claimbinder", "volumebinder", "pvcprotection", "pvprotection")
+_EXTERNAL = (samples.EXTERNAL_SERVICE, samples.EXTERNAL_ENDPOINTS)
 _WITH_STANDBY = ("controllers", "controllers")
 _WITH_STORAGE = ("controllers", "scheduler", "storage")
 
@@ -35,6 +36,8 @@ class Theme(NamedTuple):
     namespace: str = "default"
     has_host_kubelets: bool = False  # with the parts of a real node, which mount volumes
     has_raft: bool = False
+    idleness: float = 0.0  # the share of episodes before which users do nothing for up to a minute
+    episodes: int = 12  # of users. Those that start no pods are cheap.
 
     @property
     def resources(self) -> list[str]:
@@ -43,24 +46,61 @@ class Theme(NamedTuple):
 
 THEMES = {
     "replicas": Theme(
-        [samples.DEPLOYMENT, samples.DEPLOYMENT, samples.REPLICASET, samples.OWNED_POD, samples.BUDGET],
+        [
+            samples.DEPLOYMENT,
+            samples.DEPLOYMENT,
+            samples.DEPLOYMENT,
+            samples.REPLICASET,
+            samples.GUARDED_POD,
+            samples.BUDGET,
+        ],
         ["deployment", "replicaset", "disruption", "nodeipam", "nodelifecycle", "garbage"],
         components=(*_WITH_STANDBY, "scheduler", "scheduler"),
-        faults=["restore", "restore"],
+        faults=["restore"],
     ),
     "namespaces": Theme(
-        [samples.NAMESPACE, samples.ACCOUNT, samples.SECRET, samples.CONFIGMAP, samples.QUOTA, samples.WEBHOOK],
+        [
+            samples.NAMESPACE,
+            samples.NAMESPACE,
+            samples.ACCOUNT,
+            samples.SECRET,
+            samples.CONFIGMAP,
+            samples.QUOTA,
+            samples.WEBHOOK,
+        ],
         ["namespace", "serviceaccount", "serviceaccount-token", "resourcequota", "garbage"],
         components=_WITH_STANDBY,
         nodes=0,
         faults=["fail webhooks", "restore"],
         namespace="shop",
+        episodes=24,
     ),
     "nodes": Theme(
-        [samples.NODE, samples.POD, samples.POD, samples.DAEMONSET],
-        ["daemonset", *_NODE_CONTROLLERS],
+        [samples.NODE, samples.POD, samples.POD],
+        _NODE_CONTROLLERS,
+        derived=["csinodes"],
+        faults=[*["reboot"] * 5, "lose node"],
+        episodes=16,
+    ),
+    "rollouts": Theme(
+        [samples.DAEMONSET, samples.STATEFULSET, samples.STATEFULSET, samples.OWNED_POD, samples.LABELLED_NODE],
+        ["daemonset", "statefulset", *_NODE_CONTROLLERS],
         derived=["controllerrevisions", "csinodes"],
-        faults=["reboot", "reboot", "lose node"],
+    ),
+    "placement": Theme(
+        [*[samples.CHOOSY_POD] * 5, samples.LABELLED_NODE, samples.LABELLED_NODE, samples.POD_QUOTA],
+        ["resourcequota", *_NODE_CONTROLLERS],
+        components=["controllers", "scheduler", "scheduler"],
+        derived=["csinodes"],
+        faults=["reboot"],
+        fixtures=[samples.PRIORITY_CLASS],
+        episodes=16,
+    ),
+    "reservations": Theme(
+        [samples.LOCAL_VOLUME, samples.LOCAL_CLAIM, samples.DEVICE_CLAIM, *[samples.POD_WITH_RESERVATIONS] * 2],
+        ["resourceclaim", "resourceclaim-release", *_CLAIM_CONTROLLERS, *_NODE_CONTROLLERS],
+        components=["controllers", "scheduler", "scheduler"],
+        fixtures=[samples.STORAGE_CLASS, samples.DEVICE_CLASS, samples.DEVICE_SLICE, samples.DEVICE_TEMPLATE],
     ),
     "definitions": Theme(
         [samples.DEFINITION, samples.DEFINITION, samples.WIDGET, samples.RIVAL_DEFINITION, samples.PLAIN_SECRET],
@@ -68,9 +108,10 @@ THEMES = {
         components=["controllers"],
         nodes=0,
         faults=["fail webhooks", "lag store", "lag store", "lag store", "cut store"],
+        episodes=24,
     ),
     "volumes": Theme(
-        [samples.VOLUME, samples.VOLUME, samples.CLAIM, samples.POD_WITH_CLAIMS, samples.POD_WITH_CLAIMS, samples.NODE],
+        [samples.VOLUME, samples.CLAIM, samples.POD_WITH_CLAIMS, samples.POD_WITH_CLAIMS, samples.PLAIN_NODE],
         ["attachdetach", *_CLAIM_CONTROLLERS, *_NODE_CONTROLLERS],
         components=_WITH_STORAGE,
         derived=["volumeattachments", "csinodes"],
@@ -79,17 +120,20 @@ THEMES = {
         has_host_kubelets=True,
     ),
     "services": Theme(
-        [samples.SERVICE, samples.SERVICE, samples.POD, samples.SLICE, samples.SERVICE_RANGE],
-        ["endpointslice", "endpoints", "servicecidr", "nodeipam", "nodelifecycle", "garbage"],
+        [*[samples.SERVICE] * 3, *[samples.BACKEND] * 3, samples.SLICE, samples.SERVICE_RANGE, *_EXTERNAL],
+        ["endpointslice", "endpoints", "endpointslicemirroring", "servicecidr", "nodeipam", "nodelifecycle", "garbage"],
         components=["controllers", "scheduler"],
-        derived=["endpoints", "ipaddresses"],
+        derived=["ipaddresses"],
         faults=["restore"],
+        episodes=18,
     ),
     "jobs": Theme(
         [samples.JOB, samples.JOB, samples.CRONJOB, samples.OWNED_POD, samples.OWNED_POD],
         ["job", "cronjob", "ttlafterfinished", "nodeipam", "nodelifecycle", "podgc", "garbage"],
         nodes=1,
         faults=["reboot"],
+        idleness=0.15,
+        episodes=16,
     ),
     "snapshots": Theme(
         [samples.CLAIM_WITH_SOURCE, samples.SNAPSHOT],
@@ -99,9 +143,10 @@ THEMES = {
         derived=["persistentvolumes", "customresourcedefinitions"],
         faults=["fail driver", "fail driver", "fail driver"],
         fixtures=[samples.STORAGE_CLASS, _SNAPSHOT_DEFINITION, samples.SNAPSHOT_CLASS],
+        episodes=16,
     ),
     "statefulsets": Theme(
-        [samples.STATEFULSET, samples.STATEFULSET, samples.STATEFULSET, samples.OWNED_POD, samples.OWNED_CLAIM],
+        [*[samples.STATEFULSET_WITH_CLAIMS] * 3, samples.OWNED_POD, samples.OWNED_CLAIM],
         ["statefulset", "attachdetach", *_CLAIM_CONTROLLERS, *_NODE_CONTROLLERS],
         components=_WITH_STORAGE,
         derived=["controllerrevisions", "persistentvolumes", "volumeattachments"],
@@ -116,5 +161,6 @@ THEMES = {
         nodes=0,
         faults=["kill member", "freeze member", "cut member"],
         has_raft=True,
+        episodes=20,
     ),
 }

@@ -1,7 +1,7 @@
 """Users who do to any kind what kubectl can do to it. They choose by the store's state, and accept each refusal."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from random import Random
 from typing import Any
@@ -12,8 +12,8 @@ from minik8s.api.errors import StatusError
 from minik8s.api.request import JSON, JSON_PATCH, MERGE_PATCH, Request
 from tests.sim.cluster.connections import SERVER_HOSTS, grpc_transport
 from tests.sim.cluster.history import USER
-from tests.sim.cluster.objects import HOLD, Document, Object, field, taints
-from tests.sim.cluster.plan import UNDO, Step
+from tests.sim.cluster.objects import HOLD, Document, Object, field, is_finished, taints
+from tests.sim.cluster.plan import APPLY, UNDO, Step
 from tests.sim.cluster.samples import Sample
 from tests.sim.cluster.world import World
 from tests.waiting import until
@@ -38,12 +38,16 @@ class Users:
             if self.undos:
                 await self.undos.pop()()
             return
+        if step.action == APPLY:
+            for sample in _distinct(samples):
+                await User(self, sample, rng).create_missing()
+            return
         sample = next((sample for sample in samples if target and sample.kind.plural == target.resource), None)
         user = User(self, sample or samples[step.sample], rng)
         obj = (sample and user.find(target.name)) or user.choose(step.choice)
         if step.action == "create" or obj is None:
             await user.create(step.choice)
-        elif obj.is_deleting and rng.random() < 0.5:  # Otherwise most names would be taken for the rest of the run.
+        elif obj.is_deleting and rng.random() < 0.4:  # Otherwise most names would be taken for the rest of the run.
             await user.finish_deletion(obj)
         else:
             await ACTIONS[step.action](user, obj)
@@ -79,7 +83,10 @@ class User:
         return [obj for obj in objects if obj.name not in foreign and obj.name not in _CONTROL_PLANE]
 
     def choose(self, choice: int) -> Object | None:
+        """Choose an object. Mostly it is one that has not ended."""
         objects = sorted(self.objects(), key=lambda obj: obj.name)
+        if choice % 5:
+            objects = [obj for obj in objects if not is_finished(obj)] or objects
         return objects[choice % len(objects)] if objects else None
 
     async def create(self, choice: int) -> None:
@@ -87,6 +94,11 @@ class User:
         missing = [name for name in [*names[choice % (len(names) or 1) :], *names] if not self.find(name)]
         if missing and await self._create(missing[0], self._sample.draw(self._rng, missing[0])):
             self._users.undos.append(partial(self._delete, missing[0]))
+
+    async def create_missing(self) -> None:
+        for name in self._sample.names:
+            if self._rng.random() < 0.8 and not self.find(name):
+                await self._create(name, self._sample.draw(self._rng, name))
 
     async def change(self, obj: Object) -> None:
         if not self._sample.fields:
@@ -100,7 +112,7 @@ class User:
 
     async def delete(self, obj: Object) -> None:
         if await self._delete(obj.name, propagationPolicy=self._rng.choice(_POLICIES)):
-            self._users.undos.append(partial(self._create_successor, obj))
+            self._users.undos.append(partial(self._undo_deletion, obj))
 
     async def delete_slowly(self, obj: Object) -> None:
         await self.hold(obj)
@@ -151,13 +163,18 @@ class User:
             self._users.undos.append(partial(self.set_field, obj, "metadata.ownerReferences", obj.owners))
 
     async def remove_owners(self, obj: Object) -> None:
-        if obj.owners:
-            await self.set_field(obj, "metadata.ownerReferences", [])
+        if obj.owners and await self.set_field(obj, "metadata.ownerReferences", []):
+            self._users.undos.append(partial(self.set_field, obj, "metadata.ownerReferences", obj.owners))
 
     async def release(self, obj: Object) -> None:
         """Take an object from its controller, as for debugging."""
         taken = {"labels": None} | self._rng.choice(({}, {"ownerReferences": None}))
-        await self._send(f"removes the {' and '.join(taken)} of {obj}", "patch", obj.name, {"metadata": taken})
+        if await self._send(f"removes the {' and '.join(taken)} of {obj}", "patch", obj.name, {"metadata": taken}):
+            self._users.undos.append(partial(self.set_field, obj, "metadata.labels", obj.labels))
+
+    async def drain(self, obj: Object) -> None:
+        """Evict all pods at once."""
+        await asyncio.gather(*(self.evict(pod) for pod in self.objects()))
 
     async def evict(self, obj: Object) -> None:
         eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": obj.name}}
@@ -173,6 +190,10 @@ class User:
         elif path.startswith("metadata."):
             return False
         return await self._send(f"sets {path} of {obj} to {shown or _brief(value)}", "patch", obj.name, patch)
+
+    async def _undo_deletion(self, obj: Object) -> None:
+        left = self._world.history.now.version_of(obj)
+        await (self.replace(left) if left else self._create_successor(obj))
 
     async def _create_successor(self, obj: Object) -> None:
         """Wait until an object is gone, and create one of its name. Objects that need it may follow."""
@@ -190,9 +211,9 @@ class User:
     async def _create_contents(self) -> None:
         """Apply the rest of the manifests again: the samples that come later in the theme, each with some chance."""
         samples = self._world.theme.samples
-        for sample in samples[samples.index(self._sample) + 1 :]:
-            if sample is not self._sample and self._rng.random() < 0.7:
-                await User(self._users, sample, self._rng).create(0)
+        for sample in _distinct(samples[samples.index(self._sample) + 1 :]):
+            if sample is not self._sample:
+                await User(self._users, sample, self._rng).create_missing()
 
     async def _create(self, name: str, document: Document) -> bool:
         kind = self._sample.kind
@@ -229,6 +250,10 @@ class User:
         return self._rng.choice(healthy if healthy and self._rng.random() < 0.9 else SERVER_HOSTS)
 
 
+def _distinct(samples: Sequence[Sample]) -> list[Sample]:
+    return [sample for place, sample in enumerate(samples) if samples.index(sample) == place]
+
+
 def _brief(value: Any) -> str:
     """Return a value as short text, without the fields that all draws have."""
     if isinstance(value, dict):
@@ -252,4 +277,5 @@ ACTIONS: dict[str, Callable[[User, Object], Awaitable[None]]] = {
     "remove owners": User.remove_owners,
     "release": User.release,
     "evict": User.evict,
+    "drain": User.drain,
 }

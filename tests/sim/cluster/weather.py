@@ -18,18 +18,28 @@ class Lag(NamedTuple):
     delay_s: float
 
 
+class Refusal(NamedTuple):
+    """A share of the requests of a host fails without an effect."""
+
+    host: str
+    reason: str
+    share: float
+    spares_reads: bool = False
+
+
 class Weather:
     """Faults add to the lists, with `lasting`."""
 
     def __init__(self) -> None:
         self.lags: list[Lag] = []
         self.losses: list[tuple[str, float]] = []  # a host, and the share of its writes that fail
+        self.refusals: list[Refusal] = []
         self.outages: list[str] = []  # "webhook", or the name of a call of the driver
         self.disabled: list[str] = []  # the hosts, or "webhook", of which no work is expected
 
     @property
     def is_calm(self) -> bool:
-        return not (self.lags or self.losses or self.outages or self.disabled)
+        return not (self.lags or self.losses or self.refusals or self.outages or self.disabled)
 
     def loss_rate(self, host: str) -> float:
         return max((rate for name, rate in self.losses if name == host), default=0.0)

@@ -15,7 +15,7 @@ from tests.sim.cluster.hosts import Host, Process
 from tests.sim.cluster.nodes import Node
 from tests.sim.cluster.objects import Object
 from tests.sim.cluster.stores import RaftStore, SingleStore
-from tests.sim.cluster.weather import Weather
+from tests.sim.cluster.weather import Lag, Weather, lasting
 from tests.sim.store.network import Network
 from tests.sim.store.plan import Settings
 from tests.sim.store.processes import Scheduler
@@ -48,6 +48,8 @@ class World:
         self.cores: dict[str, ApiServerCore] = {}
         self.involved: Sequence[Object] = ()  # in the violation
         self.forced: dict[str, str] = {}  # the kinds of the objects that users have removed by force, by uid
+        self.doubted_s: dict[str, float] = {}  # when a write of a pod first had an unknown outcome, by its name
+        self.reservations: dict[tuple[Process, str, str], str] = {}  # scheduler, volume and version → uid of the claim
         self.awoken_s: dict[str, float] = {}  # when each host was last thawed
         self.loop = Process(Host(self, USER, USER, asyncio.sleep), random.Random(0))
         self.store = RaftStore(self) if has_raft else SingleStore(self)
@@ -71,9 +73,22 @@ class World:
         return host not in self.weather.disabled
 
     @contextlib.contextmanager
-    def delaying(self, host: str) -> Iterator[None]:
+    def lagging(self, *lags: Lag) -> Iterator[None]:
+        """Let watches lag during the block, and tell the rules."""
+        delays = [Delay(host, self.scheduler.now_s) for host in dict.fromkeys(lag.host for lag in lags)]
+        self.history.lags += delays
+        try:
+            with lasting(self.weather.lags, *lags):
+                yield
+        finally:
+            for delay in delays:
+                delay.end_s = self.scheduler.now_s
+
+    @contextlib.contextmanager
+    def delaying(self, host: str, *, reorders: bool = True) -> Iterator[None]:
         """Tell the rules that the requests of a host may wait during the block."""
-        delay = Delay(SERVERS if host in SERVER_HOSTS else host, self.scheduler.now_s)
+        is_server = host in SERVER_HOSTS
+        delay = Delay(SERVERS if is_server else host, self.scheduler.now_s, reorders=reorders or is_server)
         self.history.delays.append(delay)
         try:
             yield

@@ -1,0 +1,84 @@
+"""The rules for a write as a component sends it. It may arrive at any later time, and must be harmless then."""
+
+import contextlib
+from collections.abc import Iterator
+
+import msgspec
+
+from minik8s.api.errors import StatusError
+from minik8s.api.request import MERGE_PATCH, Request
+from tests.sim.cluster.hosts import Process
+from tests.sim.cluster.objects import Document, field
+
+# The fields whose new value depends on the old one. A merge patch replaces a list as a whole.
+_LISTS = ("metadata.finalizers", "metadata.ownerReferences", "spec.taints")
+_DERIVED = {
+    "cronjobs": ("status",),
+    "endpoints": ("subsets",),
+    "jobs": ("status",),
+    "nodes": ("spec.podCIDR", "status.volumesAttached"),
+    "persistentvolumeclaims": ("spec.volumeName",),
+    "persistentvolumes": ("spec.claimRef", "status.phase"),
+    "poddisruptionbudgets": ("status",),
+    "replicasets": ("spec.replicas",),
+    "resourceclaims": ("status",),
+    "resourcequotas": ("status",),
+    "statefulsets": ("status.currentRevision",),
+}
+_OF_MACHINES = ("nodes", "csinodes")  # What is true of a machine is true of each object with its name.
+
+
+def describe(host: str, request: Request) -> str:
+    target = "/".join(filter(None, (request.resource, request.name, request.subresource)))
+    return f"{host} is about to {request.verb} {target}"
+
+
+@contextlib.contextmanager
+def judging(process: Process, request: Request) -> Iterator[None]:
+    """Check a write, which the block sends, and note what its sender learns of it."""
+    world, body = process.world, msgspec.json.decode(request.body)
+    _check_leader(process, request)
+    if isinstance(body, dict):
+        _check_preconditions(process, request, body)
+    reservation = _reserve(process, request, body)
+    try:
+        yield
+    except StatusError as error:
+        if reservation:
+            world.reservations.pop(reservation, None)
+        if error.code >= 500 and request.resource == "pods":
+            world.doubted_s.setdefault(request.name, world.scheduler.now_s)
+        raise
+
+
+def _check_leader(process: Process, request: Request) -> None:
+    world = process.world
+    lease = world.history.now.get("Lease", process.lease, "kube-system")
+    is_deposed = lease and lease["spec.holderIdentity"] != process.identity
+    if is_deposed and not world.may_be_unaware(process.host):
+        world.fail("only a leader writes", f"{describe(process.name, request)} without its Lease", lease)
+
+
+def _check_preconditions(process: Process, request: Request, body: Document) -> None:
+    if request.verb == "create" and request.subresource != "binding":
+        return
+    preconditions = body.get("preconditions") or body.get("metadata") or {}
+    if preconditions.get("resourceVersion"):
+        return
+    write = describe(process.name, request)
+    if not preconditions.get("uid") and (request.verb == "delete" or request.resource not in _OF_MACHINES):
+        process.world.fail("a late write spares a namesake", f"{write} without its uid")
+    for path in (*_DERIVED.get(request.resource, ()), *(_LISTS if request.content_type == MERGE_PATCH else ())):
+        parent, _, name = path.rpartition(".")
+        if name in ((field(body, parent) or {}) if parent else body):
+            process.world.fail("a late write undoes no newer one", f"{write}, and sets {path} without a version")
+
+
+def _reserve(process: Process, request: Request, body: Document) -> tuple[Process, str, str] | None:
+    """A scheduler counts a volume as taken from its choice on, unless the write of that choice fails."""
+    if request.resource != "persistentvolumes" or process.host.component != "scheduler":
+        return None
+    reservation, claim = (process, request.name, body["metadata"]["resourceVersion"]), field(body, "spec.claimRef.uid")
+    if process.world.reservations.setdefault(reservation, claim) != claim:
+        process.world.fail("a volume is given out once", f"{process.name} chooses {request.name} for a second claim")
+    return reservation
