@@ -2,11 +2,13 @@
 
 import asyncio
 
-from minik8s.api.core_v1 import ENDPOINTS, SERVICES
+import msgspec
+
+from minik8s.api.core_v1 import ENDPOINTS, SERVICES, Endpoints
 from minik8s.api.discovery_v1 import ENDPOINTSLICES
 from minik8s.client.client import Client
 from minik8s.control.controllers.network.apiserver_endpoints import ApiServerEndpointsController
-from minik8s.control.controllers.network.endpointslice_mirroring import EndpointSliceMirroringController
+from minik8s.control.controllers.network.endpointslice_mirroring import EndpointSliceMirroringController, mirrored_slices
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.control.controllers.running import controllers
 from tests.sim.control.steered import in_virtual_time, settle, steered_controllers
@@ -97,3 +99,33 @@ async def test_a_slice_follows_the_annotations_of_its_endpoints():
         annotations = {"first": None, "second": "2", "kubectl.kubernetes.io/last-applied-configuration": "{}"}
         await client.patch(ENDPOINTS, "db", {"metadata": {"annotations": annotations}}, namespace="default")
         assert (await slices_of(client, "db"))[0].metadata.annotations == {"second": "2"}
+
+
+def ports_and_addresses(*subsets):
+    document = {"metadata": {"name": "db", "namespace": "default", "uid": "1"}, "subsets": list(subsets)}
+    found = []
+    for slice_ in mirrored_slices(msgspec.convert(document, Endpoints)).values():
+        addresses = [(entry["addresses"][0], entry["conditions"]["ready"]) for entry in slice_["endpoints"]]
+        found.append(([port["port"] for port in slice_["ports"]], addresses))
+    return found
+
+
+def test_ports_with_the_same_addresses_share_a_slice():
+    one = {"ip": "192.0.2.1"}
+    two = {"ip": "192.0.2.2"}
+    assert ports_and_addresses(
+        {"addresses": [one, two], "ports": [{"name": "a", "port": 1}]},
+        {"addresses": [two, one], "ports": [{"name": "b", "port": 2}]},
+        {"addresses": [one], "ports": [{"name": "c", "port": 3}]},
+    ) == [([1, 2], [("192.0.2.1", True), ("192.0.2.2", True)]), ([3], [("192.0.2.1", True)])]
+
+
+def test_an_address_that_is_listed_as_ready_and_as_not_ready_gets_no_traffic():
+    address = {"ip": "192.0.2.1"}
+    ports = [{"port": 1}]
+    subsets = {"notReadyAddresses": [address], "ports": ports}, {"addresses": [address, address], "ports": ports}
+    assert ports_and_addresses(*subsets) == [([1], [("192.0.2.1", False)])]
+
+
+def test_addresses_without_ports_are_mirrored():
+    assert ports_and_addresses({"addresses": [{"ip": "192.0.2.1"}]}) == [([], [("192.0.2.1", True)])]

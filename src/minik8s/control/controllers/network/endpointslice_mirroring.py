@@ -28,6 +28,9 @@ _ENDPOINTS_MAX = 1000
 _PREFIX_CHARS_MAX = 50
 _NOT_COPIED = ("endpoints.kubernetes.io/last-change-trigger-time", "kubectl.kubernetes.io/last-applied-configuration")
 
+_AddressKey = tuple[str, str | None]
+"""An IP address and the uid of its target. Pods in the host's network share an address."""
+
 
 def mirrored_slices(endpoints: Endpoints) -> dict[str, Document]:
     """Returns the EndpointSlices with the addresses of the Endpoints, by name."""
@@ -35,22 +38,20 @@ def mirrored_slices(endpoints: Endpoints) -> dict[str, Document]:
     labels = dict(meta.labels or {}) | {SERVICE_NAME: meta.name, MANAGED_BY: MANAGER}
     annotations = {name: value for name, value in (meta.annotations or {}).items() if name not in _NOT_COPIED}
     slices: dict[str, Document] = {}
-    for subset in endpoints.subsets or ():
-        ports = document_of(subset.ports or [])
-        for is_ready, addresses in ((True, subset.addresses), (False, subset.notReadyAddresses)):
-            for address in addresses or ():
-                family = f"IPv{ipaddress.ip_address(address.ip).version}"
-                name = _slice_name(meta.name, family, ports)
-                document = slices.setdefault(name, {"addressType": family, "endpoints": [], "ports": ports})
-                document["metadata"] = {
-                    "name": name,
-                    "namespace": meta.namespace,
-                    "labels": labels,
-                    "annotations": annotations,
-                    "ownerReferences": [owner_reference(endpoints, ENDPOINTS)],
-                }
-                if len(document["endpoints"]) < _ENDPOINTS_MAX:
-                    document["endpoints"].append(_endpoint_document(address, is_ready=is_ready))
+    for ports, entries in _repacked_subsets(endpoints):
+        for entry in entries:
+            family = f"IPv{ipaddress.ip_address(entry['addresses'][0]).version}"
+            name = _slice_name(meta.name, family, ports)
+            document = slices.setdefault(name, {"addressType": family, "endpoints": [], "ports": ports})
+            document["metadata"] = {
+                "name": name,
+                "namespace": meta.namespace,
+                "labels": labels,
+                "annotations": annotations,
+                "ownerReferences": [owner_reference(endpoints, ENDPOINTS)],
+            }
+            if len(document["endpoints"]) < _ENDPOINTS_MAX:
+                document["endpoints"].append(entry)
     return slices
 
 
@@ -117,6 +118,42 @@ def _is_mirrored(endpoints: Endpoints, service: Service | None) -> bool:
     is_left_out = (meta.labels or {}).get(SKIP_MIRROR) == "true" or _LEADER in (meta.annotations or {})
     has_selector = service is None or bool(service.spec and service.spec.selector)
     return not (is_left_out or has_selector)
+
+
+def _repacked_subsets(endpoints: Endpoints) -> list[tuple[list[Document], list[Document]]]:
+    """Returns ports, and the endpoints that offer them, the ready ones first.
+
+    Ports with the same endpoints are joined, however the subsets were written, as by upstream's `RepackSubsets`.
+    """
+    subsets: dict[frozenset[tuple[_AddressKey, bool]], tuple[list[Document], list[Document]]] = {}
+    for port, entries in _endpoints_by_port(endpoints).items():
+        members = frozenset((key, entry["conditions"]["ready"]) for key, entry in entries.items())
+        ready_first = sorted(entries.values(), key=lambda entry: not entry["conditions"]["ready"])
+        ports, _ = subsets.setdefault(members, ([], ready_first))
+        if port is not None:
+            ports.append(msgspec.json.decode(port))
+    return list(subsets.values())
+
+
+def _endpoints_by_port(endpoints: Endpoints) -> dict[str | None, dict[_AddressKey, Document]]:
+    """Returns the endpoints of each port, which is given as JSON, and under None those of subsets without ports.
+
+    An address that is listed as both ready and not ready for a port is not ready.
+    """
+    by_port: dict[str | None, dict[_AddressKey, Document]] = {}
+    for subset in endpoints.subsets or ():
+        ports: list[str | None] = [canonical_json(port) for port in document_of(subset.ports or [])]
+        for port in ports or [None]:
+            entries = by_port.setdefault(port, {})
+            for address in subset.addresses or ():
+                entries.setdefault(_address_key(address), _endpoint_document(address, is_ready=True))
+            for address in subset.notReadyAddresses or ():
+                entries[_address_key(address)] = _endpoint_document(address, is_ready=False)
+    return by_port
+
+
+def _address_key(address: EndpointAddress) -> _AddressKey:
+    return address.ip, address.targetRef.uid if address.targetRef else None
 
 
 def _slice_name(service: str, family: str, ports: list[Document]) -> str:
