@@ -63,6 +63,10 @@ class ServedResources:
         """Whether any resource of a group version such as `v1` or `apps/v1` is served."""
         return group_version in self._group_versions
 
+    def is_builtin_group_version(self, group_version: str) -> bool:
+        """Whether a group version such as `apps/v1` has built-in resources."""
+        return group_version in self._builtin_group_versions
+
     def group_versions(self) -> frozenset[str]:
         """Returns the group versions that have a served resource."""
         return frozenset(self._group_versions)

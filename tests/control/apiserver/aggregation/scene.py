@@ -40,6 +40,7 @@ class Extension:
     def __init__(self):
         self.requests = []
         self.port = 0
+        self.documents = {"/apis/fruit.example.org/v1": FRUITS}
 
     @property
     def passed_on(self):
@@ -56,8 +57,8 @@ class Extension:
             async for message in socket:
                 await socket.send_str(message.data.upper())
             return socket
-        if http.path == "/apis/fruit.example.org/v1":
-            return web.json_response(FRUITS)
+        if http.path in self.documents:
+            return web.json_response(self.documents[http.path])
         if http.path == "/openapi/v3":
             return web.json_response({"paths": {"apis/fruit.example.org/v1": {"serverRelativeURL": OPENAPI}, "x": {}}})
         if http.path_qs == OPENAPI:

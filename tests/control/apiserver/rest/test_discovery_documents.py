@@ -26,5 +26,7 @@ async def test_aggregated_and_legacy_discovery_and_openapi_are_served_with_http_
         index = await (await session.get("/openapi/v3")).json()
         document = await session.get(index["paths"]["apis/apps/v1"]["serverRelativeURL"])
         assert "immutable" in document.headers["Cache-Control"]
+        about_version = await (await session.get(index["paths"]["version"]["serverRelativeURL"])).json()
+        assert list(about_version["components"]["schemas"]) == ["io.k8s.apimachinery.pkg.version.Info"]
         older = await session.get("/openapi/v2", headers={"Accept-Encoding": "gzip"})
         assert (older.headers["Content-Encoding"], (await older.json())["swagger"]) == ("gzip", "2.0")

@@ -5,19 +5,24 @@ with its last known resources, so that one broken extension does not hide others
 """
 
 from collections.abc import Iterable, Sequence
-from typing import Any
+from typing import Any, TypedDict
 
 import msgspec
 from msgspec.structs import replace
 
 from minik8s.api.documents import Document
+from minik8s.control.apiserver.resource import Resource
 
+CUSTOM_GROUP_PRIORITY = 1000
+_FIRST_GROUP = "apiregistration.k8s.io"  # As upstream: it is listed first, whatever the priorities of others.
+_BUILTIN_FIRST, _BUILTIN_STEP = 18_000, 100
 _OPTIONAL = ("shortNames", "categories")
 
 
 class AggregatedGroupVersion(msgspec.Struct, frozen=True):
-    """A group and version of an aggregated API server, with its APIResources (None: the server does not respond).
+    """A group and version of an aggregated API server, with its resources (None: they cannot be read).
 
+    The resources have the format of aggregated discovery.
     `openapi_url` is the path of its OpenAPI document, which is the same on this server; "" if there is none.
     """
 
@@ -26,6 +31,7 @@ class AggregatedGroupVersion(msgspec.Struct, frozen=True):
     resources: Sequence[Document] | None
     openapi_url: str = ""
     is_current: bool = True
+    group_priority: int = 0
 
 
 class AggregatedDiscovery:
@@ -47,7 +53,8 @@ class AggregatedDiscovery:
         """Stores the result of a check."""
         previous = self._versions.get(name)
         if result.resources is None:
-            result = replace(previous or result, resources=previous.resources if previous else (), is_current=False)
+            known = previous or replace(result, resources=())
+            result = replace(known, is_current=False, group_priority=result.group_priority)
         if result != previous:
             self._versions[name] = result
             self.generation += 1
@@ -75,7 +82,7 @@ def merge_aggregated_discovery(document: Document, remotes: Iterable[AggregatedG
         by_group[remote.group]["versions"].append(
             {
                 "version": remote.version,
-                "resources": _to_aggregated_discovery(remote),
+                "resources": remote.resources,
                 "freshness": "Current" if remote.is_current else "Stale",
             }
         )
@@ -94,6 +101,27 @@ def merge_legacy_discovery(documents: dict[str, Document], remotes: Iterable[Agg
         documents[path] = {"kind": "APIGroup", "apiVersion": "v1", **group}
 
 
+def local_group_priorities(resources: Iterable[Resource]) -> dict[str, int]:
+    """Returns the priorities of the local groups. Those of built-in groups fall in the order of `resources`."""
+    priorities: dict[str, int] = {}
+    for resource in resources:  # The built-in ones come first.
+        builtin_priority = _BUILTIN_FIRST - _BUILTIN_STEP * len(priorities)
+        priorities.setdefault(resource.group, CUSTOM_GROUP_PRIORITY if resource.custom else builtin_priority)
+    return priorities
+
+
+def group_ranks(resources: Iterable[Resource], remotes: Iterable[AggregatedGroupVersion]) -> dict[str, int]:
+    """Returns the place of each group in discovery: by its highest priority, then by its name.
+
+    If several groups have a resource of the same name, kubectl takes that of the first one.
+    """
+    priorities = local_group_priorities(resources)
+    for remote in remotes:
+        priorities[remote.group] = max(remote.group_priority, priorities.get(remote.group, 0))
+    groups = sorted(priorities, key=lambda group: (group != _FIRST_GROUP, -priorities[group], group))
+    return {group: rank for rank, group in enumerate(groups)}
+
+
 def merge_openapi(paths: Document, remotes: Iterable[AggregatedGroupVersion]) -> None:
     """Adds the OpenAPI documents to the paths of `/openapi/v3`. The documents stay on their servers."""
     for remote in remotes:
@@ -101,14 +129,20 @@ def merge_openapi(paths: Document, remotes: Iterable[AggregatedGroupVersion]) ->
             paths[f"apis/{remote.group}/{remote.version}"] = {"serverRelativeURL": remote.openapi_url}
 
 
-def _to_aggregated_discovery(remote: AggregatedGroupVersion) -> list[Document]:
-    """Converts APIResources to the format of aggregated discovery."""
+def resources_of_resource_list(body: bytes, group: str, version: str) -> list[Document]:
+    """Returns the resources of an APIResourceList, in the format of aggregated discovery. Raises ValueError."""
+    document = msgspec.json.decode(body)
+    entries = document.get("resources") if isinstance(document, dict) else None
+    if not isinstance(entries, list):
+        raise ValueError("the response is not an APIResourceList")
     resources: dict[str, Document] = {}
-    for entry in remote.resources or ():
+    for entry in entries:
+        if not isinstance(entry, dict) or not isinstance(entry.get("name"), str):
+            continue
         name, _, subresource = entry["name"].partition("/")
         kind = {
-            "group": entry.get("group") or remote.group,
-            "version": entry.get("version") or remote.version,
+            "group": entry.get("group") or group,
+            "version": entry.get("version") or version,
             "kind": entry.get("kind", ""),
         }
         verbs: list[Any] = entry.get("verbs") or []
@@ -125,3 +159,50 @@ def _to_aggregated_discovery(remote: AggregatedGroupVersion) -> list[Document]:
             "verbs": verbs,
         } | {field: entry[field] for field in _OPTIONAL if entry.get(field)}
     return list(resources.values())
+
+
+def resources_of_group_list(body: bytes, group: str, version: str) -> list[Document]:
+    """Returns the resources of a group and version in an APIGroupDiscoveryList. Raises ValueError."""
+    groups = msgspec.json.decode(body, type=_ListedGroups).items
+    versions = next((listed.versions for listed in groups if listed.metadata.get("name") == group), [])
+    resources = next((listed.resources for listed in versions if listed.version == version), [])
+    completed: list[Document] = []
+    for resource in resources:
+        # Older clients crash without a responseKind.
+        document: Document = {"responseKind": {}, **resource}
+        if subresources := resource.get("subresources"):
+            document["subresources"] = [{"responseKind": {}, **subresource} for subresource in subresources]
+        completed.append(document)
+    return completed
+
+
+# The types are checked, because one wrong value would make the whole document unreadable for clients in Go.
+class _ListedSubresource(TypedDict, total=False):
+    subresource: str
+    responseKind: dict[str, str]
+    verbs: list[str] | None
+
+
+class _ListedResource(TypedDict, total=False):
+    resource: str
+    responseKind: dict[str, str]
+    scope: str
+    singularResource: str
+    verbs: list[str] | None
+    shortNames: list[str]
+    categories: list[str]
+    subresources: list[_ListedSubresource]
+
+
+class _ListedVersion(msgspec.Struct):
+    version: str
+    resources: list[_ListedResource] = []
+
+
+class _ListedGroup(msgspec.Struct):
+    metadata: Document
+    versions: list[_ListedVersion] = []
+
+
+class _ListedGroups(msgspec.Struct):
+    items: list[_ListedGroup]

@@ -37,6 +37,7 @@ from minik8s.kit.net import upgrade
 from minik8s.kit.net.bytestream import SocketStream
 from minik8s.kit.net.http_client import no_write_retry_middleware, open_session
 
+MANAGED = "kube-aggregator.kubernetes.io/automanaged"
 CONNECT_TIMEOUT_S = 5.0
 
 
@@ -64,6 +65,7 @@ class AggregatedApi(msgspec.Struct, frozen=True):
     is_available: bool
     priority: int
     is_declared: bool = True  # by an APIService; False: only a default backend serves it
+    group_priority: int = 0
 
     @property
     def path(self) -> str:
@@ -254,6 +256,8 @@ def _parse_api_service(document: Document) -> AggregatedApi | None:
     spec = document.get("spec", {})
     if not spec.get("service") or not spec.get("group"):
         return None  # Served locally, as is the core group.
+    if MANAGED in (document["metadata"].get("labels") or {}):
+        return None  # It stands for a local group, and upstream would take the Service out again.
     availability = find_available_condition(document)
     return AggregatedApi(
         name=document["metadata"]["name"],
@@ -264,6 +268,7 @@ def _parse_api_service(document: Document) -> AggregatedApi | None:
         skips_verification=bool(spec.get("insecureSkipTLSVerify")),
         is_available=availability is not None and availability["status"] == "True",
         priority=spec.get("versionPriority", 0),
+        group_priority=spec.get("groupPriorityMinimum", 0),
     )
 
 

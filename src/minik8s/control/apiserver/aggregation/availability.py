@@ -19,8 +19,16 @@ from yarl import URL
 from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.request import JSON, MERGE_PATCH, Request
-from minik8s.control.apiserver.aggregation.aggregated_discovery import AggregatedDiscovery, AggregatedGroupVersion
+from minik8s.control.apiserver.aggregation.aggregated_discovery import (
+    CUSTOM_GROUP_PRIORITY,
+    AggregatedDiscovery,
+    AggregatedGroupVersion,
+    local_group_priorities,
+    resources_of_group_list,
+    resources_of_resource_list,
+)
 from minik8s.control.apiserver.aggregation.aggregator import (
+    MANAGED,
     AggregatedApi,
     Aggregator,
     BackendNotRunning,
@@ -40,7 +48,6 @@ log = get_logger(__name__)
 
 CHECK_INTERVAL_S = 30.0
 CHECK_TIMEOUT_S = 5.0  # as upstream
-MANAGED = "kube-aggregator.kubernetes.io/automanaged"
 _PLACE = (APISERVICES.group, APISERVICES.version, APISERVICES.plural)
 _FAILURES = (
     BackendUnavailable,
@@ -53,8 +60,8 @@ _FAILURES = (
 )
 _LOCAL = ("True", "Local", "Local APIServices are always available")
 _SERVICE_LABEL = "kubernetes.io/service-name"
-_CUSTOM_PRIORITY = (1000, 100)
-_BUILTIN_FIRST, _BUILTIN_STEP = 18_000, 100
+_CUSTOM_PRIORITY = (CUSTOM_GROUP_PRIORITY, 100)
+_GROUP_LIST = f"{JSON};g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
 
 
 class ApiServiceController:
@@ -173,9 +180,9 @@ class ApiServiceController:
                 await self._write_ignoring_conflict(Request("delete", *_PLACE, name=name))
 
     async def _check_availability(self, remote: AggregatedApi) -> bool:
-        """Checks one aggregated API server and writes the result. Returns whether it is available."""
+        """Checks one aggregated API server and writes the result. Returns whether it is available and readable."""
         problem = None if self._aggregator.has_default_backend(remote) else await self._backing_service_error(remote)
-        version = AggregatedGroupVersion(remote.group, remote.version, None)
+        version = AggregatedGroupVersion(remote.group, remote.version, None, group_priority=remote.group_priority)
         verdict = "all checks passed"
         if problem is None:
             try:
@@ -189,12 +196,12 @@ class ApiServiceController:
                 problem = "FailedDiscoveryCheck", f"failing or missing response from {where}: {error}"
         self._remotes.update_group_version(remote.name, version)
         if not remote.is_declared:
-            return problem is None
+            return version.resources is not None
         if problem:
             await self._update_available_condition(remote.name, "False", *problem)
         else:
             await self._update_available_condition(remote.name, "True", "Passed", verdict)
-        return problem is None
+        return version.resources is not None
 
     async def _backing_service_error(self, remote: AggregatedApi) -> tuple[str, str] | None:
         return service_endpoints_error(
@@ -203,45 +210,51 @@ class ApiServiceController:
             await self._looks.list("endpointslices", remote.service["namespace"]),
         )
 
-    async def _discover_resources(self, remote: AggregatedApi) -> Sequence[Document]:
-        """Returns the resources of a group version from its server. Raises one of _FAILURES."""
-        status, document = await self._fetch_remote_document(remote, remote.path)
-        if status != 200:
+    async def _discover_resources(self, remote: AggregatedApi) -> Sequence[Document] | None:
+        """Returns the resources of a group version, or None if its server responds, but lists them in neither format.
+
+        Raises one of _FAILURES if the server is not available. As upstream, only the status of the response counts.
+        """
+        status, body = await self._fetch(remote, remote.path)
+        if not 200 <= status < 300:
             raise ValueError(f"unexpected status {status}")
-        resources = document.get("resources")
-        if not isinstance(resources, list):
-            raise ValueError("the response is not an APIResourceList")
-        return [each for each in resources if isinstance(each, dict) and isinstance(each.get("name"), str)]
+        with contextlib.suppress(ValueError, msgspec.DecodeError):
+            return resources_of_resource_list(body, remote.group, remote.version)
+        try:
+            _, body = await self._fetch(remote, "/apis", accept=_GROUP_LIST)
+            return resources_of_group_list(body, remote.group, remote.version)
+        except _FAILURES as error:
+            log.info("cannot read the resources of an aggregated API server", apiservice=remote.name, error=str(error))
+            return None
 
     async def _find_openapi_url(self, remote: AggregatedApi) -> str:
         """Returns the URL of a group version's OpenAPI document, or "" if its server does not have one."""
         try:
-            status, index = await self._fetch_remote_document(remote, "/openapi/v3")
+            status, body = await self._fetch(remote, "/openapi/v3", accept=JSON)
+            index = msgspec.json.decode(body) if status == 200 else None
         except _FAILURES as error:
             log.info(
                 "cannot read the OpenAPI index of an aggregated API server", apiservice=remote.name, error=str(error)
             )
             return ""
-        paths = index.get("paths") if status == 200 else None
+        paths = index.get("paths") if isinstance(index, dict) else None
         entry = paths.get(remote.path.lstrip("/")) if isinstance(paths, dict) else None
         url = entry.get("serverRelativeURL") if isinstance(entry, dict) else None
         # Only requests below this path are forwarded to the server.
         return url if isinstance(url, str) and url.partition("?")[0] == f"/openapi/v3{remote.path}" else ""
 
-    async def _fetch_remote_document(self, remote: AggregatedApi, path: str) -> tuple[int, Document]:
-        """Returns (status, document) for a path of another server; the document may be {}. Raises one of _FAILURES."""
+    async def _fetch(self, remote: AggregatedApi, path: str, *, accept: str = "") -> tuple[int, bytes]:
+        """Returns (status, body) for a path of another server. Raises one of _FAILURES."""
         response = await self._aggregator.forward_request(
             remote,
             SERVER,
             method="GET",
             target=URL.build(path=path),
-            headers=[("Accept", JSON)],
+            headers=[("Accept", accept)] if accept else [],
             timeout_s=CHECK_TIMEOUT_S,
         )
         async with response:
-            body = await read_bounded_body(response)
-        document = msgspec.json.decode(body) if response.status == 200 else None
-        return response.status, document if isinstance(document, dict) else {}
+            return response.status, await read_bounded_body(response)
 
     async def _update_available_condition(self, name: str, status: str, reason: str, message: str) -> None:
         response = await self._handler.call(Request("get", *_PLACE, name=name))
@@ -279,11 +292,11 @@ def local_api_services(served: ServedResources) -> dict[str, Document]:
     """Returns the APIServices of the local API groups, by name. Built-in groups have the highest priorities."""
     services: dict[str, Document] = {}
     places = list(dict.fromkeys((each.group, each.version, each.custom is not None) for each in served.all))
-    groups = list(dict.fromkeys(group for group, _, is_custom in places if not is_custom))
+    priorities = local_group_priorities(served.all)
     for group, version, is_custom in places:
         group_priority, version_priority = _CUSTOM_PRIORITY
         if not is_custom:
-            group_priority = _BUILTIN_FIRST - _BUILTIN_STEP * groups.index(group)
+            group_priority = priorities[group]
             versions = sorted(
                 (other_version for each, other_version, _ in places if each == group),
                 key=version_sort_key,

@@ -31,10 +31,10 @@ class AggregatedApiReader:
         self._served = served
 
     def find_server(self, request: Request) -> AggregatedApi | None:
-        """Returns the aggregated API server for a request, or None. Local resources take precedence."""
+        """Returns the aggregated API server for a request, or None. Built-in groups take precedence."""
         if not request.group or request.verb not in _METHODS:
             return None
-        if self._served.serves_group_version(f"{request.group}/{request.version}"):
+        if self._served.is_builtin_group_version(f"{request.group}/{request.version}"):
             return None
         return self._aggregator.find_remote_api(request.group, request.version)
 

@@ -15,6 +15,8 @@ from minik8s.api.documents import Document
 from minik8s.api.request import JSON
 from minik8s.control.apiserver.aggregation.aggregated_discovery import (
     AggregatedDiscovery,
+    AggregatedGroupVersion,
+    group_ranks,
     merge_aggregated_discovery,
     merge_legacy_discovery,
     merge_openapi,
@@ -90,6 +92,7 @@ class DiscoveryDocuments:
         self._served = served
         self._generation = (-1, -1)  # versions of `served` and `remotes` that the cached documents were built from
         self._resources: tuple[Resource, ...] = ()
+        self._remote_versions: tuple[AggregatedGroupVersion, ...] = ()
         self._openapi = openapi.OpenApiDocuments(version=f"v1.{release}.0")
         self._plain: dict[str, ServedDocument] = {}
         self._swagger: dict[str, ServedDocument] = {}  # by content type
@@ -100,7 +103,15 @@ class DiscoveryDocuments:
         generation = self._served.generation, self._remotes.generation
         if self._generation != generation:
             self._generation = generation
-            self._resources = self._listed_resources()
+            self._remote_versions = tuple(
+                remote
+                for remote in self._remotes.group_versions
+                if not self._served.is_builtin_group_version(f"{remote.group}/{remote.version}")
+            )
+            taken = {(remote.group, remote.version) for remote in self._remote_versions}
+            self._resources = tuple(
+                resource for resource in self._listed_resources() if (resource.group, resource.version) not in taken
+            )
             self._openapi.set_resources(self._resources)
             self._plain.clear()
             self._swagger.clear()
@@ -136,8 +147,8 @@ class DiscoveryDocuments:
                 ):
                     return self._aggregated_discovery(path, version)
         if path == "/openapi/v3":
-            paths = self._openapi.index_document()
-            merge_openapi(paths, self._remotes.group_versions)
+            paths = self._openapi.index_document() | self._openapi.version_index_entry()
+            merge_openapi(paths, self._remote_versions)
             return replace(_with_etag(_encode({"paths": paths})), is_dated=True, shows_etag=False, vary="")
         if path.startswith("/openapi/v3/"):
             built = self._openapi.find_document(path.removeprefix("/openapi/v3/"))
@@ -150,7 +161,9 @@ class DiscoveryDocuments:
             documents: dict[str, Document] = {
                 "/": {"paths": self._root_paths()}
             } | discovery.unaggregated_discovery_documents(self._resources)
-            merge_legacy_discovery(documents, self._remotes.group_versions)
+            merge_legacy_discovery(documents, self._remote_versions)
+            ranks = group_ranks(self._served.all, self._remote_versions)
+            documents["/apis"]["groups"].sort(key=lambda group: ranks[group["name"]])
             documents["/version"] = version_info(self._release)
             self._plain = {
                 name: ServedDocument(_encode(document) + b"\n", vary="", is_small=True)
@@ -175,7 +188,9 @@ class DiscoveryDocuments:
     def _aggregated_discovery(self, path: str, version: str) -> ServedDocument:
         document = discovery.aggregated_discovery(self._resources, path, version)
         if path == "/apis":
-            merge_aggregated_discovery(document, self._remotes.group_versions)
+            merge_aggregated_discovery(document, self._remote_versions)
+            ranks = group_ranks(self._served.all, self._remote_versions)
+            document["items"].sort(key=lambda group: ranks[group["metadata"]["name"]])
         served_document = _with_etag(
             _encode(document), f"{JSON};g=apidiscovery.k8s.io;v={version};as=APIGroupDiscoveryList"
         )
@@ -194,7 +209,9 @@ class DiscoveryDocuments:
             "/version",
             *self._more_documents,
         ]
-        return sorted([*discovery.unaggregated_discovery_documents(self._resources), *other_paths])
+        for remote in self._remote_versions:
+            other_paths += [f"/apis/{remote.group}", f"/apis/{remote.group}/{remote.version}"]
+        return sorted({*discovery.unaggregated_discovery_documents(self._resources), *other_paths})
 
 
 def _with_etag(body: bytes, content_type: str = JSON) -> ServedDocument:

@@ -225,13 +225,13 @@ class _RestHandlers:
     def _find_extension_server(self, path: str) -> AggregatedApi | None:
         """Returns the extension API server that serves a path, or None.
 
-        Groups that are served locally take precedence.
+        Built-in groups take precedence, and those of CustomResourceDefinitions do not.
         """
         segments = path.removeprefix("/openapi/v3").split("/", 4)
         if (
             len(segments) < 4
             or segments[1] != "apis"
-            or self._dependencies.documents.serves_group_version(f"{segments[2]}/{segments[3]}")
+            or self._dependencies.api.served.is_builtin_group_version(f"{segments[2]}/{segments[3]}")
         ):
             return None
         return self._dependencies.aggregator.find_remote_api(segments[2], segments[3])

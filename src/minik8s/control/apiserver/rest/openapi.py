@@ -133,8 +133,14 @@ class OpenApiDocuments:
             for path in self._members
         }
 
+    def version_index_entry(self) -> Document:
+        """Returns the entry of the index for the document that describes `/version`."""
+        return {"version": {"serverRelativeURL": f"/openapi/v3/version?hash={_version_document(self.version)[1]}"}}
+
     def find_document(self, path: str) -> tuple[bytes, str] | None:
-        """Returns (document, hash) for `api/v1`, `apis/apps/v1`, …, or None if that is not served."""
+        """Returns (document, hash) for `api/v1`, `apis/apps/v1`, …, `version`, or None if that is not served."""
+        if path == "version":
+            return _version_document(self.version)
         return self._build_document(path) if path in self._members else None
 
     def _build_document(self, path: str) -> tuple[bytes, str]:
@@ -169,6 +175,23 @@ def render_group_version(members: Sequence[Resource], version: str = VERSION) ->
         "paths": paths,
         "components": {"schemas": dict(sorted(components.items()))},
     }
+
+
+@cache
+def _version_document(version: str) -> tuple[bytes, str]:
+    """Returns (document, hash) for the path `/version`."""
+    components: dict[str, Document] = {}
+    _collect_components(FieldType("object", model=Info), components)
+    content = {"application/json": {"schema": {"$ref": _REFERENCE + _model_component_name(Info)}}}
+    responses = {"200": {"description": "OK", "content": content}}
+    document = {
+        "openapi": "3.0.0",
+        "info": {"title": "Kubernetes", "version": version},
+        "paths": {"/version/": {"get": {"operationId": "getCodeVersion", "tags": ["version"], "responses": responses}}},
+        "components": {"schemas": components},
+    }
+    body = msgspec.json.encode(document)
+    return body, sha512(body).hexdigest().upper()
 
 
 def _add_non_resource_components(members: Sequence[Resource], components: dict[str, Document]) -> None:
