@@ -64,7 +64,7 @@ class RequestContext:
         """Set when the server shuts down and streams must end."""
         self.code = 200
         self.warnings: Sequence[str] = ()
-        """The warnings of admission for a request that is proxied. They are sent with any response."""
+        """The warnings about the credential, and of admission for a proxied request. Any response has them."""
         # Annotations for the audit log, which authorization and admission add through the request.
         self.annotations: dict[str, str] = request.annotations if request else {}
         if trail:

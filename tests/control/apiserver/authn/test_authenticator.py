@@ -59,9 +59,7 @@ async def test_valid_token_authenticates_its_user():
     assert await authenticator().authenticate(bearing("good")) == User("bob", ("g", "system:authenticated"))
 
 
-@pytest.mark.parametrize(
-    "value", ["Bearer bad", "Bearer unheard-of", "Bearer", "Bearer ", "Basic Ym9iOnB3", "x", "Bearer " + "a" * 100_000]
-)
+@pytest.mark.parametrize("value", ["Bearer bad", "Bearer unheard-of", "Basic Ym9iOnB3", "x", "Bearer " + "a" * 100_000])
 def test_invalid_credentials_return_401_instead_of_falling_back_to_anonymous(value):
     @scenario
     async def check():
@@ -70,3 +68,10 @@ def test_invalid_credentials_return_401_instead_of_falling_back_to_anonymous(val
         assert (caught.value.code, caught.value.message) == (401, "Unauthorized")
 
     check()
+
+
+@scenario
+async def test_empty_bearer_token_is_no_credential():
+    assert await authenticator().authenticate(bearing("")) == ANONYMOUS
+    with pytest.raises(StatusError, match="Unauthorized"):
+        await authenticator(is_anonymous_allowed=False).authenticate(bearing(""))

@@ -148,7 +148,6 @@ BAD = {
     "for nobody": {"aud": None},
     "nobody's": {"sub": None},
     "a name that is no text": {"sub": 5},
-    "an empty name": {"sub": ""},
     "groups that are no text": {"groups": [1]},
     "without what is required": {"hd": "other.org"},
     "with a text for a time": {"exp": "soon"},
@@ -163,6 +162,11 @@ async def test_bad_claims_are_refused(issuer):
         with pytest.raises(InvalidCredentials):
             pytest.fail(f"{name}: {await issuer.user(issuer.token(**({'hd': 'acme.org'} | changes)), reader)}")
     assert await reader.authenticate(issuer.token(iss="https://another"), ["api"]) is None
+
+
+@at_issuer
+async def test_empty_username_claim_is_accepted_as_upstream_does(issuer):
+    assert (await issuer.user(issuer.token(sub=""), issuer.reader(issuer.config(username_prefix="-")))).name == ""
 
 
 @at_issuer
@@ -289,3 +293,11 @@ def test_mapping_to_groups_returns_strings_or_null():
     for value in (5, {"a": "b"}, False, ["a", 5]):
         with pytest.raises(InvalidCredentials, match="does not return strings"):
             config.groups({"groups": value})
+
+
+def test_expression_must_not_yield_an_empty_username():
+    mappings = {"username": {"expression": "claims.sub"}}
+    issuer = {"issuer": {"url": "https://issuer.example", "audiences": ["us"]}, "claimMappings": mappings}
+    (config,) = jwt_config.issuers_from_document(STRUCTURED | {"jwt": [issuer]})
+    with pytest.raises(InvalidCredentials, match="empty username"):
+        config.username({"sub": ""})

@@ -287,3 +287,16 @@ async def test_token_of_a_pod_on_an_unknown_node_has_no_node_uid():
         extra = (await core.authenticator.authenticate(bearing(text))).extra
         assert extra["authentication.kubernetes.io/node-name"] == ("n1",)
         assert "authentication.kubernetes.io/node-uid" not in extra
+
+
+@scenario
+async def test_legacy_token_that_its_account_lists_comes_with_a_warning():
+    async with local_core(config=config()) as core:
+        text, made = await _legacy_token(core)
+        assert not (await core.authenticator.authenticate(bearing(text))).warning
+        body = json.dumps(made | {"secrets": [{"name": "s"}]}).encode()
+        await core.api.as_user(ADMIN).call(
+            Request("update", "", "v1", "serviceaccounts", "default", "robot", body=body)
+        )
+        await core.cache.wait_for_revision(await core.registry.current_revision(), 5)
+        assert "auto-generated" in (await core.authenticator.authenticate(bearing(text))).warning

@@ -192,7 +192,7 @@ async def test_node_proxy_refuses_a_node_that_reports_the_address_of_an_api_serv
 
 @pytest.mark.slow
 @scenario
-async def test_warnings_of_admission_are_sent_although_the_pod_cannot_be_reached(world):
+async def test_warnings_of_admission_are_sent_with_an_error_and_with_an_upgrade(world):
     group = "/apis/admissionregistration.k8s.io/v1"
     rule = {"apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods/*"], "operations": ["CONNECT"]}
     policy = {"matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": "false", "message": "hm"}]}
@@ -205,3 +205,14 @@ async def test_warnings_of_admission_are_sent_although_the_pod_cannot_be_reached
             response = await session.get(f"{PODS}/missing/{subresource}")
             assert response.status == 404
             assert response.headers["Warning"].endswith(': hm"')
+        async with backend() as (port, _):
+            await made(session, "/api/v1/namespaces/default/serviceaccounts", {"metadata": {"name": "default"}})
+            await made(
+                session, PODS, {"metadata": {"name": "p"}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
+            )
+            await session.patch(f"{PODS}/p/status", json={"status": {"podIP": "127.0.0.1"}}, headers=MERGE)
+            upgrade = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": "13"}
+            upgrade["Sec-WebSocket-Key"] = "A" * 22 + "=="
+            async with session.get(f"{PODS}/p:{port}/proxy/talk", headers=upgrade) as response:
+                assert response.status == 101
+                assert response.headers["Warning"].endswith(': hm"')

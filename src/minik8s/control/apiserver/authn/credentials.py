@@ -39,6 +39,8 @@ def bearer_token(credentials: RequestCredentials) -> str | None:
     if header := credentials.first_header_value("authorization"):
         scheme, _, token = header.strip().partition(" ")
         token = token.strip()
+        if scheme.lower() == "bearer" and not token:  # A client sends this if its login has yielded no token.
+            return None
         return token if scheme.lower() == "bearer" and len(token) <= TOKEN_BYTES_MAX else ""
     offered = [
         each.strip() for value in credentials.header_values("sec-websocket-protocol") for each in value.split(",")

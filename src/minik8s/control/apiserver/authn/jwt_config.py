@@ -118,7 +118,7 @@ def _build_jwt_config(authenticator: JwtAuthenticator, path: str) -> JwtConfig:
     return JwtConfig(
         url=issuer.url,
         audiences=issuer.audiences,
-        username=_make_string_mapper(mappings.username, mappings.username.prefix, f"{at}.username"),
+        username=_make_username_mapper(mappings.username, f"{at}.username"),
         groups=_make_groups_mapper(mappings.groups, f"{at}.groups"),
         uid=_make_uid_mapper(mappings.uid, f"{at}.uid"),
         extra=tuple(
@@ -142,6 +142,17 @@ def _make_string_mapper(mapping: ClaimOrExpression, prefix: str | None, path: st
     if mapping.expression:
         return _compile_string_expression(mapping.expression, f"{path}.expression")
     return string_claim_reader(mapping.claim, prefix or "")
+
+
+def _make_username_mapper(mapping: PrefixedClaimOrExpression, path: str) -> Callable[[Claims], str]:
+    read = _make_string_mapper(mapping, mapping.prefix, path)
+
+    def read_not_empty(claims: Claims) -> str:
+        if name := read(claims):
+            return name
+        raise InvalidCredentials("oidc: empty username via CEL expression is not allowed")
+
+    return read_not_empty if mapping.expression else read  # As upstream: a claim may be empty.
 
 
 def _make_uid_mapper(mapping: ClaimOrExpression, path: str) -> Callable[[Claims], str]:

@@ -78,8 +78,6 @@ class JwtTokenAuthenticator:
         for check in config.claim_rules:
             check(claims)
         name = config.username(claims)
-        if not name:
-            raise InvalidCredentials("oidc: the token has no user name")
         extra = {key: values for key, function in config.extra if (values := function(claims))}
         if identifier := jws.string_claim(claims, "jti"):
             extra[CREDENTIAL_ID] = (f"JTI={identifier}",)
@@ -97,7 +95,7 @@ def string_claim_reader(name: str, prefix: str = "") -> Callable[[Claims], str]:
 
     def read(claims: Claims) -> str:
         value = claims.get(name)
-        if not isinstance(value, str) or not value:
+        if not isinstance(value, str):
             raise InvalidCredentials(f"oidc: the claim {name!r} is missing or not a string")
         if name == "email" and claims.get("email_verified", True) is not True:
             raise InvalidCredentials("oidc: the e-mail address has not been verified")

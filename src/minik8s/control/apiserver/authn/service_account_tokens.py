@@ -8,6 +8,7 @@ the token exist with the same uid, so deleting the service account, pod or Secre
 import base64
 import binascii
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any, Protocol
 
@@ -36,6 +37,10 @@ _LEGACY = "kubernetes.io/serviceaccount/"
 _LEEWAY_S = 60.0  # As upstream: for clock skew, and for tokens of objects that are being deleted.
 _BINDINGS = {"pod": "pods", "secret": "secrets", "node": "nodes"}
 _INVALID_SINCE, _LAST_USED = "kubernetes.io/legacy-token-invalid-since", "kubernetes.io/legacy-token-last-used"
+_AUTO_GENERATED_WARNING = (
+    "Use tokens from the TokenRequest API or manually created secret-based tokens instead of auto-generated "
+    "secret-based tokens."
+)
 
 ServerCall = Callable[[Request], Awaitable[object]]
 """Sends a request as the API server itself. Raises StatusError."""
@@ -171,7 +176,10 @@ class ServiceAccountAuthenticator(msgspec.Struct, frozen=True):
                 f"invalid. Use tokens from the TokenRequest API or manually created secret-based tokens, or remove the "
                 f"'{_INVALID_SINCE}' label from the secret to temporarily allow use of this token"
             )
-        return VerifiedToken(service_account_user(namespace, name, uid), shared)
+        user = service_account_user(namespace, name, uid)
+        if any(reference.get("name") == secret_name for reference in account.get("secrets") or ()):
+            user = replace(user, warning=_AUTO_GENERATED_WARNING)  # Kubernetes generated these before 1.24.
+        return VerifiedToken(user, shared)
 
     async def _label_last_use(self, metadata: Document) -> None:
         """Writes today's date into a label of a token's Secret. A failure does not affect the token."""

@@ -19,6 +19,7 @@ class User:
     extra: Mapping[str, tuple[str, ...]] = field(default_factory=dict, hash=False)
     impersonator: "User | None" = field(default=None, compare=False)  # the user who impersonates this one
     impersonation_constraint: str = field(default="", compare=False)  # such as `impersonate:user-info`
+    warning: str = field(default="", compare=False)  # about the credential, for the client
 
     def is_in_group(self, group: str) -> bool:
         """Whether the user belongs to `group`."""

@@ -39,3 +39,10 @@ class Warnings:
                 self._texts[text] = None
                 self._chars += len(text)
                 self._cut_chars += min(len(text), _CUT_CHARS)
+
+
+def warning_header_value(text: str) -> str:
+    """Returns the value of a Warning header: a quoted-string of RFC 7230, with only printable characters."""
+    escaped = text.replace("\\", "\\\\").replace('"', '\\"')
+    printable = "".join(char if char.isprintable() else " " for char in escaped)
+    return f'299 - "{printable}"'

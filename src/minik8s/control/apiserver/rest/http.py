@@ -198,6 +198,8 @@ class _RestHandlers:
             timeout=query.get("timeout", ""),
         ) as context:
             http[_CONTEXT] = context
+            if warning := (user.impersonator or user).warning:
+                context.warnings = (warning,)
             await self._dependencies.api.authorize(attributes, context.annotations)
             response: web.StreamResponse
             if remote:

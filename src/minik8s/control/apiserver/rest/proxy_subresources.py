@@ -56,7 +56,8 @@ async def serve_proxy_request(
     options = {"kind": f"{_KINDS[request.resource]}ProxyOptions", "apiVersion": "v1"}
     if path:
         options["path"] = path
-    exchange.warnings = await api.as_authorized_user(user).admit_connect(request, options, is_stream=protocol != "")
+    warnings = await api.as_authorized_user(user).admit_connect(request, options, is_stream=protocol != "")
+    exchange.warnings = (*exchange.warnings, *warnings)
     path = options.get("path", "")
     if not isinstance(path, str) or path[:1] not in ("", "/"):
         raise errors.internal("admission has made the path invalid: it must begin with a slash")

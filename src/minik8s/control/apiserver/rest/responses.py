@@ -14,6 +14,7 @@ from aiohttp import web
 from minik8s.api.errors import StatusError
 from minik8s.api.request import WatchEvent
 from minik8s.control.apiserver.bodies import protobuf_responses
+from minik8s.control.apiserver.request.warnings import warning_header_value
 from minik8s.control.apiserver.rest import content_negotiation, long_lists
 
 _GZIP_BYTES_MIN = 128 * 1024
@@ -96,10 +97,8 @@ def error_event(error: StatusError) -> WatchEvent:
 
 
 def add_warning_header(answer: web.StreamResponse, text: str) -> None:
-    """Adds a Warning header: a quoted-string of RFC 7230, without characters that a header cannot have."""
-    escaped = text.replace("\\", "\\\\").replace('"', '\\"')
-    printable = "".join(char if char.isprintable() else " " for char in escaped)
-    answer.headers.add("Warning", f'299 - "{printable}"')
+    """Adds a Warning header."""
+    answer.headers.add("Warning", warning_header_value(text))
 
 
 def indent_json(body: bytes) -> bytes:

@@ -51,7 +51,8 @@ class KubeletStreamProxy:
         """Handles one authorized stream from admission to its end. Raises StatusError if it cannot start."""
         options = stream_options.parse(request.subresource, http.query)
         document = options.admission_document()
-        exchange.warnings = await self._api.as_authorized_user(user).admit_connect(request, document)
+        warnings = await self._api.as_authorized_user(user).admit_connect(request, document)
+        exchange.warnings = (*exchange.warnings, *warnings)
         options = options.after_admission(document)
         place = await self._find_kubelet_target(request, options)
         is_ports = request.subresource == "portforward"

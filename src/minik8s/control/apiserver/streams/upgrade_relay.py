@@ -7,6 +7,7 @@ from collections.abc import Awaitable
 
 from aiohttp import web
 
+from minik8s.control.apiserver.request.warnings import warning_header_value
 from minik8s.control.apiserver.request_lifecycle import SWITCHED, RequestContext
 from minik8s.control.apiserver.streams.forwarded_headers import forwarded_response_headers
 from minik8s.control.apiserver.streams.relay import run_until_first_ends
@@ -26,9 +27,11 @@ async def relay_upgraded(
     except upgrade.UpgradeRefused as refused:
         return refused_upgrade_response(refused)
     exchange.record_response_start(SWITCHED)
-    headers = forwarded_response_headers(server.headers.items()).items()
+    headers = forwarded_response_headers(server.headers.items())
+    for warning in exchange.warnings:
+        headers.add("Warning", warning_header_value(warning))
     try:
-        client = await upgrade.accept_upgrade(http, server.headers["Upgrade"], headers)
+        client = await upgrade.accept_upgrade(http, server.headers["Upgrade"], headers.items())
     except ConnectionError:
         await server.close()
     else:
