@@ -2,12 +2,16 @@
 
 import asyncio
 import contextlib
+import datetime
 import json
 import random
 import socket
 
 import aiohttp
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import rsa
 from msgspec.structs import replace
 
 from minik8s.api.core_v1 import NAMESPACES
@@ -25,7 +29,7 @@ from minik8s.control.apiserver.reads.watch_cache import WatchCacheConfig
 from minik8s.control.apiserver.request_lifecycle import RequestLimitsConfig
 from minik8s.control.apiserver.server import ApiServer
 from minik8s.control.apiserver.storage.store import StoreError
-from minik8s.kit.crypto.tls import CertificateAuthority
+from minik8s.kit.crypto.tls import CertificateAuthority, unverified_context
 from minik8s.kit.process.run import StartError
 from minik8s.kit.time.clock import SystemClock
 from minik8s.wire.etcd import rpc_pb2 as rpc
@@ -385,3 +389,27 @@ def test_readiness_fails_while_the_store_serves_no_reads(tmp_path, monkeypatch, 
             assert (await session.get("/readyz")).status == 200
 
     asyncio.run(main())
+
+
+@scenario
+async def test_certificate_for_another_type_of_key_is_served_without_a_restart(world):
+    key = rsa.generate_private_key(65537, 2048)
+    name = x509.Name.from_rfc4514_string("CN=new")
+    now = datetime.datetime.now(datetime.UTC)
+    builder = x509.CertificateBuilder(name, name, key.public_key(), 1, now, now + datetime.timedelta(days=1))
+    certificate = builder.sign(key, hashes.SHA256())
+
+    async def served_subject(port):
+        _, writer = await asyncio.open_connection("127.0.0.1", port, ssl=unverified_context())
+        served = writer.get_extra_info("ssl_object").getpeercert(binary_form=True)
+        writer.close()
+        return x509.load_der_x509_certificate(served).subject.rfc4514_string()
+
+    async with world.serving_api() as server:
+        pem = serialization.Encoding.PEM
+        world.serving.cert_file.write_bytes(certificate.public_bytes(pem))
+        assert await served_subject(server.secure_port) == "CN=kube-apiserver", "the new key is not there yet"
+        pkcs8 = serialization.PrivateFormat.PKCS8
+        world.serving.key_file.write_bytes(key.private_bytes(pem, pkcs8, serialization.NoEncryption()))
+        assert await served_subject(server.secure_port) == "CN=new"
+        assert await served_subject(server.grpc_port) == "CN=new"

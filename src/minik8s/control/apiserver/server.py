@@ -335,13 +335,17 @@ class ApiServer:
 
 def _make_tls_context(config: ApiServerConfig, proxy_ca_file: Path | None = None) -> ssl.SSLContext:
     identity = config.identity
-    try:
+
+    def build() -> ssl.SSLContext:
         context = tls.server_context(identity)
         if proxy_ca_file:
             context.load_verify_locations(proxy_ca_file)
         elif config.core.authentication.client_authorities == ():  # Client certificates are disabled.
             context.verify_mode = ssl.CERT_NONE
         return context
+
+    try:
+        return tls.renewed_server_context(identity, build)
     except (OSError, ssl.SSLError) as error:
         files = f"{identity.cert_file}, {identity.key_file}, {identity.ca_file}"
         raise StartError(f"cannot use the certificates {files}: {error}") from error

@@ -220,6 +220,20 @@ def lazy_server_context(identity: Identity, on_error: Callable[[OSError], None])
     return context
 
 
+def renewed_server_context(identity: Identity, build: Callable[[], ssl.SSLContext]) -> ssl.SSLContext:
+    """Returns a context that leaves connections to one from `build`, and builds another when the certificate changes.
+
+    It is for certificates of users. A context that only reloads keeps one for each type of key, so that a certificate
+    for an RSA key never replaces one for ECDSA. Raises OSError, SSLError.
+    """
+    context = _RenewedContext(ssl.PROTOCOL_TLS_SERVER)
+    context.identity = identity
+    context.build = build
+    context.stamp = identity.stamp()
+    context.current = build()
+    return context
+
+
 def client_context(identity: Identity) -> ssl.SSLContext:
     """Returns a context for TLS 1.2+ clients, which present `identity` and verify the server.
 
@@ -303,6 +317,29 @@ class _LazyContext(_ReloadingContext):
             self.on_error(error)
         else:
             self.stamp = stamp
+
+
+class _RenewedContext(ssl.SSLContext):
+    """A TLS context that passes its connections on to another one, which it replaces if the certificate has changed."""
+
+    identity: Identity
+    build: Callable[[], ssl.SSLContext]
+    stamp: tuple[int, int]
+    current: ssl.SSLContext
+    alpn_protocols: tuple[str, ...] = ()
+
+    def set_alpn_protocols(self, alpn_protocols: Iterable[str]) -> None:
+        self.alpn_protocols = tuple(alpn_protocols)
+        self.current.set_alpn_protocols(self.alpn_protocols)
+
+    def wrap_bio(self, *args: Any, **options: Any) -> ssl.SSLObject:
+        with suppress(OSError, ssl.SSLError):  # The files are being replaced; the next connection tries again.
+            if (stamp := self.identity.stamp()) != self.stamp:
+                self.current = self.build()
+                self.set_alpn_protocols(self.alpn_protocols)
+                self.stamp = stamp
+        # Not the context's own method, which might load a certificate whose key is not there yet.
+        return ssl.SSLContext.wrap_bio(self.current, *args, **options)
 
 
 def write_private_file(path: Path, data: bytes) -> None:
