@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 from aiohttp import web
+from msgspec.structs import replace
 
 from minik8s.api.errors import StatusError
 from minik8s.control.apiserver.rest.logs import check_log_options
@@ -38,6 +39,23 @@ async def test_logs_stream_from_the_pods_kubelet(world):
             assert (await wrong.json())["message"] == "container x is not valid for pod p"
         gone = await session.get("/api/v1/namespaces/default/pods/p/log")
         assert (gone.status, 'Get "https://127.0.0.1' in (await gone.json())["message"]) == (500, True)
+
+
+@scenario
+async def test_reader_of_a_log_can_do_without_the_verification_of_the_kubelet(world):
+    async def logs(request: web.Request) -> web.Response:
+        return web.Response(text="one")
+
+    world.kubelet = replace(world.foreign, ca_file=world.admin.ca_file)
+    async with (
+        world.serving_api() as server,
+        world.session(server, world.admin) as session,
+        kubelet(world, logs) as port,
+    ):
+        await pod_on_node(session, port)
+        path = "/api/v1/namespaces/default/pods/p/log"
+        assert await (await session.get(path, params={"insecureSkipTLSVerifyBackend": "true"})).text() == "one"
+        assert "x509: certificate signed by unknown authority" in await (await session.get(path)).text()
 
 
 def test_smallest_valid_log_options_are_accepted():

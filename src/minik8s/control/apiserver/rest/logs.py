@@ -14,6 +14,7 @@ from minik8s.api.errors import StatusError
 from minik8s.api.request import Request
 from minik8s.control.apiserver.bodies.validation_causes import forbidden, invalid
 from minik8s.control.apiserver.handler import UserRequestHandler
+from minik8s.control.apiserver.reads.list_options import parse_boolean_parameter
 from minik8s.control.apiserver.streams.kubelet_lookup import (
     CONNECT_TIMEOUT_S,
     KubeletTls,
@@ -21,6 +22,7 @@ from minik8s.control.apiserver.streams.kubelet_lookup import (
     get_core_object,
     pod_kubelet_address,
 )
+from minik8s.kit.net.connection_errors import go_error_message
 from minik8s.kit.net.http_client import open_session
 
 _PASSED_ON = ("follow", "previous", "sinceSeconds", "sinceTime", "timestamps", "tailLines", "limitBytes")
@@ -66,16 +68,18 @@ async def open_log(
     path = f"/containerLogs/{request.namespace}/{request.name}/{container}"
     query = {name: request.query[name] for name in _PASSED_ON if name in request.query}
     url = URL.build(scheme="https", host=place[0], port=place[1], path=path, query=query)
+    skips_verification = parse_boolean_parameter(request.query.get("insecureSkipTLSVerifyBackend", "false"))
+    context = kubelets.unverifying_tls_context() if skips_verification else kubelets.tls_context()
     timeout = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_TIMEOUT_S)
     async with open_session(timeout=timeout, auto_decompress=False) as session:
         try:
             # No redirects: they could send the client certificate to another server (CVE-2020-8559).
-            async with session.get(url, ssl=kubelets.tls_context(), allow_redirects=False) as response:
+            async with session.get(url, ssl=context, allow_redirects=False) as response:
                 if response.status != 200:
                     raise _kubelet_error(response.status, await response.text())
                 yield response.content.iter_any()
         except aiohttp.ClientError as error:
-            raise StatusError("", f'Get "{url}": {error}', code=500) from error
+            raise StatusError("", f'Get "{url}": {go_error_message(error)}', code=500) from error
 
 
 def _kubelet_error(status: int, text: str) -> StatusError:

@@ -28,11 +28,24 @@ class KubeletTls:
 
     def tls_context(self) -> ssl.SSLContext:
         """Returns the TLS context. Raises StatusError InternalError without an identity."""
+        if self._context is None:
+            self._context = self._new_context()
+        return self._context
+
+    def unverifying_tls_context(self) -> ssl.SSLContext:
+        """Returns a TLS context that accepts any certificate. Raises StatusError InternalError without an identity.
+
+        It is only for logs, whose path is fixed. A reader asks for it if a kubelet's certificate has expired.
+        """
+        context = self._new_context()
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_NONE
+        return context
+
+    def _new_context(self) -> ssl.SSLContext:
         if self._identity is None:
             raise errors.internal("the apiserver was started without --kubelet-client-certificate")
-        if self._context is None:
-            self._context = tls.kubelet_client_context(self._identity)
-        return self._context
+        return tls.kubelet_client_context(self._identity)
 
 
 async def pod_kubelet_address(handler: UserRequestHandler, pod: Document) -> tuple[str, int] | None:
