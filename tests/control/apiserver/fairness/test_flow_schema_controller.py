@@ -11,6 +11,7 @@ from minik8s.control.apiserver.fairness.defaults import AUTOUPDATE, LEVELS, SCHE
 from minik8s.control.apiserver.fairness.flow_schema_controller import FlowSchemaController
 from minik8s.control.apiserver.request.users import SERVER
 from minik8s.kit.time.clock import SystemClock
+from tests.clocks import HandClock
 from tests.control.apiserver.harness import local_api, scenario
 
 PLACE = ("flowcontrol.apiserver.k8s.io", "v1")
@@ -90,3 +91,24 @@ async def test_dangling_schema_is_marked_and_obsolete_defaults_are_deleted():
         assert (says["status"], says["reason"]) == ("True", "NotFound") and '"nowhere"' in says["message"]
         with pytest.raises(StatusError, match="not found"):
             await world.call("get", "flowschemas", "old")
+
+
+@scenario
+async def test_status_that_another_server_keeps_changing_is_corrected_six_times_a_minute():
+    async with local_api() as api:
+        world = World(api)
+        clock = HandClock(1_800_000_000.0)
+        keeper = FlowSchemaController(world.api, asyncio.Event(), clock)
+
+        async def is_corrected():
+            wrong = msgspec.json.encode({"status": {"conditions": [{"type": "Dangling", "status": "True"}]}})
+            await world.api.call(
+                Request("patch", *PLACE, "flowschemas", "", "probes", "status", {}, wrong, MERGE_PATCH)
+            )
+            await keeper.reconcile_all()
+            return (await world.call("get", "flowschemas", "probes"))["status"]["conditions"][0]["status"] == "False"
+
+        await world.keeper.reconcile_all()
+        assert [await is_corrected() for _ in range(7)] == [True] * 6 + [False]
+        clock.at_s += 60
+        assert await is_corrected()

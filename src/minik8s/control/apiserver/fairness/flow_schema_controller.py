@@ -7,6 +7,7 @@ Several API servers may run this controller at the same time.
 
 import asyncio
 import contextlib
+from collections import deque
 from collections.abc import Collection, Iterable, Mapping
 
 import msgspec
@@ -24,6 +25,7 @@ log = get_logger(__name__)
 _GROUP = "flowcontrol.apiserver.k8s.io"
 PRODUCER, CONSUMER = "api-priority-and-fairness-config-producer-v1", "api-priority-and-fairness-config-consumer-v1"
 _EVERY_S = 60.0
+_STATUS_WRITES_MAX = 6  # of one FlowSchema within _EVERY_S, as upstream: API servers that disagree would never stop
 _FIRSTS = {"prioritylevelconfigurations": LEVELS, "flowschemas": SCHEMAS}
 _encode = msgspec.json.Encoder().encode
 _decode = msgspec.json.Decoder().decode
@@ -78,6 +80,7 @@ class FlowSchemaController:
         self._api = api
         self._changed = changed
         self._clock = clock
+        self._status_writes: deque[tuple[float, str]] = deque()  # the recent ones: time, and name of the FlowSchema
 
     async def run(self) -> None:
         """Reconciles until cancelled."""
@@ -108,10 +111,21 @@ class FlowSchemaController:
         )
 
     async def _update_dangling_condition(self, schema: Document, levels: Collection[str]) -> None:
-        if says := with_dangling_condition(schema, levels, timestamp(self._clock)):
+        says = with_dangling_condition(schema, levels, timestamp(self._clock))
+        if says and self._admit_status_write(schema["metadata"]["name"]):
             place = ("patch", _GROUP, "v1", "flowschemas", "", schema["metadata"]["name"], "status")
             body = _encode({"status": {"conditions": [says]}})
             await self._send_ignoring_races(Request(*place, {"fieldManager": CONSUMER}, body, MERGE_PATCH))
+
+    def _admit_status_write(self, name: str) -> bool:
+        """Counts a write of a FlowSchema's status. Returns False if it must wait for a later round."""
+        now_s = self._clock.monotonic_s()
+        while self._status_writes and self._status_writes[0][0] <= now_s - _EVERY_S:
+            self._status_writes.popleft()
+        if sum(written == name for _, written in self._status_writes) >= _STATUS_WRITES_MAX:
+            return False
+        self._status_writes.append((now_s, name))
+        return True
 
     async def _write_object(self, verb: str, plural: str, name: str, document: Document | None = None) -> None:
         body = _encode(document) if document else b""
