@@ -119,3 +119,9 @@ def test_provisioning_respects_the_storage_capacity_of_the_driver(capacities, te
     known = {str(number): one for number, one in enumerate(capacities)}
     found = replace(found, drivers={LATE.provisioner: driver}, capacities=known)
     assert reasons(found, "n1") == [why]
+
+
+def test_claim_that_the_binder_has_annotated_is_bound_before_its_phase_says_so():
+    annotated = claim(volumeName="v")
+    annotated.metadata.annotations = {volume_matching.BIND_COMPLETED: "yes"}
+    assert pod_volume_needs(pod("c"), storage([annotated])).bound == [annotated]

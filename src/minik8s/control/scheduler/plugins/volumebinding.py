@@ -96,7 +96,7 @@ def pod_volume_needs(pod: Pod, storage: StorageObjects) -> PodVolumeNeeds:
             return PodVolumeNeeds(
                 f'persistentvolumeclaim "{name}" bound to non-existent persistentvolume "{_volume_name(claim)}"'
             )
-        if volume_matching.is_bound(claim):
+        if _is_binding_complete(claim):
             bound.append(claim)
         elif volume_matching.waits_for_consumer(
             storage.classes.get(volume_matching.storage_class_name(claim))
@@ -108,6 +108,12 @@ def pod_volume_needs(pod: Pod, storage: StorageObjects) -> PodVolumeNeeds:
         return PodVolumeNeeds(bound=bound, storage=storage)
     reserved = {key_of(claim): volume for claim in waiting if (volume := _reserved_volume(claim, storage))}
     return PodVolumeNeeds(bound=bound, waiting=waiting, storage=storage, reserved=reserved)
+
+
+def _is_binding_complete(claim: PersistentVolumeClaim) -> bool:
+    """Whether a claim has its volume. As upstream, the binder's annotation is enough: the phase follows it."""
+    is_annotated = bool(volume_matching.get_annotation(claim, volume_matching.BIND_COMPLETED))
+    return volume_matching.is_bound(claim) or (is_annotated and bool(_volume_name(claim)))
 
 
 def _reserved_volume(claim: PersistentVolumeClaim, storage: StorageObjects) -> PersistentVolume | None:
