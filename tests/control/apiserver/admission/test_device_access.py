@@ -11,6 +11,7 @@ from minik8s.control.apiserver.request.users import User
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 
 ADMIN_ACCESS = {"devices": {"requests": [{"name": "r", "exactly": {"deviceClassName": "gpu", "adminAccess": True}}]}}
+CONSUMER = {"resource": "pods", "name": "p", "uid": "1"}
 RESULT = {"request": "r", "driver": "a.b", "pool": "p", "device": "d"}
 
 
@@ -86,3 +87,5 @@ async def test_resource_claim_allocation_and_device_status_need_extra_permission
         await patch("any-node", {"devices": [device | {"data": {"a": 1}}]}, "n2")
         with pytest.raises(StatusError, match="Forbidden"):
             await patch("none", {"devices": None})
+        with pytest.raises(StatusError, match=r"resourceclaims/binding.*must be an allocated device"):
+            await patch("any-node", {"reservedFor": [CONSUMER], "devices": [device | {"device": "other"}]})

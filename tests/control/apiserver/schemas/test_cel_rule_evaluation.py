@@ -136,3 +136,10 @@ def test_comparison_of_different_types_is_reported():
         "spec: Invalid value: \"object\": 'no such overload': call arguments did not match a supported operator, "
         "function or macro signature for rule: self.a > 1"
     ]
+
+
+def test_stored_list_is_refused_if_its_field_has_become_an_object_with_rules_for_items():
+    items = {"type": "integer", "x-kubernetes-validations": [{"rule": "self < 3"}]}
+    assert broken({"type": "array", "items": items}, [1], [1]) == []
+    [error] = broken({"type": "object", "items": items}, [1], [1])
+    assert error.startswith('spec[0]: Invalid value: "integer": rule compiler initialization error')

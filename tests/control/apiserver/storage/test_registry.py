@@ -13,7 +13,9 @@ from minik8s.control.apiserver.storage.registry import (
     RelatedObjectChanged,
     RelatedObjectWrite,
     UniqueValueTaken,
+    to_status_error,
 )
+from minik8s.control.apiserver.storage.store import StoreError
 from minik8s.control.apiserver.storage.stored_object import key_prefix, object_key
 from minik8s.wire.etcd.rpc_pb2 import CompactionRequest
 from tests.control.apiserver.faultystores import LOST_AFTER, LOST_BEFORE, FaultyStore
@@ -236,3 +238,9 @@ async def test_two_object_transaction_with_a_lost_request_or_response_is_applied
         )
         after = await calm.get(beside_key)
         assert (after.document()["data"], after.version) == ({"used": "1"}, 2)
+
+
+def test_object_above_the_limit_of_grpc_gets_the_message_that_users_know():
+    error = to_status_error(StoreError("RESOURCE_EXHAUSTED", "grpc: received message larger than max (3 vs. 2)"))
+    assert error.code == 413
+    assert error.message.endswith("ResourceExhausted desc = trying to send message larger than max (3 vs. 2)")

@@ -48,3 +48,13 @@ async def test_component_statuses_are_served_with_a_deprecation_warning():
         assert COMPONENTSTATUSES.table_row(scheduler, 0) == ["scheduler", "Unhealthy", "", why]
         with pytest.raises(StatusError, match="not found"):
             await made.get("componentstatuses", "dns", namespace="")
+
+
+@pytest.mark.parametrize(
+    ("query", "names"), [({"labelSelector": "a=b"}, []), ({"fieldSelector": "metadata.name=scheduler"}, ["scheduler"])]
+)
+@scenario
+async def test_component_statuses_are_selected(query, names):
+    async with cluster() as made:
+        answer = await made.core.api.as_user(ADMIN).call(Request("list", "", "v1", "componentstatuses", query=query))
+        assert [status["metadata"]["name"] for status in msgspec.json.decode(answer.body)["items"]] == names

@@ -6,6 +6,7 @@ Created by `chain_builder`, called by `writes.admission_pipeline`.
 from collections.abc import Iterable, Sequence
 
 from minik8s.api.documents import Document
+from minik8s.api.errors import Cause
 from minik8s.control.apiserver.request.admission import EVERYTHING, AdmissionAttributes, AdmissionPlugin
 
 _Place = tuple[str, str, str]  # group, plural, subresource
@@ -34,6 +35,13 @@ class AdmissionChain:
         """
         for plugin in _plugins_for_request(self._mutating[attributes.operation], attributes):
             await plugin.mutate(document, attributes)
+
+    async def permission_errors(self, document: Document, attributes: AdmissionAttributes) -> list[Cause]:
+        """Returns the errors that the validating plugins add to those of an invalid object."""
+        causes: list[Cause] = []
+        for plugin in _plugins_for_request(self._validating[attributes.operation], attributes):
+            causes += await plugin.permission_errors(document, attributes)
+        return causes
 
     async def validate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Runs the validating plugins. Raises StatusError if one rejects the request."""

@@ -12,6 +12,7 @@ from collections.abc import Iterable
 
 from minik8s.api import errors
 from minik8s.api.documents import Document
+from minik8s.api.errors import Cause
 from minik8s.api.validation_causes import forbidden
 from minik8s.control.apiserver.admission.authorizing_plugin import AuthorizingPlugin
 from minik8s.control.apiserver.request.admission import AdmissionAttributes
@@ -30,10 +31,15 @@ class DeviceAccessCheck(AuthorizingPlugin):
 
     async def validate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Raises StatusError Invalid, as upstream."""
+        if causes := await self.permission_errors(document, attributes):
+            raise errors.invalid(attributes.resource.kind, _GROUP, attributes.name, causes)
+
+    async def permission_errors(self, document: Document, attributes: AdmissionAttributes) -> list[Cause]:
+        causes = []
         path = _admin_access_field_path(document, attributes)
         if path and not await _has_admin_access_label(attributes):
             why = f"admin access to devices requires the `{_LABEL}: true` label on the containing namespace"
-            raise _invalid_claim_error(attributes, path, why)
+            causes.append(forbidden(path, why))
         if attributes.subresource and _allocation_and_reservations(document) != _allocation_and_reservations(
             attributes.old or {}
         ):
@@ -43,12 +49,13 @@ class DeviceAccessCheck(AuthorizingPlugin):
             ):
                 why = "changing status.allocation or status.reservedFor requires "
                 why += f'resource="resourceclaims/binding", verb="{verb}" permission: {refusal}'
-                raise _invalid_claim_error(attributes, "status.allocation", why)
+                causes.append(forbidden("status.allocation", why))
         if attributes.subresource and (document.get("status") or {}).get("allocation"):
-            await self._check_driver_permissions(document, attributes)
+            causes += await self._driver_permission_errors(document, attributes)
+        return causes
 
-    async def _check_driver_permissions(self, document: Document, attributes: AdmissionAttributes) -> None:
-        """Raises StatusError Invalid if the user may not change the state of devices of these drivers."""
+    async def _driver_permission_errors(self, document: Document, attributes: AdmissionAttributes) -> list[Cause]:
+        """Returns an error for each driver whose devices change their state without the user's permission."""
         verb = attributes.request.verb if attributes.request else attributes.verb
         verbs = [f"arbitrary-node:{verb}"]
         if _is_service_account_on_node(attributes, _allocated_node_name(document["status"]["allocation"])):
@@ -58,8 +65,7 @@ class DeviceAccessCheck(AuthorizingPlugin):
             if refusal := await self._driver_forbidden_message(attributes, verbs, driver):
                 why = f'changing status.devices requires resource="resourceclaims/driver", verb="[{" ".join(verbs)}]" '
                 causes.append(forbidden("status.devices", f"{why}permission: {refusal}"))
-        if causes:
-            raise errors.invalid(attributes.resource.kind, _GROUP, attributes.name, causes)
+        return causes
 
     async def _driver_forbidden_message(
         self, attributes: AdmissionAttributes, verbs: Iterable[str], driver: str
@@ -137,7 +143,3 @@ def _is_service_account_on_node(attributes: AdmissionAttributes, node: str) -> b
     """Returns whether the user is a ServiceAccount whose pod is on this node."""
     is_account = attributes.user_name.startswith("system:serviceaccount:")
     return bool(node) and is_account and [*attributes.extra.get(_NODE_NAME, ())] == [node]
-
-
-def _invalid_claim_error(attributes: AdmissionAttributes, path: str, why: str) -> errors.StatusError:
-    return errors.invalid(attributes.resource.kind, _GROUP, attributes.name, [forbidden(path, why)])

@@ -162,5 +162,12 @@ class AdmissionPlugin:
     async def mutate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Changes the document in place. Raises StatusError to reject the request."""
 
+    async def permission_errors(self, document: Document, attributes: AdmissionAttributes) -> list[Cause]:
+        """Returns the fields that the user may not set, to be reported together with the errors of an invalid object.
+
+        A valid object is refused by `validate`.
+        """
+        return []
+
     async def validate(self, document: Document, attributes: AdmissionAttributes) -> None:
         """Raises StatusError to reject the request."""

@@ -124,11 +124,20 @@ class _RuleEvaluator:
                 elif place.additional and name not in place.node.properties:
                     self.evaluate_tree(place.additional, item, before.get(name), f"{path}[{name}]", is_kept=is_kept)
         elif isinstance(value, list) and place.items:
+            if place.node.type == "object":  # The list was stored under an earlier schema.
+                self._refuse_untyped_rules(place.items, value, path)
+                return
             schema = place.node.schema
             before_by_key = items_by_key(old, schema) if isinstance(old, list) else {}
             for index, item in enumerate(value):
                 earlier = before_by_key.get(list_item_key(item, schema))
                 self.evaluate_tree(place.items, item, earlier, f"{path}[{index}]", is_kept=is_kept)
+
+    def _refuse_untyped_rules(self, items: CompiledRules, value: list[Any], path: str) -> None:
+        """Fails the rules under the `items` of an object, for which upstream finds no type."""
+        why = "rule compiler initialization error: failed to convert to declType for CEL validation rules"
+        if items.rules:
+            self.found += [invalid(f"{path}[{index}]", items.node.type, why) for index in range(len(value))]
 
     def _evaluate_node_rules(
         self, rules: Sequence[ValidationRule], place: CompiledRules, value: Any, old: Any, path: str

@@ -392,8 +392,12 @@ def to_status_error(error: StoreError) -> StatusError:
         return errors.expired("The resourceVersion for the provided list is too old.")
     if error.code == "OUT_OF_RANGE":
         return errors.timeout("Too large resource version")
-    if "request is too large" in error.text or "received message larger than max" in error.text:
+    if "request is too large" in error.text:
         return StatusError("RequestEntityTooLarge", error.text)
+    _, is_above_limit, sizes = error.text.partition("received message larger than max")
+    if is_above_limit:  # Upstream's client of etcd refuses to send it, with the message that users search for.
+        text = f"rpc error: code = ResourceExhausted desc = trying to send message larger than max{sizes}"
+        return StatusError("RequestEntityTooLarge", text)
     if error.code in ("UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED", "RESOURCE_EXHAUSTED"):
         # Without Retry-After, because retries were made here; kubectl would silently retry ten more times.
         return errors.service_unavailable(f"the store is not available: {error.text}", retry_after_s=0)

@@ -5,6 +5,7 @@ the Lease that the leader renews. (Upstream checks health ports on its own machi
 the local clock, so clocks must agree to a second.
 """
 
+from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
 
@@ -13,6 +14,7 @@ import msgspec
 from minik8s.api import errors
 from minik8s.api.documents import Document
 from minik8s.api.request import Response
+from minik8s.api.syntax.selectors import parse_field_selector, parse_label_selector
 from minik8s.control.apiserver.request.admission import AdmissionReader
 from minik8s.control.apiserver.request.write_call import WriteCall
 from minik8s.control.apiserver.storage.store import Store, StoreError
@@ -30,10 +32,11 @@ class ComponentStatusHandler(msgspec.Struct, frozen=True):
     clock: Clock
 
     async def get_or_list(self, call: WriteCall) -> Response:
-        """Returns the list, or one ComponentStatus. Raises StatusError NotFound."""
+        """Returns the list, or one ComponentStatus. Raises StatusError NotFound, BadRequest."""
         statuses = [_component_status(name, await self._lease_holder_error(lease)) for name, lease in _LEASES.items()]
         statuses.append(_component_status("etcd-0", await self._store_health_error()))
         if call.request.verb == "list":
+            statuses = _selected(statuses, call.request.query)
             if call.request.has_bare_items:
                 statuses = [{name: each[name] for name in ("metadata", "conditions")} for each in statuses]
             return _json_response(
@@ -65,6 +68,15 @@ def lease_health_error(name: str, lease: Document | None, now_s: float) -> str:
     if silent_s > spec.get("leaseDurationSeconds", 0) + _CLOCKS_DIFFER_S:
         return f"{spec['holderIdentity']} has not renewed the lease kube-system/{name} for {silent_s:.0f}s"
     return ""
+
+
+def _selected(statuses: list[Document], query: Mapping[str, str]) -> list[Document]:
+    """Returns the statuses that the selectors of a list choose. They have no labels. Raises StatusError BadRequest."""
+    labels = parse_label_selector(query.get("labelSelector", ""))
+    fields = parse_field_selector(query.get("fieldSelector", ""))
+    if not labels.matches({}):
+        return []
+    return [status for status in statuses if fields.matches({"metadata.name": status["metadata"]["name"]})]
 
 
 def _component_status(name: str, error: str) -> Document:

@@ -200,6 +200,8 @@ class AdmissionPipeline:
             elif resource.custom:
                 causes += await resource.custom.validate(document, old, causes)
             if causes:
+                if not call.is_admitted:
+                    causes = await self._chain.permission_errors(document, attributes) + causes
                 raise errors.invalid(resource.kind, resource.group, document["metadata"].get("name", ""), causes)
             await run_in_thread_if_large(
                 resource, size_bytes, partial(_collect_warnings, call, document, old, attributes)
