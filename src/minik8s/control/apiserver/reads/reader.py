@@ -49,6 +49,7 @@ _NO_PROGRESS_TIMEOUT_S = 0.5
 _HISTORY_READS_MAX = 3
 _GET_PATIENCE_S = 0.004  # longer than an event takes to arrive after the response to its write
 _FILL_TIMEOUT_S = 10.0
+_WATCH_TIMEOUT_S = 1800  # as upstream: a watch without timeoutSeconds lasts between this and twice as long
 _WATCH_TIMEOUT_S_MAX = 7 * 24 * 3600  # beyond it, timers overflow
 _PAGE_OBJECTS_MIN = 500  # page size for reads with a selector, which may match few objects
 _CONTINUE_EXPIRED = (
@@ -158,7 +159,8 @@ class Reader:
             newest=self,
         )
         # As upstream: 30 to 60 minutes, so that clients are distributed among API servers again.
-        watcher.end_after_timeout(min(options.timeout_s, _WATCH_TIMEOUT_S_MAX) or self._rng.uniform(1800, 3600))
+        timeout_s = options.timeout_s or self._rng.uniform(_WATCH_TIMEOUT_S, 2 * _WATCH_TIMEOUT_S)
+        watcher.end_after_timeout(min(timeout_s, _WATCH_TIMEOUT_S_MAX))
         return watcher
 
     @property
