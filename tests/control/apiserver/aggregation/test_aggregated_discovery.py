@@ -21,7 +21,7 @@ async def listed_versions(session):
     """The versions of the fruits' group in aggregated discovery."""
     groups = (await (await session.get("/apis", headers=GROUP_LIST)).json())["items"]
     versions = next((group["versions"] for group in groups if group["metadata"]["name"] == "fruit.example.org"), [])
-    return [(version["version"], version["freshness"], version["resources"]) for version in versions]
+    return [(version["version"], version["freshness"], version.get("resources")) for version in versions]
 
 
 @scenario
@@ -68,7 +68,7 @@ async def test_group_with_a_high_priority_is_listed_before_the_builtin_ones(tmp_
     ("verbs", "expected"),
     [
         (["get"], ("v1", "Current", [{"resource": "fruits", "responseKind": {}, "verbs": ["get"]}])),
-        (5, ("v1", "Stale", [])),
+        (5, ("v1", "Stale", None)),
     ],
 )
 @scenario

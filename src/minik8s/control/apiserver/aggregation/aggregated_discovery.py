@@ -82,7 +82,7 @@ def merge_aggregated_discovery(document: Document, remotes: Iterable[AggregatedG
         by_group[remote.group]["versions"].append(
             {
                 "version": remote.version,
-                "resources": remote.resources,
+                **({"resources": remote.resources} if remote.resources else {}),
                 "freshness": "Current" if remote.is_current else "Stale",
             }
         )

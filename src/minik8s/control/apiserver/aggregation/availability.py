@@ -186,8 +186,11 @@ class ApiServiceController:
         verdict = "all checks passed"
         if problem is None:
             try:
-                resources = await self._discover_resources(remote)
+                status, body = await self._fetch(remote, remote.path)
+                resources = await self._discover_resources(remote, body if status == 200 else b"")
                 version = replace(version, resources=resources, openapi_url=await self._find_openapi_url(remote))
+                if not 200 <= status < 300:  # As upstream: only the status counts, and it does not stop discovery.
+                    raise ValueError(f"unexpected status {status}")
             except BackendNotRunning as error:  # Stale discovery would block the deletion of namespaces.
                 version = replace(version, resources=())
                 verdict = f"not checked: {error}"
@@ -195,13 +198,14 @@ class ApiServiceController:
                 where = f"https://{remote.service.get('name')}.{remote.service.get('namespace')}.svc{remote.path}"
                 problem = "FailedDiscoveryCheck", f"failing or missing response from {where}: {error}"
         self._remotes.update_group_version(remote.name, version)
+        is_well = problem is None and version.resources is not None
         if not remote.is_declared:
-            return version.resources is not None
+            return is_well
         if problem:
             await self._update_available_condition(remote.name, "False", *problem)
         else:
             await self._update_available_condition(remote.name, "True", "Passed", verdict)
-        return version.resources is not None
+        return is_well
 
     async def _backing_service_error(self, remote: AggregatedApi) -> tuple[str, str] | None:
         return service_endpoints_error(
@@ -210,14 +214,11 @@ class ApiServiceController:
             await self._looks.list("endpointslices", remote.service["namespace"]),
         )
 
-    async def _discover_resources(self, remote: AggregatedApi) -> Sequence[Document] | None:
-        """Returns the resources of a group version, or None if its server responds, but lists them in neither format.
+    async def _discover_resources(self, remote: AggregatedApi, body: bytes) -> Sequence[Document] | None:
+        """Returns the resources of a group version, or None if its server lists them in neither format.
 
-        Raises one of _FAILURES if the server is not available. As upstream, only the status of the response counts.
+        `body` is the response for the path of the group version.
         """
-        status, body = await self._fetch(remote, remote.path)
-        if not 200 <= status < 300:
-            raise ValueError(f"unexpected status {status}")
         with contextlib.suppress(ValueError, msgspec.DecodeError):
             return resources_of_resource_list(body, remote.group, remote.version)
         try:
