@@ -18,7 +18,7 @@ async def test_apiservice_backed_by_simulated_pods_is_available_without_resource
         accept = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
         async with session.get("/apis", headers={"Accept": accept}) as answer:
             groups = {item["metadata"]["name"]: item for item in (await answer.json())["items"]}
-        assert groups["fruit.example.org"]["versions"] == [{"version": "v1", "resources": [], "freshness": "Current"}]
+        assert groups["fruit.example.org"]["versions"] == [{"version": "v1", "freshness": "Current"}]
         async with session.get("/apis/fruit.example.org/v1") as answer:
             assert (await answer.json())["resources"] == []
         async with session.get("/apis/fruit.example.org/v1/fruits") as answer:

@@ -123,7 +123,7 @@ def _is_mirrored(endpoints: Endpoints, service: Service | None) -> bool:
 def _repacked_subsets(endpoints: Endpoints) -> list[tuple[list[Document], list[Document]]]:
     """Returns ports, and the endpoints that offer them, the ready ones first.
 
-    Ports with the same endpoints are joined, however the subsets were written, as by upstream's `RepackSubsets`.
+    Ports with the same endpoints are joined, however the subsets were written, as upstream does.
     """
     subsets: dict[frozenset[tuple[_AddressKey, bool]], tuple[list[Document], list[Document]]] = {}
     for port, entries in _endpoints_by_port(endpoints).items():
