@@ -8,7 +8,10 @@ from minik8s.api.core_v1 import ENDPOINTS, SERVICES, Endpoints
 from minik8s.api.discovery_v1 import ENDPOINTSLICES
 from minik8s.client.client import Client
 from minik8s.control.controllers.network.apiserver_endpoints import ApiServerEndpointsController
-from minik8s.control.controllers.network.endpointslice_mirroring import EndpointSliceMirroringController, mirrored_slices
+from minik8s.control.controllers.network.endpointslice_mirroring import (
+    EndpointSliceMirroringController,
+    mirrored_slices,
+)
 from tests.control.apiserver.harness import ADMIN, local_api, scenario
 from tests.control.controllers.running import controllers
 from tests.sim.control.steered import in_virtual_time, settle, steered_controllers

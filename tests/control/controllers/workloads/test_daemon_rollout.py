@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from tests.control.controllers.daemons import daemon, decide, names, nodes
-from tests.control.controllers.factories import at
+from tests.control.controllers.factories import at, node
 
 
 def test_missing_daemon_pod_is_created_and_the_newer_duplicate_is_deleted():
@@ -47,3 +47,22 @@ OLD = {"revision": "old"}
 def test_daemonset_rolling_update_respects_max_unavailable(spec, pods, create, delete):
     decided = decide(nodes(3), pods, **spec)
     assert (decided.create, names(decided.delete)) == (create, delete)
+
+
+@pytest.mark.parametrize(
+    ("spec", "pods", "delete"),
+    [
+        ({}, [daemon("a", "n0"), daemon("left", "tainted", **OLD)], ["left"]),
+        ({}, [daemon("a", "n0", ready=False), daemon("left", "tainted", **OLD)], []),
+        ({}, [daemon("a", "n0"), daemon("current", "tainted")], []),
+        ({"strategy": "OnDelete"}, [daemon("a", "n0"), daemon("left", "tainted", **OLD)], []),
+        ({"surge": 1}, [daemon("a", "n0"), daemon("left", "tainted", **OLD)], ["left"]),
+        ({"surge": 1}, [daemon("a", "n0", ready=False), daemon("left", "tainted", **OLD)], []),
+        ({"surge": 1}, [daemon("a", "n0", ready=False), daemon("left", "tainted", ready=False, **OLD)], ["left"]),
+    ],
+    ids=["goes", "waits", "current", "on delete", "goes with surge", "waits with surge", "useless with surge"],
+)
+def test_rolling_update_removes_old_pods_from_nodes_whose_taint_forbids_new_ones(spec, pods, delete):
+    tainted = node("tainted", taints=[{"key": "gpu", "effect": "NoSchedule"}])
+    decided = decide([*nodes(1), tainted], pods, **spec)
+    assert (decided.create, names(decided.delete)) == ([], delete)

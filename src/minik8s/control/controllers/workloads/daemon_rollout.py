@@ -20,7 +20,7 @@ from minik8s.control.controllers.workloads.rollout import resolve_int_or_percent
 
 
 class NodeWithDaemonPods(msgspec.Struct, frozen=True):
-    """A node that should have a daemon pod, and its existing pods. Scheduled pods come first, then older ones."""
+    """A node that should or may have a daemon pod, and its pods. Scheduled pods come first, then older ones."""
 
     node: str
     pods: Sequence[Pod]
@@ -51,8 +51,13 @@ class NodeWithDaemonPods(msgspec.Struct, frozen=True):
         return min((wait for pod in self.pods if (wait := self.pod_available_in_s(pod))), default=None)
 
 
-def plan_rolling_update(daemonset: DaemonSet, places: Sequence[NodeWithDaemonPods]) -> tuple[list[str], list[Pod]]:
-    """Returns the nodes on which to create a pod, and the pods to delete."""
+def plan_rolling_update(
+    daemonset: DaemonSet, places: Sequence[NodeWithDaemonPods], tolerated: Sequence[NodeWithDaemonPods] = ()
+) -> tuple[list[str], list[Pod]]:
+    """Returns the nodes on which to create a pod, and the pods to delete.
+
+    On the nodes of `tolerated`, a taint lets pods stay but forbids new ones. Their old pods go without a successor.
+    """
     create = [place.node for place in places if not place.pods]
     strategy = daemonset.spec.updateStrategy
     rolling = strategy.rollingUpdate if strategy else None
@@ -62,9 +67,9 @@ def plan_rolling_update(daemonset: DaemonSet, places: Sequence[NodeWithDaemonPod
         return create, delete
     if surge:
         more, less = _plan_with_surge(places, surge)
-        return create + more, delete + less
+        return create + more, delete + less + _pods_without_successor(places, tolerated)
     unavailable = resolve_int_or_percent((rolling and rolling.maxUnavailable) or 1, len(places), math.ceil)
-    return create, delete + _plan_without_surge(places, max(unavailable, 1))
+    return create, delete + _plan_without_surge([*places, *tolerated], max(unavailable, 1))
 
 
 def _surplus_pods(place: NodeWithDaemonPods, *, surge: int) -> list[Pod]:
@@ -109,3 +114,17 @@ def _plan_with_surge(places: Sequence[NodeWithDaemonPods], allowed: int) -> tupl
         else:
             allowed -= 1
     return urgent + rest[: max(0, allowed)], delete
+
+
+def _pods_without_successor(places: Sequence[NodeWithDaemonPods], tolerated: Sequence[NodeWithDaemonPods]) -> list[Pod]:
+    """Returns the old pods of `tolerated` to delete with surge: as many pods stay available as there are `places`."""
+    available = 0
+    for place in (*places, *tolerated):
+        pods = place.live_pods(new=False) or place.live_pods(new=True)
+        available += bool(pods) and place.pod_available_in_s(pods[0]) == 0
+    useless: list[Pod] = []
+    useful: list[Pod] = []
+    for place in tolerated:
+        for pod in place.live_pods(new=False)[:1]:
+            (useful if place.pod_available_in_s(pod) == 0 else useless).append(pod)
+    return useless + useful[: max(0, available - len(places))]

@@ -74,16 +74,19 @@ def plan_daemonset(
         # As upstream, a pod that only a finalizer keeps does not occupy its node.
         if pod_rules.is_terminating_unfinished(pod) or not is_terminating(pod):
             by_node.setdefault(daemon_pods.target_node_name(pod), []).append(pod)
-    places, misplaced = [], 0
+    places: list[NodeWithDaemonPods] = []
+    tolerated: list[NodeWithDaemonPods] = []
+    misplaced = 0
     for node in sorted(nodes, key=lambda node: node.metadata.name):
         here = by_node.pop(node.metadata.name, [])
         fits, may_stay = daemon_pods.node_eligibility(daemonset, node)
+        place = NodeWithDaemonPods(node.metadata.name, here, revision, daemonset.spec.minReadySeconds or 0, now_s)
         if fits:
-            places.append(
-                NodeWithDaemonPods(node.metadata.name, here, revision, daemonset.spec.minReadySeconds or 0, now_s)
-            )
+            places.append(place)
         elif here:
             misplaced += 1
+            if may_stay:
+                tolerated.append(place)
         if may_stay:
             _replace_finished_pods(actions, [pod for pod in here if not is_terminating(pod)], resting or {}, now_s)
         else:
@@ -91,12 +94,12 @@ def plan_daemonset(
     # Delete unscheduled pods of deleted nodes: they can never run. Scheduled ones are garbage-collected.
     actions.displaced += [pod for here in by_node.values() for pod in here if not (pod.spec and pod.spec.nodeName)]
     del actions.displaced[BURST:]
-    create, delete = plan_rolling_update(daemonset, places)
+    create, delete = plan_rolling_update(daemonset, places, tolerated)
     actions.create = create[:BURST]
     ended = {pod.metadata.uid for pod in actions.ended}
     actions.delete = [*actions.displaced, *(pod for pod in delete if pod.metadata.uid not in ended)][:BURST]
     actions.status = _daemonset_status(daemonset, places, misplaced)
-    waits = [place.available_in_s for place in places if place.available_in_s]
+    waits = [place.available_in_s for place in (*places, *tolerated) if place.available_in_s]
     actions.again_s = min([*waits, *([actions.again_s] if actions.again_s else [])], default=None)
     return actions
 
