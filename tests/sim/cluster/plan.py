@@ -60,7 +60,7 @@ def draw_plan(seed: int, theme_name: str | None = None) -> Plan:
     rng = random.Random(seed)
     name = theme_name or list(THEMES)[seed % len(THEMES)]
     theme = THEMES[name]
-    actions = [*rng.sample(_ACTIONS, 5), "create"]
+    actions = [*rng.sample(_ACTIONS, 4), "create"]
     faults = ["lag", "lag", *rng.sample(_FAULTS, rng.choice((0, 1, 2, 3))), *theme.faults]
     steps = [*_apply_manifests(rng, theme), Step(WAIT, 0, _SETUP_S)]
     at_s = _SETUP_S
@@ -110,6 +110,8 @@ def _disturb(rng: random.Random, step: Step, faults: list[str]) -> Iterator[Step
     if rng.random() < 0.4:
         lead_s = rng.choice((0.01, 0.01, 0.01, 0.09, -0.03))
         yield step._replace(action=rng.choice(faults), seed=rng.getrandbits(32), at_s=step.at_s - lead_s)
+        if rng.random() < 0.5:  # Work piles up during the fault.
+            yield Step(APPLY, rng.getrandbits(32), step.at_s + 0.15)
     if rng.random() < 0.45:
         action = rng.choice(_INTERRUPTIONS)
         moment = rng.choice((DESTROYS, DELETES) if action == MISLEAD else (DESTROYS, DELETES, CREATES, WRITES))

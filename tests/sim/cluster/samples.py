@@ -43,7 +43,7 @@ def _template(rng: Random, app: str, *, cpus: Sequence[int] = (0, 1), **spec: An
     """Draw the metadata and the spec of a pod. The tag of the image stands for the whole draw."""
     toleration = {"operator": "Exists", "effect": "NoExecute", "tolerationSeconds": rng.choice((3, 6))}
     spec |= _some(rng, 0.7, tolerations=[toleration])
-    metadata = {"labels": {"app": app}} | _some(rng, 0.2, finalizers=[HOLD])
+    metadata = {"labels": {"app": app}} | _some(rng, 0.3, finalizers=[HOLD])
     metadata["annotations"] = _behaviour(**_some(rng, 0.25, ready_after_seconds=2))
     container = {"name": "c", "resources": {"requests": {"cpu": str(rng.choice(cpus))}}}
     container |= _some(rng, 0.3, lifecycle={"preStop": {"sleep": {"seconds": 2}}})
@@ -138,10 +138,10 @@ def _cronjob(rng: Random, name: str) -> Document:
 def _pod(rng: Random, name: str) -> Document:
     """Draw a pod without an owner, which may be bound from the start. Most run until they are stopped."""
     spec = {"restartPolicy": rng.choice(("Always", "Never", "Never", "OnFailure"))}
-    spec |= _some(rng, 0.6, nodeName=rng.choice(("n0", "n0", "n1")))
+    spec |= _some(rng, 0.75, nodeName=rng.choice(("n0", "n0", "n1")))
     spec |= _some(rng, 0.2, priorityClassName="system-cluster-critical") if "nodeName" not in spec else {}
     spec |= _some(rng, 0.2, initContainers=[{"name": "init", "image": "init"}])
-    pod = _template(rng, "solo", cpus=(1, 3, 3), **spec)
+    pod = _template(rng, "solo", cpus=(1, 3, 3, 3), **spec)
     ending = _behaviour(exit_after_seconds=2, exit_code=rng.choice((0, 1)), times=1)
     pod["metadata"]["annotations"] |= _behaviour(completion="never") | _behaviour("init", exit_after_seconds=1)
     pod["metadata"]["annotations"] |= ending if rng.random() < 0.25 else {}
@@ -184,7 +184,7 @@ def _claim_volumes(claims: Sequence[str]) -> list[Document]:
 
 def _pod_with_claims(rng: Random, name: str) -> Document:
     volumes = _claim_volumes(rng.choice((["c0"], ["c0", "c1"], *[[f"c{name[-1]}"]] * 6)))
-    return _template(rng, "solo", cpus=[1], volumes=volumes, **_some(rng, 0.6, nodeName=f"n{name[-1]}"))
+    return _template(rng, "solo", cpus=[1], volumes=volumes, **_some(rng, 0.6, nodeName=f"n{int(name[-1]) % 2}"))
 
 
 def _pod_with_reservations(rng: Random, name: str) -> Document:
@@ -274,7 +274,7 @@ def _claim_with_source(rng: Random, name: str) -> Document:
 
 def _volume(rng: Random, name: str) -> Document:
     """Draw a volume that an administrator has made. Two can name the same disk, as after a restore."""
-    source = {"driver": DRIVER, "volumeHandle": rng.choice(("disk-a", "disk-a", "disk-a", "disk-b"))}
+    source = {"driver": DRIVER, "volumeHandle": rng.choice(("disk-a", "disk-a", "disk-b"))}
     spec = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "csi": source}
     return {"spec": spec | {"claimRef": None, "persistentVolumeReclaimPolicy": "Retain"}}
 
@@ -348,7 +348,7 @@ CHOOSY_POD = Sample(
     ["create", "delete", "create again"],
     share=0.7,
 )
-POD_WITH_CLAIMS = Sample(core_v1.PODS, ["p0", "p1"], _pod_with_claims, actions=["create again"])
+POD_WITH_CLAIMS = Sample(core_v1.PODS, ["p0", "p1", "p2"], _pod_with_claims, actions=["create again"])
 POD_WITH_RESERVATIONS = Sample(
     core_v1.PODS, ["p0", "p1", "p2", "g0", "g1", "g2"], _pod_with_reservations, actions=["create again"], share=0.8
 )
@@ -360,7 +360,7 @@ SERVICE = Sample(
     ["s0", "s1"],
     _service,
     ["spec.selector", "spec.ports", "spec.type", "spec.ipFamilyPolicy"],
-    ["delete slowly"],
+    ["delete slowly", "delete slowly"],
 )
 EXTERNAL_SERVICE = Sample(core_v1.SERVICES, ["outside"], lambda rng, name: {"spec": {"ports": [{"port": 80}]}})
 EXTERNAL_ENDPOINTS = Sample(core_v1.ENDPOINTS, ["outside"], _endpoints, ["subsets"])
@@ -368,9 +368,9 @@ SLICE = Sample(ENDPOINTSLICES)
 SERVICE_RANGE = Sample(networking_v1.SERVICECIDRS, ["more"], lambda rng, name: {"spec": {"cidrs": ["10.97.0.0/29"]}})
 BUDGET = Sample(policy_v1.PODDISRUPTIONBUDGETS, ["web"], _budget, ["spec"])
 OWNED_CLAIM = Sample(core_v1.PERSISTENTVOLUMECLAIMS)
-CLAIM = Sample(core_v1.PERSISTENTVOLUMECLAIMS, ["c0", "c1"], _claim_of_any_class)
+CLAIM = Sample(core_v1.PERSISTENTVOLUMECLAIMS, ["c0", "c1", "c2"], _claim_of_any_class)
 CLAIM_WITH_SOURCE = Sample(core_v1.PERSISTENTVOLUMECLAIMS, ["c0", "c1"], _claim_with_source)
-VOLUME = Sample(core_v1.PERSISTENTVOLUMES, ["v0", "v1"], _volume, ["spec.claimRef"], ["replace"])
+VOLUME = Sample(core_v1.PERSISTENTVOLUMES, ["v0", "v1", "v2"], _volume, ["spec.claimRef"], ["replace", "force"])
 LOCAL_VOLUME = Sample(core_v1.PERSISTENTVOLUMES, ["v0", "v1", "v2"], _local_volume, ["spec.claimRef"], share=0.8)
 LOCAL_CLAIM = Sample(core_v1.PERSISTENTVOLUMECLAIMS, ["c0", "c1", "c2"], _local_claim)
 DEVICE_CLAIM = Sample(resource_v1.RESOURCECLAIMS, ["shared"], _device_claim)

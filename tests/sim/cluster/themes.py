@@ -146,7 +146,7 @@ THEMES = {
         episodes=16,
     ),
     "statefulsets": Theme(
-        [*[samples.STATEFULSET_WITH_CLAIMS] * 3, samples.OWNED_POD, samples.OWNED_CLAIM],
+        [*[samples.STATEFULSET_WITH_CLAIMS] * 3, samples.OWNED_POD, samples.OWNED_POD, samples.OWNED_CLAIM],
         ["statefulset", "attachdetach", *_CLAIM_CONTROLLERS, *_NODE_CONTROLLERS],
         components=_WITH_STORAGE,
         derived=["controllerrevisions", "persistentvolumes", "volumeattachments"],

@@ -96,7 +96,11 @@ class User:
             self._users.undos.append(partial(self._delete, missing[0]))
 
     async def create_missing(self) -> None:
+        """Create most of the objects that are missing. Pods that have ended make way."""
         for name in self._sample.names:
+            if (obj := self.find(name)) and obj.kind == "Pod" and is_finished(obj):
+                await self.let_go(obj)
+                await self._delete(name)
             if self._rng.random() < 0.8 and not self.find(name):
                 await self._create(name, self._sample.draw(self._rng, name))
 
@@ -135,6 +139,7 @@ class User:
 
     async def replace(self, obj: Object) -> None:
         await self.force(obj)
+        await asyncio.sleep(self._rng.choice((0, 0, 0.3)))
         await self._create_successor(obj)
 
     async def finish_deletion(self, obj: Object) -> None:
@@ -217,7 +222,7 @@ class User:
 
     async def _create(self, name: str, document: Document) -> bool:
         kind = self._sample.kind
-        held = {"finalizers": [HOLD]} if self._sample in self._world.theme.samples and self._rng.random() < 0.15 else {}
+        held = {"finalizers": [HOLD]} if self._sample in self._world.theme.samples and self._rng.random() < 0.2 else {}
         metadata = held | document.get("metadata", {}) | {"name": name}
         body = document | {"apiVersion": kind.api_version, "kind": kind.name, "metadata": metadata}
         return await self._send(f"creates {kind.name} {name} {_brief(document.get('spec', ''))}", "create", "", body)
