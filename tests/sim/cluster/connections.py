@@ -56,11 +56,10 @@ class FaultyConnection:
     async def call(self, request: Request) -> Response:
         is_write = request.verb not in ("get", "list")
         loses_response = is_write and self._process.rng.random() < self._world.weather.loss_rate(self._process.name)
+        if not is_write:
+            return await self._read(request)
         if request.resource in _ROUTINE:
             return await self._send(request, loses_response=loses_response)
-        if not is_write:
-            self._refuse_some(is_write=False)
-            return await self._inner.call(request)
         with write_rules.judging(self._process, request):
             is_kubelet = self._process.host.component == "kubelet"  # What it destroys has ended for good.
             if trap := self._world.take_trap([WRITES] if is_kubelet else _moments(request)):
@@ -73,6 +72,14 @@ class FaultyConnection:
 
     async def watch(self, request: Request) -> WatchStream:
         return _LaggingWatch(self._process, request.resource, await self._inner.watch(request))
+
+    async def _read(self, request: Request) -> Response:
+        if request.resource not in _ROUTINE:
+            self._refuse_some(is_write=False)
+        try:
+            return await self._inner.call(request)
+        finally:
+            write_rules.READ_S.set(self._world.scheduler.now_s)
 
     async def _send(self, request: Request, *, loses_response: bool) -> Response:
         response = await self._inner.call(request)

@@ -95,6 +95,18 @@ def _check_quota(world: World, change: Change) -> None:
     world.fail("quotas hold", f"{obj} is number {count} under {quotas[0]}", obj, quotas[0])
 
 
+def _check_recount(world: World, change: Change) -> None:
+    """A recount includes all objects that the API servers have charged to the quota."""
+    before, quota = change.before, change.after
+    used = quota["status.used.configmaps"]
+    if used is None or before is None or change.writer.subresource != "status":
+        return
+    charged = {other.obj.uid for other in _creations(world, "ConfigMap") if other.revision <= before.revision}
+    count = sum(obj.uid in charged and obj.namespace == quota.namespace for obj in world.history.now.all("ConfigMap"))
+    if int(used) < count:
+        world.fail("quotas hold", f"{change.writer.host} counts {used} of {count} objects under {quota}", quota)
+
+
 def _check_claim(world: World, change: Change) -> None:
     claim = change.after
     if claim["status.phase"] != "Bound" or not change.before or change.before["status.phase"] != "Pending":
@@ -142,6 +154,7 @@ _CHECKS = {
     "StatefulSet": (rollouts.check_availability,),
     "DaemonSet": (rollouts.check_availability,),
     "Job": (jobs.check_status, jobs.check_schedule),
+    "ResourceQuota": (_check_recount,),
     "ConfigMap": (_check_quota,),
     "PersistentVolumeClaim": (_check_claim,),
     "PersistentVolume": (_check_volume,),

@@ -7,7 +7,8 @@ requests. A watch that lags is no excuse. Only the pods of a workload are counte
 import hashlib
 import ipaddress
 import math
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from typing import NamedTuple
 
 from tests.sim.cluster import devices, jobs
@@ -63,18 +64,11 @@ def check_reasons(world: World, change: Change) -> None:
     if before is None or not change.writer.is_component:
         return
 
-    def require(action: str, work_s: float, *reasons: Reason) -> None:
-        world.scheduler.reach(f"a component {action} a {before.kind}")
-        since_s = world.history.earliest_read_s(change.writer.host, work_s)
-        if before.kind == "Pod" and before.name in world.doubted_s:  # Such a write is repeated unchanged.
-            since_s = -math.inf
-        if not any(reason(case) for case in _cases(world, change, since_s) for reason in reasons):
-            world.fail("nothing is destroyed without a reason", f"{change.writer.host} {action} {before}", before)
-
+    require = partial(_require_reason, world, change)
     by_caches_s = _confirmation_by_caches_s(world, change.writer.host)
     if begins_deletion(before, after):
         is_by_caches = before.kind in _CONFIRMED_BY_CACHES or change.writer.component == "scheduler"
-        reasons = (_is_in_deleted_namespace, _has_lost_its_owners, *_DELETIONS.get(before.kind, ()))
+        reasons = (_was_being_deleted, _is_in_deleted_namespace, _has_lost_its_owners, *_DELETIONS.get(before.kind, ()))
         require("deletes", by_caches_s if is_by_caches else _READ_S, *reasons)
         _check_retention(world, change)
     if _ends_grace(change) and any(before.uid in node.running.values() for node in world.nodes.values()):
@@ -84,17 +78,46 @@ def check_reasons(world: World, change: Change) -> None:
         require(f"removes {finalizer} from", work_s, _FINALIZERS.get(finalizer, lambda case: False))
     if before.kind == "Namespace" and before["spec.finalizers"] and not (after and after["spec.finalizers"]):
         require("finalizes", _CATCH_UP_S, lambda case: not case.state.content(case.victim))
-    if after and before.kind in _MEMBERS and before.controller and not after.controller:
+    if after:
+        _check_update(world, change)
+
+
+def _check_update(world: World, change: Change) -> None:
+    """Judge the writes that destroy nothing yet, but let other components do so."""
+    before, after, require = change.before, change.after, partial(_require_reason, world, change)
+    if before.kind in _MEMBERS and before.controller and not after.controller:
         require("takes the controller from", _READ_S, _is_released_by_controller)
-    if after and before.kind in _MEMBERS and after.controller and not before.controller:
-        require("gives a controller to", _READ_S, _may_be_adopted)
-    if (
-        after
-        and before.kind == "Node"
-        and before.condition("Ready") == "True"
-        and after.condition("Ready") == "Unknown"
-    ):
+    if after.controller and after.controller["uid"] not in [owner["uid"] for owner in before.owners]:
+        if before.kind in _MEMBERS:
+            require("gives a controller to", _READ_S, _may_be_adopted)
+        elif before.kind == "PersistentVolumeClaim":
+            require("gives a controller to", _READ_S, _is_policy_to_delete)
+    if before.kind == "Node" and (before.condition("Ready"), after.condition("Ready")) == ("True", "Unknown"):
         require("gives up", _READ_S, _is_silent)
+    if before["status.phase"] not in ("Released", "Failed") and after["status.phase"] == "Released":
+        require("releases", _READ_S, _has_no_claim, _is_claim_elsewhere)
+
+
+def _require_reason(world: World, change: Change, action: str, work_s: float, *reasons: Reason) -> None:
+    """Require that a reason has held. If it can cease outside of the victim, the writer must have asked the server."""
+    victim, host, history = change.before, change.writer.host, world.history
+    world.scheduler.reach(f"a component {action} a {victim.kind}")
+    since_s = history.earliest_read_s(host, work_s)
+    if victim.kind == "Pod" and victim.name in world.doubted_s:  # Such a write is repeated unchanged.
+        since_s = -math.inf
+    has_asked = world.asked_s.get((host, victim.name), math.inf) >= since_s
+    if earliest_cached_s(history, host, change.at_s) <= history.restored_s:  # What could never cease has done so.
+        since_s = min(since_s, history.restored_s - _CATCH_UP_S)
+    if not _has_held(world, change, since_s, reasons):
+        world.fail("nothing is destroyed without a reason", f"{host} {action} {victim}", victim)
+    if not has_asked and not _has_held(world, change, since_s, [reason for reason in reasons if reason in _CERTAIN]):
+        world.fail(
+            "nothing is destroyed on the word of a cache", f"{host} {action} {victim}, and has not asked", victim
+        )
+
+
+def _has_held(world: World, change: Change, since_s: float, reasons: Sequence[Reason]) -> bool:
+    return any(reason(case) for case in _cases(world, change, since_s) for reason in reasons)
 
 
 def _confirmation_by_caches_s(world: World, host: str) -> float:
@@ -120,6 +143,11 @@ def _removed_finalizers(change: Change) -> list[str]:
     left = change.after.finalizers if change.after else ()
     chosen = _OF_COLLECTOR if change.writer.verb == "delete" else ()
     return [name for name in change.before.finalizers if name not in left and name not in chosen]
+
+
+def _was_being_deleted(case: Case) -> bool:
+    """Whether the store has forgotten the beginning of the deletion that a component finishes."""
+    return case.victim.is_deleting and case.state is not case.history.now and case.world.is_restored
 
 
 def _is_in_deleted_namespace(case: Case) -> object:
@@ -258,13 +286,40 @@ def _is_old_revision(case: Case) -> object:
     return not is_updated(case.victim, workload) or any(is_updated(other, workload) for other in others)
 
 
-def _is_job_over(case: Case) -> object:
-    job = case.victim
-    cronjob = case.state.owner(job, job.controller)
-    if not jobs.has_ended(job):
-        return cronjob and cronjob["spec.concurrencyPolicy"] == "Replace"
-    ttl_s, ended_s = job["spec.ttlSecondsAfterFinished"], seconds(job["status.conditions"][-1]["lastTransitionTime"])
-    return cronjob or (ttl_s is not None and ended_s + ttl_s <= case.change.at_s + _EARLY_S)
+def _is_unwanted_by_cronjob(case: Case) -> object:
+    cronjob = case.state.owner(case.victim, case.victim.controller)
+    return cronjob and (jobs.has_ended(case.victim) or cronjob["spec.concurrencyPolicy"] == "Replace")
+
+
+def _has_expired(case: Case) -> bool:
+    job, ttl_s = case.victim, case.change.before["spec.ttlSecondsAfterFinished"]
+    if ttl_s is None or not jobs.has_ended(job):
+        return False
+    return seconds(job["status.conditions"][-1]["lastTransitionTime"]) + ttl_s <= case.change.at_s + _EARLY_S
+
+
+def _is_policy_to_delete(case: Case) -> object:
+    """Whether the StatefulSet wants a claim to go with its new owner."""
+    statefulset, owner = case.state.get("StatefulSet", "db", case.victim.namespace), case.change.after.controller
+    policy = statefulset["spec.persistentVolumeClaimRetentionPolicy"] if statefulset else {}
+    if owner["kind"] == "Pod":
+        return policy.get("whenScaled") == "Delete" and ordinal(case.victim) >= statefulset["spec.replicas"]
+    return policy.get("whenDeleted") == "Delete"
+
+
+def _is_claim_elsewhere(case: Case) -> bool:
+    claims = [
+        claim for claim in case.state.all("PersistentVolumeClaim") if claim.uid == case.victim["spec.claimRef.uid"]
+    ]
+    return any(claim["spec.volumeName"] not in (None, case.victim.name) for claim in claims)
+
+
+def _is_unbound(case: Case) -> bool:
+    return case.victim["status.phase"] != "Bound"
+
+
+def _has_no_consumer(case: Case) -> bool:
+    return not devices.consumers(case.victim)
 
 
 def _is_pod_done(case: Case) -> bool:
@@ -401,7 +456,7 @@ _DELETIONS: dict[str, tuple[Reason, ...]] = {
     "Pod": (_has_outstayed_toleration, _is_node_off, _is_preempted, _is_unwanted_by_workload),
     "ReplicaSet": (_is_old_revision,),
     "ControllerRevision": (_is_old_revision,),
-    "Job": (_is_job_over,),
+    "Job": (_is_unwanted_by_cronjob, _has_expired),
     "ResourceClaim": (_is_pod_done,),
     "Secret": (_is_account_gone,),
     "Endpoints": (_is_service_gone,),
@@ -422,12 +477,17 @@ _FINALIZERS: dict[str, Reason] = {
     JOB_TRACKING: _is_counted_or_free,
     "networking.k8s.io/service-cidr-finalizer": lambda case: not is_range_in_use(case.state, case.victim),
     "kubernetes.io/pvc-protection": _is_claim_unused,
-    "kubernetes.io/pv-protection": lambda case: case.victim["status.phase"] != "Bound",
+    "kubernetes.io/pv-protection": _is_unbound,
     "external-attacher/disks-example-com": lambda case: _is_being_deleted(case) and _is_detached(case),
     "external-provisioner.volume.kubernetes.io/finalizer": _is_deleted_at_driver,
-    "resource.kubernetes.io/delete-protection": lambda case: not devices.consumers(case.victim),
+    "resource.kubernetes.io/delete-protection": _has_no_consumer,
     "provisioner.storage.kubernetes.io/cloning-protection": _is_judged_by_driver,
     "snapshot.storage.kubernetes.io/pvc-as-source-protection": _is_judged_by_driver,
     "snapshot.storage.kubernetes.io/volumesnapshot-bound-protection": _is_being_deleted,
     "snapshot.storage.kubernetes.io/volumesnapshotcontent-bound-protection": _is_being_deleted,
 }
+# These lie in the victim, whose version is a precondition, or they can never cease.
+_CERTAIN = (
+    *(_was_being_deleted, _has_lost_its_owners, _is_released_by_controller, _has_expired, _is_counted_or_free),
+    *(_is_address_unused, _is_unbound, _is_claim_elsewhere, _is_pod_done, _has_no_consumer),
+)

@@ -381,6 +381,8 @@ CONFIGMAP = Sample(
 )
 SECRET = Sample(core_v1.SECRETS, ["token", "k0"], _secret)
 PLAIN_SECRET = Sample(core_v1.SECRETS, ["k0", "k1"], _secret, ["data"])
+OWNING_CONFIGMAP = CONFIGMAP._replace(fields=(), actions=("add owner", "create again"))
+OWNING_SECRET = PLAIN_SECRET._replace(fields=(), actions=("add owner", "create again"))
 ACCOUNT = Sample(core_v1.SERVICEACCOUNTS, ["robot"])
 QUOTA = Sample(core_v1.RESOURCEQUOTAS, ["q"], _quota, ["spec"])
 POD_QUOTA = Sample(core_v1.RESOURCEQUOTAS, ["pods"], _quota)

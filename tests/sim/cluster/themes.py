@@ -36,6 +36,7 @@ class Theme(NamedTuple):
     namespace: str = "default"
     has_host_kubelets: bool = False  # with the parts of a real node, which mount volumes
     has_raft: bool = False
+    ownership: float = 0.0  # the share of objects that users create with an owner
     idleness: float = 0.0  # the share of episodes before which users do nothing for up to a minute
     episodes: int = 12  # of users. Those that start no pods are cheap.
 
@@ -155,12 +156,13 @@ THEMES = {
         has_host_kubelets=True,
     ),
     "owners": Theme(
-        [samples.CONFIGMAP, samples.PLAIN_SECRET],
+        [samples.OWNING_CONFIGMAP, samples.OWNING_SECRET],
         ["garbage"],
         components=_WITH_STANDBY,
         nodes=0,
         faults=["kill member", "freeze member", "cut member"],
         has_raft=True,
+        ownership=0.7,
         episodes=20,
     ),
 }

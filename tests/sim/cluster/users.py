@@ -156,15 +156,11 @@ class User:
                 await self.set_field(held, "metadata.finalizers", [name for name in held.finalizers if name != HOLD])
 
     async def add_owner(self, obj: Object) -> None:
-        """Give an object a further owner of any kind. That of a cluster-wide object must be cluster-wide, too."""
-        samples = [sample for sample in self._world.theme.samples if obj.namespace or not sample.kind.namespaced]
-        sample = self._rng.choice(samples)
-        owner = User(self._users, sample, self._rng).choose(self._rng.randrange(12))
-        if owner is None or owner.uid in [obj.uid, *(reference["uid"] for reference in obj.owners)]:
+        reference = self._draw_owner()
+        if reference is None or reference["uid"] in [obj.uid, *(owner["uid"] for owner in obj.owners)]:
             return
-        reference = {"apiVersion": sample.kind.api_version, "kind": owner.kind, "name": owner.name, "uid": owner.uid}
-        reference["blockOwnerDeletion"] = self._rng.random() < 0.7
-        if await self.set_field(obj, "metadata.ownerReferences", [*obj.owners, reference], shown=f"+ {owner}"):
+        shown = f"+ {reference['kind']} {reference['name']}"
+        if await self.set_field(obj, "metadata.ownerReferences", [*obj.owners, reference], shown=shown):
             self._users.undos.append(partial(self.set_field, obj, "metadata.ownerReferences", obj.owners))
 
     async def remove_owners(self, obj: Object) -> None:
@@ -196,6 +192,16 @@ class User:
             return False
         return await self._send(f"sets {path} of {obj} to {shown or _brief(value)}", "patch", obj.name, patch)
 
+    def _draw_owner(self) -> Document | None:
+        """Draw a reference to an object of any kind. The owner of a cluster-wide object must be cluster-wide, too."""
+        samples = [sample for sample in self._world.theme.samples if self._namespace or not sample.kind.namespaced]
+        sample = self._rng.choice(samples)
+        owner = User(self._users, sample, self._rng).choose(self._rng.randrange(12))
+        if owner is None:
+            return None
+        reference = {"apiVersion": sample.kind.api_version, "kind": owner.kind, "name": owner.name, "uid": owner.uid}
+        return reference | {"blockOwnerDeletion": self._rng.random() < 0.7}
+
     async def _undo_deletion(self, obj: Object) -> None:
         left = self._world.history.now.version_of(obj)
         await (self.replace(left) if left else self._create_successor(obj))
@@ -224,8 +230,12 @@ class User:
         kind = self._sample.kind
         held = {"finalizers": [HOLD]} if self._sample in self._world.theme.samples and self._rng.random() < 0.2 else {}
         metadata = held | document.get("metadata", {}) | {"name": name}
+        story = f"creates {kind.name} {name} {_brief(document.get('spec', ''))}"
+        if self._rng.random() < self._world.theme.ownership and (owner := self._draw_owner()):
+            metadata["ownerReferences"] = [owner]
+            story += f" with the owner {owner['kind']} {owner['name']}"
         body = document | {"apiVersion": kind.api_version, "kind": kind.name, "metadata": metadata}
-        return await self._send(f"creates {kind.name} {name} {_brief(document.get('spec', ''))}", "create", "", body)
+        return await self._send(story, "create", "", body)
 
     async def _delete(self, name: str, **options: Any) -> bool:
         return await self._send(f"deletes {self.find(name) or name} {_brief(options)}", "delete", name, options)

@@ -48,6 +48,7 @@ class World:
         self.cores: dict[str, ApiServerCore] = {}
         self.involved: Sequence[Object] = ()  # in the violation
         self.forced: dict[str, str] = {}  # the kinds of the objects that users have removed by force, by uid
+        self.asked_s: dict[tuple[str, str], float] = {}  # when a host has asked before writing an object of a name
         self.doubted_s: dict[str, float] = {}  # when a write of a pod first had an unknown outcome, by its name
         self.reservations: dict[tuple[Process, str, str], str] = {}  # scheduler, volume and version → uid of the claim
         self.awoken_s: dict[str, float] = {}  # when each host was last thawed

@@ -1,7 +1,9 @@
 """The rules for a write as a component sends it. It may arrive at any later time, and must be harmless then."""
 
 import contextlib
+import math
 from collections.abc import Iterator
+from contextvars import ContextVar
 
 import msgspec
 
@@ -10,6 +12,8 @@ from minik8s.api.request import MERGE_PATCH, Request
 from tests.sim.cluster.hosts import Process
 from tests.sim.cluster.objects import Document, field
 
+READ_S: ContextVar[float] = ContextVar("read_s", default=-math.inf)
+"""When a task of a component has last asked an API server."""
 # The fields whose new value depends on the old one. A merge patch replaces a list as a whole.
 _LISTS = ("metadata.finalizers", "metadata.ownerReferences", "spec.taints")
 _DERIVED = {
@@ -40,6 +44,8 @@ def judging(process: Process, request: Request) -> Iterator[None]:
     _check_leader(process, request)
     if isinstance(body, dict):
         _check_preconditions(process, request, body)
+    place = (process.name, request.name)
+    world.asked_s[place] = max(world.asked_s.get(place, -math.inf), READ_S.get())
     reservation = _reserve(process, request, body)
     try:
         yield
