@@ -5,7 +5,7 @@ from typing import TypeVar
 
 Part = TypeVar("Part")
 Run = TypeVar("Run")
-_RUNS_MAX = 80
+_RUNS_MAX = 160
 _LINES_MAX = 40
 
 

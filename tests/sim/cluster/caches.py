@@ -1,52 +1,74 @@
 """The rule that every cache comes to equal the store: those of all informers, and those of the API servers."""
 
-import random
 from collections.abc import Iterator
 from typing import Any
 
 import msgspec
 
 from minik8s.api.errors import StatusError
-from minik8s.api.meta_v1 import ObjectMeta
-from minik8s.api.request import Request
-from minik8s.client.client import Client
+from minik8s.api.request import MERGE_PATCH, Request
 from minik8s.client.informer import Informer
-from minik8s.client.transport import WatchStream
-from minik8s.kit.time.clock import LoopClock
+from tests.sim.cluster.api.clients import Clients
+from tests.sim.cluster.api.library import selection_of
+from tests.sim.cluster.api.reads import key_of
 from tests.sim.cluster.connections import SERVER_HOSTS
 from tests.sim.cluster.goals import Complaint
-from tests.sim.cluster.history import UNREAD
+from tests.sim.cluster.history import UNREAD, USER
 from tests.sim.cluster.objects import Object
-from tests.sim.cluster.samples import WIDGETS
-from tests.sim.cluster.users import Users
 from tests.sim.cluster.world import World
 
 _UNCOMPARED = ("leases", *UNREAD)
 
 
 def stale_informers(world: World) -> Iterator[Complaint]:
-    for host in world.hosts.values():
-        for informer in host.process.informers if host.process and world.serves(host.name) else ():
-            if informer.kind.plural not in _UNCOMPARED and _is_readable(world, informer.kind.name):
-                cached = {key: obj.metadata.resourceVersion for key, obj in informer.items.items()}
-                yield from _differences(f"the cache of {host.name}", cached, _selected(world, informer))
+    for name, informer, _ in _informers(world):
+        cached = {key: obj.metadata.resourceVersion for key, obj in informer.items.items()}
+        yield from _differences(f"the cache of {name}", cached, _selected(world, informer))
 
 
-async def stale_servers(world: World, users: Users) -> list[Complaint]:
-    """List the theme's kinds at each API server, from its cache."""
+def damaged_informers(world: World) -> Iterator[Complaint]:
+    """Of informers that have caught up, compare the content, the indexes, and what their handlers were told."""
+    for name, informer, handled in _informers(world):
+        cache = f"the cache of {informer.kind.plural} of {name}"
+        if handled != informer.items:
+            yield Complaint(f"{cache} has not told its handlers of a change")
+        for obj in _selected(world, informer) if informer.kind.name != "Widget" else ():
+            is_as_stored = informer.kind.api_version == obj["apiVersion"]
+            if is_as_stored and informer.get(key_of(obj)) != informer._decode(msgspec.json.encode(obj.document)):
+                yield Complaint(f"{cache} has {obj} with another content", obj)
+        for index, values_of in informer.store._indexes.items():
+            entries = set()
+            for obj in informer.items.values():
+                entries.update((value, id(obj)) for value in values_of(obj))
+            if _indexed(informer, index) != entries:
+                yield Complaint(f"{cache} has an outdated index «{index}»")
+
+
+async def stale_servers(world: World, clients: Clients) -> list[Complaint]:
+    """List the theme's kinds at each API server, from its cache. Each server must also complete a write."""
     complaints = []
-    for kind in dict.fromkeys(sample.kind for sample in world.theme.samples):
+    for kind in dict.fromkeys(sample.kind for sample in (*world.theme.samples, *clients.traffic.samples)):
         for host in SERVER_HOSTS if _is_readable(world, kind.name) else ():
-            request = Request("list", kind.group, kind.version, kind.plural, query={"resourceVersion": "0"})
+            transport, place = clients.transport(USER, host), (kind.group, kind.version, kind.plural)
             try:
-                response = await users.transports[host].call(request)
+                response = await transport.call(Request("list", *place, query={"resourceVersion": "0"}))
+                listed = [Object(item | {"kind": kind.name}, 0) for item in msgspec.json.decode(response.body)["items"]]
+                cached = {key_of(obj): obj["metadata.resourceVersion"] for obj in listed}
+                complaints += _differences(f"the cache of {host}", cached, world.history.now.all(kind.name))
+                for obj in listed[:1] if not world.theme.controllers else ():
+                    patch = Request("patch", *place, obj.namespace, obj.name, body=b"{}", content_type=MERGE_PATCH)
+                    await transport.call(patch)
             except StatusError as error:
-                complaints.append(Complaint(f"{host} cannot list {kind.plural}: {error.reason}"))
-                continue
-            listed = [Object(item | {"kind": kind.name}, 0) for item in msgspec.json.decode(response.body)["items"]]
-            cached = {_key(obj): obj["metadata.resourceVersion"] for obj in listed}
-            complaints += _differences(f"the cache of {host}", cached, world.history.now.all(kind.name))
+                if error.code >= 500 or error.code == 404:
+                    complaints.append(Complaint(f"{host} does not serve {kind.plural}: {error.message[:160]}"))
     return complaints
+
+
+def _informers(world: World) -> Iterator[tuple[str, Informer[Any], dict[str, Any]]]:
+    for host in world.hosts.values():
+        for informer, handled in host.process.informers.items() if host.process and world.serves(host.name) else ():
+            if informer.kind.plural not in _UNCOMPARED and _is_readable(world, informer.kind.name):
+                yield host.name, informer, handled
 
 
 def _is_readable(world: World, kind: str) -> bool:
@@ -54,62 +76,20 @@ def _is_readable(world: World, kind: str) -> bool:
 
 
 def _selected(world: World, informer: Informer[Any]) -> list[Object]:
-    path, _, value = informer._field_selector.partition("=")
-    objects = world.history.now.all(informer.kind.name)
-    if path == "status.phase!":
-        return [pod for pod in objects if pod["status.phase"] not in ("Succeeded", "Failed")]
-    return [obj for obj in objects if not path or obj[path] == value]
+    return list(filter(selection_of(informer), world.history.now.all(informer.kind.name)))
+
+
+def _indexed(informer: Informer[Any], index: str) -> set[tuple[str, int]]:
+    """Return the entries of an index. Several informers can share its buckets, each with a prefix of its own."""
+    entries, prefix = set(), informer.store._prefixes[index]
+    for value, bucket in informer.store._buckets[index].items():
+        entries.update((value, id(obj)) for key, obj in bucket.items() if key.startswith(prefix))
+    return entries
 
 
 def _differences(cache: str, versions: dict[str, str], stored: list[Object]) -> Iterator[Complaint]:
     for obj in stored:
-        if (version := versions.pop(_key(obj), None)) != str(obj.revision):
+        if (version := versions.pop(key_of(obj), None)) != str(obj.revision):
             yield Complaint(f"{cache} has {obj} in the version {version}", obj)
     for key in versions:
         yield Complaint(f"{cache} has {key}, which is gone")
-
-
-def _key(obj: Object) -> str:
-    return f"{obj.namespace}/{obj.name}" if obj.namespace else obj.name
-
-
-class _Widget(msgspec.Struct):
-    """A widget with all its fields."""
-
-    metadata: ObjectMeta
-    spec: dict[str, int] = {}
-
-
-class Operator:
-    """A user's program that watches widgets through a load balancer. Their events must have all stored fields."""
-
-    def __init__(self, world: World, users: Users) -> None:
-        self._world, self._users, self._rng = world, users, random.Random(world.seed)
-
-    async def run(self) -> None:
-        client = Client(self, field_manager="operator")
-        informer = Informer(client, WIDGETS.read_as(_Widget), clock=LoopClock(), rng=self._rng)
-        informer.add_handler(self._check_event)
-        await informer.run()
-
-    async def call(self, request: Request) -> Any:
-        return await self._users.transports[self._rng.choice(SERVER_HOSTS)].call(request)
-
-    async def watch(self, request: Request) -> WatchStream:
-        return await self._users.transports[self._rng.choice(SERVER_HOSTS)].watch(request)
-
-    def _check_event(self, type_: str, old: _Widget | None, new: _Widget) -> None:
-        """A field may be missing only if a definition has lacked it since the object was written."""
-        history, revision = self._world.history, int(new.metadata.resourceVersion)
-        stored = [
-            change.after for change in history.changes_of("Widget", new.metadata.name) if change.revision == revision
-        ]
-        if type_ == "DELETED" or not stored or stored[0] is None:
-            return
-        lost = set(stored[0]["spec"] or ()) - set(new.spec)
-        for state in history.states(history.times_s[revision]) if lost else ():
-            definition = state.get("CustomResourceDefinition", "widgets.example.com")
-            schema = definition["spec.versions"][0]["schema"]["openAPIV3Schema"] if definition else None
-            lost &= set(schema["properties"]["spec"]["properties"] if schema else ())
-        if lost:
-            self._world.fail("an event has the stored object", f"that of {stored[0]} lacks {min(lost)}", stored[0])

@@ -12,6 +12,7 @@ from minik8s.client.client import Client
 from minik8s.client.transport import WatchStream
 from minik8s.client.transport_grpc import GrpcTransport
 from tests.sim.cluster import write_rules
+from tests.sim.cluster.api.judge import JudgedTransport
 from tests.sim.cluster.hosts import Process
 
 SERVER_HOSTS = ("apiserver-0", "apiserver-1")
@@ -36,9 +37,10 @@ class HeldWrite:
             self.released.set_result(None)
 
 
-def grpc_transport(process: Process, user: str, groups: Sequence[str], servers: Sequence[str]) -> GrpcTransport:
+def grpc_transport(process: Process, user: str, groups: Sequence[str], servers: Sequence[str]) -> JudgedTransport:
     """Return a transport whose requests name their user and, as its first group, their host."""
-    return GrpcTransport([f"{server}:6444" for server in servers]).acting_as(user, (process.name, *groups))
+    transport = GrpcTransport([f"{server}:6444" for server in servers])
+    return JudgedTransport(process, user, transport.acting_as(user, (process.name, *groups)))
 
 
 def connect(process: Process, user: str, *groups: str) -> Client:
@@ -49,7 +51,7 @@ def connect(process: Process, user: str, *groups: str) -> Client:
 class FaultyConnection:
     """The Transport of a component."""
 
-    def __init__(self, process: Process, inner: GrpcTransport) -> None:
+    def __init__(self, process: Process, inner: JudgedTransport) -> None:
         self._process, self._world, self._inner = process, process.world, inner
         self.close = inner.close
 

@@ -14,11 +14,12 @@ from tests.sim.cluster.history import SERVERS
 from tests.sim.cluster.hosts import Host
 from tests.sim.cluster.nodes import Node
 from tests.sim.cluster.plan import Step
-from tests.sim.cluster.stores import STORE
+from tests.sim.cluster.stores import STORE, Quality
 from tests.sim.cluster.weather import Lag, Refusal, lasting
 from tests.sim.cluster.world import World
 
 _DURATIONS_S = (0.3, 1, 1, 1, 2, 2, 2, 2, 3, 3, 6, 12, 20)  # The last one outlasts a Lease.
+_BRIEF_DURATIONS_S = (0.1, 0.5, 1, 1, 2, 4)
 
 
 class Fault:
@@ -26,7 +27,9 @@ class Fault:
 
     def __init__(self, world: World, step: Step, held: HeldWrite | None) -> None:
         self._world, self._step, self._held, self._rng = world, step, held, Random(step.seed)
-        self._duration_s = math.inf if step.is_lasting else self._rng.choice(_DURATIONS_S)
+        self._target = held and held.host
+        durations_s = _BRIEF_DURATIONS_S if step.is_brief else _DURATIONS_S
+        self._duration_s = math.inf if step.is_lasting else self._rng.choice(durations_s)
 
     async def lag(self) -> None:
         """Let the watches of one resource, or of all others, lag at all instances of a component."""
@@ -46,8 +49,35 @@ class Fault:
         with self._world.delaying(SERVERS), lasting(self._world.weather.lags, Lag(server, STORE, delay_s)):
             await self._last(f"the store's events for {server} {_lag_words(delay_s)}", server)
 
-    async def cut_store(self) -> None:
+    async def worsen_routes(self) -> None:
+        """Make the servers slow and lossy, and keep one behind the store. They are expected to work all the same."""
+        rng, routes = self._rng, self._world.routes
+        self._duration_s = math.inf
+        trailing = rng.choice(SERVER_HOSTS)
+        for server, route in routes.items():
+            route.quality = Quality(
+                latency_s=rng.choice((0.002, 0.01, 0.04)),
+                trail_s=rng.choice((0.1, 0.4, 0.8, 1.5) if server == trailing else (0, 0, 0.05)),
+                page_s=rng.choice((0.05, 0.2)),
+                lost_responses=rng.choice((0, 0.1, 0.25)),
+                broken_connections=rng.choice((0, 0.03)),
+            )
+        try:
+            with self._world.delaying(SERVERS):
+                await self._last(", ".join(f"{server} has {route.quality}" for server, route in routes.items()))
+        finally:
+            for route in routes.values():
+                route.quality = Quality()
+
+    async def break_store_watch(self) -> None:
+        """Hold back the store's events for a server, and then lose them with the connection."""
         server = self._choose_server()
+        with self._world.delaying(SERVERS), lasting(self._world.weather.lags, Lag(server, STORE, math.inf)):
+            await self._last(f"the store's events for {server} are lost", server)
+            self._world.routes[server].break_watches()
+
+    async def cut_store(self, server: str = "") -> None:
+        server = server or self._choose_server()
         with self._world.delaying(SERVERS), self._cutting([server], [STORE]):
             await self._last(f"{server} is cut off from the store", server)
 
@@ -59,6 +89,16 @@ class Fault:
             await asyncio.sleep(0.0005)
         with self._world.delaying(host.name, reorders=False):
             await self._keep_down(host, "is killed")
+
+    async def restart_server(self) -> None:
+        self._duration_s /= 4
+        with self._world.delaying(SERVERS):
+            await self._keep_down(self._world.hosts[self._choose_server()], "is killed")
+
+    async def lose_leader(self) -> None:
+        """Freeze or cut off the leading operator for longer than its Lease lasts."""
+        self._duration_s, self._target = self._rng.uniform(2, 4), self._world.leader("operator")
+        await self._rng.choice((self.freeze, self.freeze, self.cut))()
 
     async def freeze(self) -> None:
         """Stop a process with its timers. One with a held write sends it when it thaws."""
@@ -110,7 +150,9 @@ class Fault:
 
     async def compact(self) -> None:
         """Compact the store while an API server is cut off from it."""
-        await self.cut_store()
+        server = self._choose_server()
+        await self.cut_store(server)
+        self._world.routes[server].break_watches()
         self._world.scheduler.tell("the store is compacted")
         if not self._world.theme.has_raft:
             with contextlib.suppress(StoreError):  # Nothing was written since the last time.
@@ -186,8 +228,8 @@ class Fault:
 
     def _choose_host(self) -> Host:
         """Choose a host, and prefer leaders. A lasting fault leaves an instance of each component."""
-        if self._held:
-            return self._held.host
+        if self._target:
+            return self._target
         world, components = self._world, [SERVERS, SERVERS, *self._world.theme.components]
         if self._step.is_lasting:
             components = [component for component in components if components.count(component) > 1]
@@ -228,9 +270,8 @@ class Fault:
 
     async def _last(self, story: str, *disabled: str) -> None:
         """Wait for the end of the fault. Nothing is expected of what it has `disabled`."""
-        self._world.scheduler.tell(
-            story + (" from now on" if self._step.is_lasting else f" for {self._duration_s:g} s")
-        )
+        duration = "from now on" if self._duration_s == math.inf else f"for {self._duration_s:g} s"
+        self._world.scheduler.tell(f"{story} {duration}")
         with lasting(self._world.weather.disabled, *disabled):
             await asyncio.sleep(min(self._duration_s, 1e6))
 

@@ -24,6 +24,7 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 
 from tests.sim.cluster import seams, story
+from tests.sim.cluster.api.traffic import TRAFFIC, add_traffic
 from tests.sim.cluster.orders import Order, Outcome
 from tests.sim.cluster.plan import Plan, draw_plan
 from tests.sim.cluster.report import story_of
@@ -51,7 +52,7 @@ def serve(client: Connection) -> None:
     with contextlib.suppress(EOFError):
         while True:
             order: Order = client.recv()
-            plan = draw_plan(order.seed, order.theme)
+            plan = add_traffic(draw_plan(order.seed, order.theme))
             if order.kept is not None:
                 plan = plan._replace(steps=tuple(plan.steps[place] for place in order.kept))
             if plan.theme not in themes:
@@ -110,16 +111,15 @@ def _serve_theme(world: World, name: str, parent: Connection) -> None:
 
 def _run(world: World, plan: Plan, home: str, shows_logs: bool) -> Outcome:
     os.chdir(home)
-    seams.vary(random.Random(plan.seed))
+    seams.vary(random.Random(plan.seed), has_traffic=plan.theme in TRAFFIC)
     logging.getLogger("minik8s").setLevel(logging.INFO if shows_logs else logging.ERROR)
     signal.signal(signal.SIGVTALRM, lambda *_: world.fail("no busy loop", f"no end after {_RUN_CPU_MAX_S} s of CPU"))
     signal.setitimer(signal.ITIMER_VIRTUAL, _RUN_CPU_MAX_S)
     start_s, scheduler = world.scheduler.now_s, world.scheduler
     world.run(story.tell(world, plan))
     lines = [(at_s - start_s, line) for at_s, line in story_of(world, shows_all=shows_logs) if at_s >= start_s]
-    return Outcome(
-        plan.theme, len(plan.steps), scheduler.violation, lines, list(scheduler.reached), world.history.fingerprint
-    )
+    begun = sum(step.at_s <= scheduler.now_s - start_s for step in plan.steps)
+    return Outcome(plan.theme, begun, scheduler.violation, lines, list(scheduler.reached), world.history.fingerprint)
 
 
 def _fork(work: Callable[[], None], *, closing: list[Connection]) -> None:

@@ -32,17 +32,21 @@ def complaints(world: World) -> Iterator[Complaint]:
         for goal in (*goals, *_GOALS_UNTIL_GONE.get(obj.kind, ())):
             if text := goal(world, state, obj):
                 yield Complaint(f"{obj} {text}", obj)
-    for component in dict.fromkeys(world.theme.components):
-        lease = state.get("Lease", programs.LEASES[component], "kube-system")
-        renewed_s = world.history.times_s.get(lease.revision, 0) if lease else 0
-        if not world.leader(component) or renewed_s < world.scheduler.now_s - _RENEWAL_S:
-            yield Complaint(f"no instance of {component} leads", lease)
+    yield from missing_leaders(world)
     for node in world.nodes.values():
         if world.serves(node.name):
             if not state.get("Node", node.name):
                 yield Complaint(f"{node.name} has no Node")
             for uid in set(node.running.values()) - {pod.uid for pod in state.pods_on(node.name)}:
                 yield Complaint(f"{node.name} runs the pod {uid[:4]}, which has ended or is gone")
+
+
+def missing_leaders(world: World) -> Iterator[Complaint]:
+    for component in dict.fromkeys(world.theme.components):
+        lease = world.history.now.get("Lease", programs.LEASES[component], "kube-system")
+        renewed_s = world.history.times_s.get(lease.revision, 0) if lease else 0
+        if not world.leader(component) or renewed_s < world.scheduler.now_s - _RENEWAL_S:
+            yield Complaint(f"no instance of {component} leads", lease)
 
 
 def _needs_webhook(state: State, obj: Object) -> bool:

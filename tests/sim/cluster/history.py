@@ -1,5 +1,6 @@
 """Every change in the store with its time and its writer, read without an API server. The rules judge by it."""
 
+import bisect
 import itertools
 import math
 import zlib
@@ -7,7 +8,9 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextvars import ContextVar
 from dataclasses import dataclass
-from typing import NamedTuple
+from functools import cache
+from operator import attrgetter
+from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
@@ -17,10 +20,14 @@ from minik8s.wire.etcd import kv_pb2, rpc_pb2
 from tests.sim.cluster.objects import Object, State
 from tests.sim.store.processes import Scheduler
 
+if TYPE_CHECKING:
+    from tests.sim.cluster.api.calls import Call
+
 USER, RESTORE = "user", "restore"
 SERVERS = "apiserver"
 _RECONNECT_S = 3.0  # After a fault, a request may wait this long for a connection.
-UNREAD = ("events", "ranges", "clusterroles", "clusterrolebindings", "roles", "rolebindings")
+UNREAD = ("events", "ranges", "clusterroles", "clusterrolebindings", "roles")
+_RESERVATIONS = b"/registry/ranges/"
 
 
 class Writer(NamedTuple):
@@ -29,6 +36,7 @@ class Writer(NamedTuple):
     host: str
     verb: str = ""
     subresource: str = ""
+    call: "Call | None" = None
 
     @property
     def component(self) -> str:
@@ -79,10 +87,13 @@ class History:
         self.lags: list[Delay] = []  # the times in which watches of a host have lagged
         self.times_s: dict[int, float] = {}  # by revision
         self.restored_s = -math.inf
+        self.restored_revision = 0
+        self.reservations: set[str] = set()  # the keys of the addresses and ports of Services
         self.fingerprint = 0
         """A checksum of the keys and times of all writes."""
         self._scheduler = scheduler
-        self._by_kind: defaultdict[str, list[Change]] = defaultdict(list)
+        self._by_resource: defaultdict[str, list[Change]] = defaultdict(list)
+        self._by_name: defaultdict[str, dict[tuple[str, str], list[Change]]] = defaultdict(dict)  # and by resource
         self._by_key: dict[bytes, Object] = {}
         self._writers: dict[tuple[bytes, bytes | int], Writer] = {}  # by key, and new value or deleted revision
 
@@ -92,7 +103,7 @@ class History:
             if operation.HasField("request_put"):
                 self._writers[operation.request_put.key, operation.request_put.value] = writer
             elif obj := self._by_key.get(key := operation.request_delete_range.key):
-                is_current = any(compare.mod_revision == obj.revision for compare in txn.compare)
+                is_current = any((compare.key, compare.mod_revision) == (key, obj.revision) for compare in txn.compare)
                 rival = self._writers.get((key, obj.revision))
                 if is_current and (rival is None or rival.host != USER):
                     self._writers[key, obj.revision] = writer
@@ -105,11 +116,12 @@ class History:
                 if revision > self.revision:
                     self._record(revision, list(events))
 
-    def backup(self) -> dict[bytes, Object]:
-        return dict(self._by_key)
+    def backup(self) -> tuple[dict[bytes, Object], set[str]]:
+        return dict(self._by_key), set(self.reservations)
 
-    def restore(self, backup: dict[bytes, Object], revision: int) -> None:
+    def restore(self, backup: dict[bytes, Object], reservations: set[str], revision: int) -> None:
         """Record a restore as changes that undo all later ones."""
+        self.reservations, self.restored_revision = reservations, revision
         self.revision, self.restored_s = revision, self._scheduler.now_s
         for key in self._by_key | backup:
             before, after = self._by_key.get(key), backup.get(key)
@@ -128,7 +140,21 @@ class History:
             yield state
 
     def changes_of(self, kind: str, name: str | None = None) -> list[Change]:
-        return [change for change in self._by_kind[kind] if name is None or change.obj.name == name]
+        return [change for change in self._by_resource[_plural(kind)] if name is None or change.obj.name == name]
+
+    def changes_between(self, resource: str, after: int, until: int) -> list[Change]:
+        changes = self._by_resource[resource]
+        return changes[_count_until(changes, after) : _count_until(changes, until)]
+
+    def versions_of(self, resource: str, namespace: str, name: str, since: float) -> list[Object | None]:
+        """Return what had a name at a revision, and all that has had it afterwards. None stands for nothing."""
+        changes = self._by_name[resource].get((namespace, name), [])
+        count = _count_until(changes, since)
+        return [changes[count - 1].after if count else None, *(change.after for change in changes[count:])]
+
+    def objects_at(self, resource: str, revision: int) -> list[Object]:
+        versions = [self.versions_of(resource, *place, revision)[0] for place in self._by_name[resource]]
+        return [obj for obj in versions if obj]
 
     def earliest_read_s(self, host: str, work_s: float) -> float:
         """Return when a host may have read what it acts on now, if that takes `work_s` without faults."""
@@ -144,8 +170,12 @@ class History:
         for event in events:
             key, value = event.kv.key, event.kv.value
             self.fingerprint = zlib.crc32(b"%b %f" % (key, at_s), self.fingerprint)
-            before = self._by_key.get(key)
-            after = Object(msgspec.json.decode(value), revision) if _is_read(key, value) else None
+            if key.startswith(_RESERVATIONS):
+                (self.reservations.add if value else self.reservations.discard)(key.decode())
+            before, after = self._by_key.get(key), None
+            if _is_read(key, value):
+                after = Object(msgspec.json.decode(value), revision)
+                after.document["metadata"]["resourceVersion"] = str(revision)
             if before or after:
                 writer = self._writers.pop((key, value or before.revision), Writer(SERVERS))
                 self._apply(key, Change(revision, at_s, writer, before, after))
@@ -155,12 +185,26 @@ class History:
 
     def _apply(self, key: bytes, change: Change) -> None:
         self.changes.append(change)
-        self._by_kind[change.obj.kind].append(change)
+        resource = _plural(change.obj.kind)
+        self._by_resource[resource].append(change)
+        self._by_name[resource].setdefault((change.obj.namespace, change.obj.name), []).append(change)
         self.now.replace(change.before, change.after)
         if change.after:
             self._by_key[key] = change.after
         else:
             del self._by_key[key]
+
+
+def _count_until(changes: list[Change], revision: float) -> int:
+    return bisect.bisect_right(changes, revision, key=attrgetter("revision"))
+
+
+@cache
+def _plural(kind: str) -> str:
+    name = kind.lower()
+    if name.endswith("s"):
+        return name if name == "endpoints" else f"{name}es"
+    return f"{name[:-1]}ies" if name.endswith("y") else f"{name}s"
 
 
 def _is_read(key: bytes, value: bytes) -> bool:

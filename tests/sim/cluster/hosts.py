@@ -24,7 +24,8 @@ class Process(NetworkedLoop):
     def __init__(self, host: "Host", rng: random.Random) -> None:
         super().__init__(host.world.scheduler, host.world.network, host.name, rng)
         self.host, self.world = host, host.world
-        self.informers: list[Informer[Any]] = []  # those that run
+        self.informers: dict[Informer[Any], dict[str, Any]] = {}  # those that run, and what their handlers were told
+        self.start_revision = host.world.history.revision
         self.lease = ""  # which it needs in order to write
         self.identity = ""  # in that Lease
 

@@ -18,7 +18,7 @@ class Outcome(NamedTuple):
     """The result of one run."""
 
     theme: str
-    steps: int
+    steps: int  # of its plan, without those that were due after its end
     violation: Violation | None
     story: list[tuple[float, str]]  # the steps, the faults, and the writes of the objects in the violation
     reached: list[str]

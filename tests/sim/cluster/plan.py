@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from tests.sim.cluster.connections import CREATES, DELETES, DESTROYS, WRITES
-from tests.sim.cluster.themes import THEMES, Theme
+from tests.sim.cluster.themes import ROTATION, THEMES, Theme
 
 UNDO = "undo"
 APPLY = "apply"
@@ -32,6 +32,7 @@ _INTERRUPTIONS = (
 _LASTING_FAULTS = ("cut store", "cut store", "lag store", "kill", "freeze", "cut")
 _LASTING_FAULTS_OF_THEMES = ("fail webhooks", "lose node", "kill member")
 _SETUP_S = 2.0
+_TRAFFIC_S = 12.0  # of a theme that has only the clients of `api`
 
 
 class Step(NamedTuple):
@@ -44,6 +45,7 @@ class Step(NamedTuple):
     choice: int = 0  # among the objects of the sample
     moment: str = ""  # The step waits for the next component that is about to do this, and holds its write.
     is_lasting: bool = False  # The cluster has to do its work although this fault goes on.
+    is_brief: bool = False  # The fault ends within a few seconds.
 
 
 class Plan(NamedTuple):
@@ -58,8 +60,10 @@ class Plan(NamedTuple):
 def draw_plan(seed: int, theme_name: str | None = None) -> Plan:
     """Draw a run. It has only some kinds of actions and faults, as each kind hides the effects of others."""
     rng = random.Random(seed)
-    name = theme_name or list(THEMES)[seed % len(THEMES)]
+    name = theme_name or ROTATION[seed % len(ROTATION)]
     theme = THEMES[name]
+    if not theme.samples:
+        return Plan(seed, name, _TRAFFIC_S, ())
     actions = [*rng.sample(_ACTIONS, 4), "create"]
     faults = ["lag", "lag", *rng.sample(_FAULTS, rng.choice((0, 1, 2, 3))), *theme.faults]
     steps = [*_apply_manifests(rng, theme), Step(WAIT, 0, _SETUP_S)]

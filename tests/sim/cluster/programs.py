@@ -1,16 +1,20 @@
 """The programs of the control plane: production code, put together as its commands do, but without TLS and HTTP/1."""
 
 import asyncio
+from contextlib import AbstractAsyncContextManager
 from functools import partial
 
+from msgspec.structs import replace
 from prometheus_client import CollectorRegistry
 
 from minik8s.api.request import Request, Response
 from minik8s.control.apiserver.admission.enabled_plugins import AdmissionConfig
+from minik8s.control.apiserver.authn.authenticator_builder import AuthenticationConfig
 from minik8s.control.apiserver.authn.credentials import RequestCredentials
 from minik8s.control.apiserver.cel.device_selectors import compile_selector
 from minik8s.control.apiserver.core import ApiServerCore, CoreConfig
-from minik8s.control.apiserver.grpc import GrpcCaller, GrpcServer
+from minik8s.control.apiserver.faults.failures import DropConnection
+from minik8s.control.apiserver.grpc import GrpcCaller, GrpcServer, OpenWatch
 from minik8s.control.apiserver.grpc_health import GrpcHealthService
 from minik8s.control.apiserver.metrics import Metrics
 from minik8s.control.apiserver.reads.store_lag import StoreLagMonitor
@@ -27,14 +31,17 @@ from minik8s.control.scheduler.scheduler import Scheduler
 from minik8s.control.storage.manager import StorageControllers
 from minik8s.kit.time.clock import LoopClock
 from tests.control.apiserver.authn import tokens
+from tests.sim.cluster.api import library
+from tests.sim.cluster.api.calls import NUMBER, Call
 from tests.sim.cluster.connections import connect
 from tests.sim.cluster.driver import DRIVER
 from tests.sim.cluster.history import WRITER, Writer
-from tests.sim.cluster.hosts import Process
+from tests.sim.cluster.hosts import Process, current_process
 from tests.sim.cluster.stores import StoreLink
 
 LEASES = {
     "controllers": "kube-controller-manager",
+    "operator": "operator",
     "scheduler": "kube-scheduler",
     "storage": f"external-storage-{DRIVER.replace('.', '-')}",
 }
@@ -47,9 +54,12 @@ async def run_api_server(process: Process) -> None:
     config = CoreConfig(
         service_cidr="10.96.0.0/29,fd00::/125",  # Addresses collide, and run out.
         admission=AdmissionConfig(disabled=["ServiceAccount"], allow_loopback_endpoints=True),
+        authentication=AuthenticationConfig(accounts=tokens.accounts()),
         # One server has the recent changes in memory, and the other one reads them from the store.
         watch_cache=WatchCacheConfig(history_changes=2 if process.name.endswith("0") else 100),
     )
+    if process.host.starts > 1:
+        config = _with_other_settings(config, process)
     core = process.world.cores[process.name] = ApiServerCore(config, StoreLink(process), clock=clock, rng=rng)
     lag = StoreLagMonitor(core.registry.current_revision, core.cache, core.api.reader.may_watch)
     calls = RequestLifecycle(RequestLimitsConfig(), Metrics(CollectorRegistry(), lambda *place: True), clock=clock)
@@ -59,13 +69,42 @@ async def run_api_server(process: Process) -> None:
         await core.run()
 
 
+def _with_other_settings(config: CoreConfig, process: Process) -> CoreConfig:
+    """A server that is started again may do often what is rare otherwise."""
+    rng = process.rng
+    watch_cache = WatchCacheConfig(
+        history_changes=rng.choice((2, 8, 100)),
+        page_objects=rng.choice((10, 2000)),
+        bookmark_interval_s=rng.choice((1, 60)),
+    )
+    compaction_interval_s = 300 if process.world.theme.has_raft else rng.choice((2, 300))
+    return replace(config, watch_cache=watch_cache, compaction_interval_s=compaction_interval_s)
+
+
 class _AttributingServer(GrpcServer):
-    """Tells the history whose request it serves."""
+    """Tells the history whose request it serves, and the rules how much its cache knows."""
 
     async def serve_request(self, request: Request, caller: GrpcCaller) -> Response:
         host = next(value for name, value in caller.metadata if name == "x-remote-group")
-        WRITER.set(Writer(host, request.verb, request.subresource))
-        return await super().serve_request(request, caller)
+        WRITER.set(Writer(host, request.verb, request.subresource, self._receive(request)))
+        response = await super().serve_request(request, caller)
+        process = current_process()
+        share = process.world.routes[process.name].quality.broken_connections
+        if share and request.verb not in ("get", "list") and process.rng.random() < share:
+            raise DropConnection
+        return response
+
+    def open_watch(self, request: Request, caller: GrpcCaller) -> AbstractAsyncContextManager[OpenWatch]:
+        self._receive(request)
+        return super().open_watch(request, caller)
+
+    def _receive(self, request: Request) -> Call | None:
+        if NUMBER not in request.query:
+            return None
+        process = current_process()
+        call = process.world.calls[int(request.query[NUMBER])]
+        call.known = min(call.known, max(process.world.cores[process.name].cache.revision, process.start_revision))
+        return call
 
 
 class _TrustingAuthenticator:
@@ -108,6 +147,11 @@ async def run_scheduler(process: Process) -> None:
 async def run_storage(process: Process) -> None:
     client, identity = connect(process, _CONTROLLERS_USER), _stand_for_election(process)
     await StorageControllers("csi.sock", client, LoopClock(), process.rng, identity).run()
+
+
+async def run_operator(process: Process) -> None:
+    _stand_for_election(process)
+    await library.run_operator(process, connect(process, "operator", "system:masters"))
 
 
 def _stand_for_election(process: Process) -> str:

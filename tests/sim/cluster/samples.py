@@ -21,6 +21,7 @@ from tests.sim.cluster.driver import DRIVER
 from tests.sim.cluster.objects import DEVICES, HOLD, HOSTNAME, OUT_OF_SERVICE, REQUIRED, Document
 
 WIDGETS = Kind(PartialObject, "example.com", "v1", "widgets", name="Widget")
+_MEASURES = ("weight", "height", "depth")  # Each definition of widgets has some of these fields.
 _WEBHOOK = {"url": "https://webhook.invalid/"}
 
 
@@ -301,16 +302,28 @@ def _admission_webhook(rng: Random, name: str) -> Document:
 def _definition(rng: Random, name: str) -> Document:
     """Draw a definition of widgets, or one of two that ask for the same kind."""
     plural, stored = name.partition(".")[0], rng.choice(("v1", "v2"))
-    properties = {field: {"type": "integer"} for field in rng.choice((["size"], ["size", "weight"]))}
-    schema = {"type": "object", "properties": {"spec": {"type": "object", "properties": properties}}}
-    versions = [
-        {"name": version, "served": True, "storage": version == stored, "schema": {"openAPIV3Schema": schema}}
-        for version in ("v1", "v2")
-    ]
+    numbers = {field: {"type": "integer"} for field in ("size", *rng.sample(_MEASURES, rng.randint(0, 2)))}
+    parts = {
+        "spec": {"type": "object", "properties": numbers | {"shape": {"type": "string"}}},
+        "status": {"type": "object", "properties": {"message": {"type": "string"}}},
+    }
+    scale = {"specReplicasPath": ".spec.size", "statusReplicasPath": ".status.size"}
+    served = {
+        "served": True,
+        "schema": {"openAPIV3Schema": {"type": "object", "properties": parts}},
+        "selectableFields": [{"jsonPath": ".spec.shape"}],
+        "subresources": {"status": {}, "scale": scale},
+    }
+    versions = [{"name": version, "storage": version == stored, **served} for version in ("v1", "v2")]
     webhook = {"strategy": "Webhook", "webhook": {"clientConfig": _WEBHOOK, "conversionReviewVersions": ["v1"]}}
     names = {"plural": plural, "singular": plural[:-1], "kind": "Widget" if plural == "widgets" else "Gadget"}
     spec = {"group": "example.com", "scope": "Namespaced", "names": names, "versions": versions}
     return {"spec": spec | {"conversion": rng.choice((webhook, webhook, {"strategy": "None"}))}}
+
+
+def _widget(rng: Random, name: str) -> Document:
+    spec = {field: rng.randint(1, 9) for field in ("size", *_MEASURES)} | {"shape": rng.choice(("round", "square"))}
+    return {"spec": spec, "status": {"message": rng.choice("abc")}}
 
 
 def _storage_class(rng: Random, name: str) -> Document:
@@ -391,9 +404,7 @@ DEFINITION = Sample(
     CUSTOMRESOURCEDEFINITIONS, ["widgets.example.com"], _definition, ["spec.versions", "spec.conversion"]
 )
 RIVAL_DEFINITION = Sample(CUSTOMRESOURCEDEFINITIONS, ["gadgets.example.com", "gizmos.example.com"], _definition)
-WIDGET = Sample(
-    WIDGETS, ["w0", "w1"], lambda rng, name: {"spec": {"size": rng.randrange(9), "weight": rng.randrange(9)}}, ["spec"]
-)
+WIDGET = Sample(WIDGETS, ["w0", "w1"], _widget, ["spec"])
 
 # These are created before a run, and left alone.
 STORAGE_CLASS = Sample(STORAGECLASSES, ["disks", "late", "local"], _storage_class)

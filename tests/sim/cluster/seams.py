@@ -16,6 +16,7 @@ from typing import Any
 
 import msgspec
 
+from minik8s.client.controller import Controller, Writes
 from minik8s.client.events import EventRecorder
 from minik8s.client.informer import Informer
 from minik8s.control.apiserver.storage.store import _EtcdWatch
@@ -29,20 +30,35 @@ from minik8s.node.kubelet.volumes.csi import registry
 from minik8s.node.runtime import server as runtime_server
 from minik8s.store.services.watch_stream import WatchStream
 from tests.large_clusters import SIZES
+from tests.sim.cluster.api import admission, library
 from tests.sim.cluster.driver import DriverConnection
 from tests.sim.cluster.hosts import current_process
 from tests.sim.cluster.nodes import RecordingEngine
 from tests.sim.store import seams as store_seams
 from tests.sim.store.plan import Settings
 
-_run_informer = Informer.run
+# Small worlds take the paths of long queues, many ports and large objects.
+_SERVER_SIZES = {
+    "minik8s.control.apiserver.bodies.background_processing._SMALL_BYTES": 0,
+    "minik8s.control.apiserver.extensions.crd_finalizer._PAGE_OBJECTS": 1,
+    "minik8s.control.apiserver.reads.reader._CONVERTED_AT_ONCE_BYTES": 1,
+    "minik8s.control.apiserver.reads.reader._PAGE_OBJECTS_MIN": 1,
+    "minik8s.control.apiserver.reads.watchers.QUEUE_CHANGES": 2,
+    "minik8s.control.apiserver.storage.fenced_writes._READS_MAX": 3,
+    "minik8s.control.apiserver.storage.registry._CLAIMS_PER_TXN": 1,
+}
 _record_event = EventRecorder.event
 _NEVER_CLOSED = contextlib.ExitStack()
 
 
 def install() -> None:
     ids.system_random = lambda: random.Random(0)
-    Informer.run = _run_known_informer
+    Informer.run = library.checking_handlers(Informer.run)
+    Informer.reach = library.checking_arrival(Informer.reach)
+    Informer._announce_news = library.checking_content(Informer._announce_news)
+    Controller.__init__ = library.checking_reconciles(Controller.__init__)
+    for method in ("create", "patch", "delete"):
+        setattr(Writes, method, library.recording_commits(getattr(Writes, method)))
     WebhookClient._post = _answer_as_webhook
     RpcServer.listen_unix = _do_nothing
     kubelet.server_context = lambda identity: None
@@ -65,18 +81,20 @@ def install_for_members(settings: Settings) -> None:
     _NEVER_CLOSED.enter_context(store_seams.replaced(settings))
 
 
-def vary(rng: random.Random) -> None:
+def vary(rng: random.Random, *, has_traffic: bool) -> None:
     """Choose for a run what clusters differ in, but no flag says."""
     # All hosts share the count of connections by which a process decides how often it pings.
     keepalive._TOGETHER_MAX = 1_000_000 if rng.random() < 0.2 else 0
     # Events are a third of all writes, and no rule reads them.
     EventRecorder.event = _drop_event if rng.random() < 0.9 else _record_event
     if rng.random() < 0.3:
-        _take_paths_of_large_clusters()
+        _set_sizes(SIZES)
+    if has_traffic:
+        _set_sizes({path: size for path, size in _SERVER_SIZES.items() if rng.random() < 0.4})
 
 
-def _take_paths_of_large_clusters() -> None:
-    for path, size in SIZES.items():
+def _set_sizes(sizes: dict[str, int]) -> None:
+    for path, size in sizes.items():
         module, _, name = path.rpartition(".")
         setattr(importlib.import_module(module), name, size)
 
@@ -89,21 +107,12 @@ async def _do_nothing(*arguments: Any) -> None:
     pass
 
 
-async def _run_known_informer(informer: Informer[Any]) -> None:
-    informers = current_process().informers
-    informers.append(informer)
-    try:
-        await _run_informer(informer)
-    finally:
-        informers.remove(informer)
-
-
 def _find_driver(folder: Path) -> dict[Path, tuple[int, int]]:
     return {folder / "csi.sock": (1, 1)} if "storage" in current_process().world.theme.components else {}
 
 
 async def _answer_as_webhook(client: WebhookClient, config: Any, url: Any, body: bytes, credentials: Any) -> bytes:
-    """Admit each request, and convert each object, unless webhooks fail."""
+    """Review each request, and convert each object, unless webhooks fail."""
     process = current_process()
     await asyncio.sleep(process.rng.random() * 0.05)
     if "webhook" in process.world.weather.outages:
@@ -112,7 +121,7 @@ async def _answer_as_webhook(client: WebhookClient, config: Any, url: Any, body:
     review = msgspec.json.decode(body)
     request = review.pop("request")
     if review["kind"] == "AdmissionReview":
-        response = {"allowed": True}
+        response = admission.answer_review(url.path, request)
     else:
         converted = [obj | {"apiVersion": request["desiredAPIVersion"]} for obj in request["objects"]]
         response = {"result": {"status": "Success"}, "convertedObjects": converted}

@@ -8,8 +8,10 @@ import copy
 import math
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable
-from typing import TYPE_CHECKING, Any, TypeVar
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
+from minik8s.control.apiserver.storage.fenced_writes import FENCE_KEY
 from minik8s.control.apiserver.storage.store import EtcdConfig, EtcdStore, InProcessStore, Store, StoreError, StoreWatch
 from minik8s.kit.rpc.server import RpcServer
 from minik8s.kit.time.clock import LoopClock
@@ -34,6 +36,28 @@ _TIMEOUT_S = EtcdConfig(()).request_timeout_s
 _LOOK_S = 0.25  # for the end of a cut
 
 
+class Quality(NamedTuple):
+    """How well an API server is connected."""
+
+    latency_s: float = 0.0  # of a request to the store, at most, in each direction
+    trail_s: float = 0.0  # The store's events arrive this much later.
+    page_s: float = 0.0  # A page that fills the watch cache takes up to this much longer.
+    lost_responses: float = 0.0  # the share of transactions
+    broken_connections: float = 0.0  # the share of writes after which the client loses its connection
+
+
+@dataclass
+class Route:
+    """The way between one API server and the store."""
+
+    quality: Quality = field(default_factory=Quality)
+    watches: list["_LaggingStoreWatch"] = field(default_factory=list)
+
+    def break_watches(self) -> None:
+        for watch in self.watches:
+            watch.break_off()
+
+
 class SingleStore:
     """One member in memory, which can be restored from a backup."""
 
@@ -49,7 +73,7 @@ class SingleStore:
 
     def back_up(self) -> Callable[[], None]:
         """Return the function that restores the present state, as `--bump-revision --mark-compacted` does."""
-        machine, objects = StoreStateMachine(), self._world.history.backup()
+        machine, recorded = StoreStateMachine(), self._world.history.backup()
         machine.restore(self._local.service.machine.snapshot())
 
         def restore() -> None:
@@ -57,7 +81,7 @@ class SingleStore:
             backup.clear_old_cluster_identity(machine, skipped_revisions=skipped)
             local = LocalStore(clock=LoopClock(), rng=random.Random(0))
             local.restore(machine)
-            self._world.history.restore(objects, machine.space.mvcc.revision)
+            self._world.history.restore(*recorded, machine.space.mvcc.revision)
             for stream in list(self._local.service.streams):
                 stream.fail(EtcdError(STOPPED))
             self._start(local)
@@ -111,6 +135,8 @@ class StoreLink:
 
     def __init__(self, process: Process) -> None:
         self._process, self._world = process, process.world
+        self.route = self._world.routes[process.name]
+        self.route.watches.clear()
         self._remote = self._world.store.connect() if isinstance(self._world.store, RaftStore) else None
 
     @property
@@ -126,9 +152,12 @@ class StoreLink:
 
         async def execute(request: rpc.TxnRequest) -> rpc.TxnResponse:
             self._world.history.announce(request, writer)
-            return await self.store.txn(request)
+            response = await self.store.txn(request)
+            if writer.call and response.succeeded and request.compare and request.compare[0].key != FENCE_KEY:
+                writer.call.record_commit(response.header.revision)
+            return response
 
-        if rng.random() >= self._world.weather.loss_rate(self._process.name):
+        if rng.random() >= (self._world.weather.loss_rate(self._process.name) or self.route.quality.lost_responses):
             return await self._call(execute, request)
         fate = rng.choice(("lost", "late", "executed"))
         if fate == "executed":
@@ -138,6 +167,8 @@ class StoreLink:
         raise StoreError("UNAVAILABLE", "connection reset")
 
     async def range(self, request: rpc.RangeRequest) -> rpc.RangeResponse:
+        if self.route.quality.page_s and not self._world.cores[self._process.name].cache.filled.is_set():
+            await asyncio.sleep(self._process.rng.random() * self.route.quality.page_s)
         return await self._call(lambda request: self.store.range(request), request)
 
     def watch(self, request: rpc.WatchCreateRequest) -> StoreWatch:
@@ -156,8 +187,10 @@ class StoreLink:
 
     async def _call(self, method: Callable[[Any], Awaitable[T]], request: Any) -> T:
         await self.wait_for_connection()
+        if latency_s := self.route.quality.latency_s:
+            await asyncio.sleep(self._process.rng.random() * latency_s)
         response = await method(request)
-        await asyncio.sleep(self._process.rng.random() * 0.004)
+        await asyncio.sleep(self._process.rng.random() * (0.004 + latency_s))
         return response
 
 
@@ -174,15 +207,31 @@ class _LaggingStoreWatch:
 
     def __init__(self, link: StoreLink, process: Process, inner: StoreWatch) -> None:
         self._link, self._process, self._inner = link, process, inner
-        self.request_progress, self.close = inner.request_progress, inner.close
+        self.request_progress = inner.request_progress
+        self._is_broken = False
+        link.route.watches.append(self)
+
+    def break_off(self) -> None:
+        """End the watch, and lose the responses that are on their way."""
+        self._is_broken = True
+        self._process.spawn(self._inner.close())
+
+    async def close(self) -> None:
+        self._link.route.watches.remove(self)
+        await self._inner.close()
 
     async def __aiter__(self) -> AsyncIterator[rpc.WatchResponse]:
         world = self._process.world
         try:
             async for response in self._inner:
                 revision = response.events[-1].kv.mod_revision if response.events else 0
-                await world.weather.wait_for_event(self._process.name, STORE, world.history.times_s.get(revision))
+                written_s = world.history.times_s.get(revision)
+                if written_s and (left_s := written_s + self._link.route.quality.trail_s - self._process.time()) > 0:
+                    await asyncio.sleep(left_s)
+                await world.weather.wait_for_event(self._process.name, STORE, written_s)
                 await self._link.wait_for_connection()
+                if self._is_broken:
+                    raise StoreError("UNAVAILABLE", "connection reset")
                 yield response
         except EtcdError as error:
             raise StoreError(error.code, error.text) from error

@@ -6,15 +6,18 @@ from functools import partial
 from random import Random
 
 from minik8s.kit.time.clock import LoopClock
-from tests.sim.cluster.caches import Operator, stale_informers, stale_servers
+from tests.sim.cluster.api.clients import STEPS, Clients
+from tests.sim.cluster.api.library import check_lease
+from tests.sim.cluster.api.lifecycle import check_lifecycle
+from tests.sim.cluster.api.traffic import traffic_of
+from tests.sim.cluster.caches import damaged_informers, stale_informers, stale_servers
 from tests.sim.cluster.connections import HeldWrite
 from tests.sim.cluster.faults import FAULTS, Fault
-from tests.sim.cluster.goals import Complaint, complaints
+from tests.sim.cluster.goals import Complaint, complaints, missing_leaders
 from tests.sim.cluster.history import Change
 from tests.sim.cluster.limits import check_limits
 from tests.sim.cluster.plan import IDLE, MISLEAD, UNDO, WAIT, Plan, Step
 from tests.sim.cluster.reasons import check_reasons
-from tests.sim.cluster.samples import WIDGET
 from tests.sim.cluster.themes import Theme
 from tests.sim.cluster.users import User, Users
 from tests.sim.cluster.weather import Lag, Refusal, lasting
@@ -42,17 +45,18 @@ async def prepare(world: World, theme: Theme) -> None:
 
 
 async def tell(world: World, plan: Plan) -> None:
-    world.history.observers += [partial(check_reasons, world), partial(check_limits, world)]
+    rules = [check_lifecycle, check_lease, *([check_reasons, check_limits] if world.theme.controllers else ())]
+    world.history.observers += [partial(rule, world) for rule in rules]
     world.start_nodes(plan.seed)
-    users = Users(world)
-    if WIDGET in world.theme.samples:
-        world.loop.spawn(Operator(world, users).run())
+    users, clients = Users(world), Clients(world, traffic_of(plan.theme))
     tasks, at_s = [], 0.0
     for step in plan.steps:
         await asyncio.sleep(step.at_s - at_s)
         at_s = step.at_s
         if step.action == IDLE:
             await asyncio.sleep(-(LoopClock().now_s() + 0.2) % 60)
+        elif step.action in STEPS:
+            tasks.append((step, world.loop.spawn(clients.take(step))))
         elif step.action != WAIT:
             tasks.append((step, world.loop.spawn(_take_step(world, users, step))))
         elif await _becomes_calm(world):
@@ -63,7 +67,7 @@ async def tell(world: World, plan: Plan) -> None:
     await _expect_work(world)
     await _cancel([task for step, task in tasks if step.is_lasting])
     world.scheduler.tell("all faults have ended")
-    await _expect_rest(world, users)
+    await _expect_rest(world, users, clients)
 
 
 async def _take_step(world: World, users: Users, step: Step) -> None:
@@ -126,16 +130,20 @@ async def _cancel(tasks: list[asyncio.Task[None]]) -> None:
 
 async def _expect_work(world: World) -> None:
     """Each piece of work is done within the bound, although users hold objects and one fault may go on."""
-    unsolved = [*complaints(world), *stale_informers(world)]
+    unsolved = _work_left(world)
     for pause_s in (0.1, 0.4, 0.5, *[1] * (_BOUND_S - 1)):
         await asyncio.sleep(pause_s)
-        left = [*complaints(world), *stale_informers(world)]
+        left = _work_left(world)
         texts = {complaint.text for complaint in left}
         unsolved = [complaint for complaint in unsolved if complaint.text in texts]
         if not left or (not unsolved and _has_churn(world)):
             return
         unsolved = unsolved or left
     _complain(world, "work is done within a bound", unsolved[0])
+
+
+def _work_left(world: World) -> list[Complaint]:
+    return [*(complaints(world) if world.theme.controllers else missing_leaders(world)), *stale_informers(world)]
 
 
 def _has_churn(world: World) -> bool:
@@ -145,16 +153,16 @@ def _has_churn(world: World) -> bool:
     )
 
 
-async def _expect_rest(world: World, users: Users) -> None:
+async def _expect_rest(world: World, users: Users, clients: Clients) -> None:
     """No work is left, all caches equal the store, and writes cease."""
     for _ in range(_BOUND_S):
         await users.tidy_up()
         await asyncio.sleep(1)
         write = next(change for change in reversed(world.history.changes) if not _is_heartbeat(change))
-        left = [*complaints(world), *stale_informers(world)]
+        left = _work_left(world)
         if write.at_s > world.scheduler.now_s - _QUIET_S:
             left.append(Complaint(f"{write.writer.host} keeps writing {write.obj}", write.obj))
-        if not (left := left or await stale_servers(world, users)):
+        if not (left := left or [*damaged_informers(world)] or await stale_servers(world, clients)):
             return
     _complain(world, "the cluster comes to rest", left[0])
 

@@ -8,6 +8,7 @@ import pytest
 from tests.mutants.catalog import SOURCE
 from tests.sim.cluster.orders import Order
 from tests.sim.cluster.simulator import Simulator, describe
+from tests.sim.cluster.themes import THEMES
 
 pytestmark = pytest.mark.slow
 
@@ -18,7 +19,7 @@ def simulator():
         yield simulator
 
 
-@pytest.mark.parametrize("seed", range(1, 11))
+@pytest.mark.parametrize("seed", range(len(THEMES)))
 def test_run_violates_no_rule(simulator, seed):
     outcome = simulator.run(Order(seed))
     assert not outcome.violation, describe(outcome)
@@ -26,7 +27,7 @@ def test_run_violates_no_rule(simulator, seed):
 
 
 def test_seed_gives_the_same_run_in_every_process_and_after_any_other_seed(simulator, monkeypatch):
-    seeds = (3, 4, 9)
+    seeds = (3, 12, 13)
     forwards = [simulator.run(Order(seed)).fingerprint for seed in seeds]
     monkeypatch.setenv("PYTHONHASHSEED", "7")
     with contextlib.closing(Simulator()) as other:
@@ -37,14 +38,12 @@ def test_seed_gives_the_same_run_in_every_process_and_after_any_other_seed(simul
 
 def test_violation_is_shrunk_to_the_steps_that_it_needs(tmp_path, monkeypatch):
     copy = shutil.copytree(SOURCE, tmp_path / "minik8s")
-    with (copy / "control/apiserver/extensions/crd_name_status.py").open("a") as file:
-        file.write(
-            "_names_of_others = lambda *arguments: []\n"
-        )  # Each definition then gets the names that it asks for.
+    with (copy / "control/apiserver/writes/deletion.py").open("a") as file:
+        file.write("check_preconditions = lambda *arguments: None\n")
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
     with contextlib.closing(Simulator()) as simulator:
-        order = Order(1, "definitions")
-        outcome = simulator.run(order)
+        orders = [Order(seed, "allocations") for seed in range(20)]
+        order, outcome = next((order, outcome) for order in orders if (outcome := simulator.run(order)).violation)
         report = describe(simulator.shrink(order, outcome))
-    assert report.startswith("of «a name or an address is given out once»")
-    assert report.count("a user") == 2 < outcome.steps, report
+    assert report.startswith("of «preconditions hold»")
+    assert report.count("a client asks") <= 12 < outcome.steps, report

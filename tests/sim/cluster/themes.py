@@ -7,6 +7,7 @@ from typing import NamedTuple
 import yaml
 
 from tests.sim.cluster import samples
+from tests.sim.cluster.api import samples as api_samples
 from tests.sim.cluster.samples import Sample
 
 _SNAPSHOT_DEFINITIONS = {
@@ -165,4 +166,10 @@ THEMES = {
         ownership=0.7,
         episodes=20,
     ),
+    # These have no controllers. `api.traffic` says what their clients do.
+    "requests": Theme((), (), components=["operator"] * 2, nodes=0, fixtures=[api_samples.NAMESPACES]),
+    "allocations": Theme((), (), components=(), nodes=0),
+    "admission": Theme((), (), components=(), nodes=0, fixtures=[api_samples.POLICY_BINDING], namespace="shop"),
 }
+ROTATION = [*THEMES, "requests", "admission", "allocations", "requests"]
+"""The themes of successive seeds. Few themes have the dense traffic that tests API servers, so they get more turns."""

@@ -8,13 +8,14 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.control.apiserver.core import ApiServerCore
 from tests.sim.cluster import programs
+from tests.sim.cluster.api.calls import Call
 from tests.sim.cluster.connections import SERVER_HOSTS, HeldWrite
 from tests.sim.cluster.driver import Driver
 from tests.sim.cluster.history import SERVERS, USER, Delay, History
 from tests.sim.cluster.hosts import Host, Process
 from tests.sim.cluster.nodes import Node
 from tests.sim.cluster.objects import Object
-from tests.sim.cluster.stores import RaftStore, SingleStore
+from tests.sim.cluster.stores import RaftStore, Route, SingleStore
 from tests.sim.cluster.weather import Lag, Weather, lasting
 from tests.sim.store.network import Network
 from tests.sim.store.plan import Settings
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
 
 _PROGRAMS = {
     "controllers": programs.run_controllers,
+    "operator": programs.run_operator,
     "scheduler": programs.run_scheduler,
     "storage": programs.run_storage,
 }
@@ -51,6 +53,9 @@ class World:
         self.asked_s: dict[tuple[str, str], float] = {}  # when a host has asked before writing an object of a name
         self.doubted_s: dict[str, float] = {}  # when a write of a pod first had an unknown outcome, by its name
         self.reservations: dict[tuple[Process, str, str], str] = {}  # scheduler, volume and version → uid of the claim
+        self.calls: list[Call] = []  # all requests, by their numbers
+        self.continue_tokens: dict[str, tuple[int, str]] = {}  # the revision and the last key of each page of a list
+        self.routes = {server: Route() for server in SERVER_HOSTS}
         self.awoken_s: dict[str, float] = {}  # when each host was last thawed
         self.loop = Process(Host(self, USER, USER, asyncio.sleep), random.Random(0))
         self.store = RaftStore(self) if has_raft else SingleStore(self)

@@ -1,0 +1,1 @@
+"""The API in the simulation: generated requests, and the rules for every response that any client gets."""
