@@ -59,7 +59,7 @@ async def stale_servers(world: World, clients: Clients) -> list[Complaint]:
                     patch = Request("patch", *place, obj.namespace, obj.name, body=b"{}", content_type=MERGE_PATCH)
                     await transport.call(patch)
             except StatusError as error:
-                if error.code >= 500 or error.code == 404:
+                if error.code >= 500 or (error.code == 404 and not error.name):
                     complaints.append(Complaint(f"{host} does not serve {kind.plural}: {error.message[:160]}"))
     return complaints
 
