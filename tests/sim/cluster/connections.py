@@ -64,7 +64,7 @@ class FaultyConnection:
             return await self._send(request, loses_response=loses_response)
         with write_rules.judging(self._process, request):
             is_kubelet = self._process.host.component == "kubelet"  # What it destroys has ended for good.
-            if trap := self._world.take_trap([WRITES] if is_kubelet else _moments(request)):
+            if trap := self._world.take_trap([WRITES] if is_kubelet else _moments(request), _kind_of_write(request)):
                 held = HeldWrite(self._process, request)
                 trap.set_result(held)
                 await held.released
@@ -81,6 +81,7 @@ class FaultyConnection:
         try:
             return await self._inner.call(request)
         finally:
+            self._world.read_names.add((self._process.name, request.name))
             write_rules.READ_S.set(self._world.scheduler.now_s)
 
     async def _send(self, request: Request, *, loses_response: bool) -> Response:
@@ -95,6 +96,10 @@ class FaultyConnection:
             applies = refusal.host == self._process.name and (is_write or not refusal.spares_reads)
             if applies and self._process.rng.random() < refusal.share:
                 raise errors.StatusError(refusal.reason, "the request is refused")
+
+
+def _kind_of_write(request: Request) -> tuple[object, ...]:
+    return request.verb, request.resource, request.subresource, *(word in request.body for word in _TAKEN)
 
 
 def _moments(request: Request) -> list[str]:

@@ -9,7 +9,7 @@ from tests.sim.cluster.themes import ROTATION, THEMES, Theme
 
 UNDO = "undo"
 APPLY = "apply"
-"""Users create those objects of their manifests that are missing."""
+"""Users create those objects of their manifests that are missing, and let some of their deletions end."""
 WAIT = "wait"
 """Users wait until the work so far is done, unless a fault goes on. Their next steps could hide that it is not."""
 IDLE = "idle"
@@ -65,7 +65,7 @@ def draw_plan(seed: int, theme_name: str | None = None) -> Plan:
     if not theme.samples:
         return Plan(seed, name, _TRAFFIC_S, ())
     actions = [*rng.sample(_ACTIONS, 4), "create"]
-    faults = ["lag", "lag", *rng.sample(_FAULTS, rng.choice((0, 1, 2, 3))), *theme.faults]
+    faults = ["lag", "lag", "lag", *rng.sample(_FAULTS, rng.choice((0, 1, 2, 3))), *theme.faults]
     steps = [*_apply_manifests(rng, theme), Step(WAIT, 0, _SETUP_S)]
     at_s = _SETUP_S
     for _ in range(theme.episodes):
@@ -101,7 +101,7 @@ def _use(rng: random.Random, theme: Theme, actions: list[str], at_s: float) -> I
         if rng.random() < 0.55:
             place, choice = rng.randrange(len(theme.samples)), rng.randrange(12)
         sample = theme.samples[place]
-        changes = ["change"] * min(2 * len(sample.fields), 8)
+        changes = ["change"] * min(3 * len(sample.fields), 12)
         action = rng.choice([*actions, *sample.actions, *sample.actions, *changes])
         if rng.random() < 0.17:
             action = UNDO if number and rng.random() < 0.6 else APPLY

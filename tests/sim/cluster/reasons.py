@@ -68,7 +68,8 @@ def check_reasons(world: World, change: Change) -> None:
     by_caches_s = _confirmation_by_caches_s(world, change.writer.host)
     if begins_deletion(before, after):
         is_by_caches = before.kind in _CONFIRMED_BY_CACHES or change.writer.component == "scheduler"
-        reasons = (_was_being_deleted, _is_in_deleted_namespace, _has_lost_its_owners, *_DELETIONS.get(before.kind, ()))
+        reasons = (_was_being_deleted, _is_in_deleted_namespace, _has_lost_its_owners, _has_lost_known_owners)
+        reasons += _DELETIONS.get(before.kind, ())
         require("deletes", by_caches_s if is_by_caches else _READ_S, *reasons)
         _check_retention(world, change)
     if _ends_grace(change) and any(before.uid in node.running.values() for node in world.nodes.values()):
@@ -92,6 +93,8 @@ def _check_update(world: World, change: Change) -> None:
             require("gives a controller to", _READ_S, _may_be_adopted)
         elif before.kind == "PersistentVolumeClaim":
             require("gives a controller to", _READ_S, _is_policy_to_delete)
+    if devices.consumers(before) - devices.consumers(after) and change.writer.component == "controllers":
+        require("takes a reservation from", _READ_S, _have_consumers_ended, _are_consumers_gone)
     if before.kind == "Node" and (before.condition("Ready"), after.condition("Ready")) == ("True", "Unknown"):
         require("gives up", _READ_S, _is_silent)
     if before["status.phase"] not in ("Released", "Failed") and after["status.phase"] == "Released":
@@ -159,6 +162,13 @@ def _has_lost_its_owners(case: Case) -> object:
     owners = [case.state.owner(case.victim, reference) for reference in case.change.before.owners]
     is_waiting = [owner.is_deleting and "foregroundDeletion" in owner.finalizers for owner in owners if owner]
     return owners and all(is_waiting)
+
+
+def _has_lost_known_owners(case: Case) -> object:
+    """A writer may remember that an owner is gone, once it has asked, or has seen that its kind is not served."""
+    names = [owner["name"] for owner in case.change.before.owners if owner["kind"] != "Widget"]
+    is_known = all((case.change.writer.host, name) in case.world.read_names for name in names)
+    return is_known and _has_lost_its_owners(case)
 
 
 def _is_released_by_controller(case: Case) -> bool:
@@ -316,6 +326,16 @@ def _is_claim_elsewhere(case: Case) -> bool:
 
 def _is_unbound(case: Case) -> bool:
     return case.victim["status.phase"] != "Bound"
+
+
+def _have_consumers_ended(case: Case) -> bool:
+    ended = {change.obj.uid for change in case.history.changes_of("Pod") if devices.is_done(change.obj)}
+    return devices.consumers(case.change.before) - devices.consumers(case.change.after) <= ended
+
+
+def _are_consumers_gone(case: Case) -> bool:
+    living = {pod.uid for pod in case.state.all("Pod") if not devices.is_done(pod)}
+    return living.isdisjoint(devices.consumers(case.change.before) - devices.consumers(case.change.after))
 
 
 def _has_no_consumer(case: Case) -> bool:
@@ -488,6 +508,6 @@ _FINALIZERS: dict[str, Reason] = {
 }
 # These lie in the victim, whose version is a precondition, or they can never cease.
 _CERTAIN = (
-    *(_was_being_deleted, _has_lost_its_owners, _is_released_by_controller, _has_expired, _is_counted_or_free),
-    *(_is_address_unused, _is_unbound, _is_claim_elsewhere, _is_pod_done, _has_no_consumer),
+    *(_was_being_deleted, _has_lost_known_owners, _is_released_by_controller, _has_expired, _is_counted_or_free),
+    *(_is_address_unused, _is_unbound, _is_claim_elsewhere, _is_pod_done, _has_no_consumer, _have_consumers_ended),
 )

@@ -45,9 +45,9 @@ def _template(rng: Random, app: str, *, cpus: Sequence[int] = (0, 1), **spec: An
     toleration = {"operator": "Exists", "effect": "NoExecute", "tolerationSeconds": rng.choice((3, 6))}
     spec |= _some(rng, 0.7, tolerations=[toleration])
     metadata = {"labels": {"app": app}} | _some(rng, 0.3, finalizers=[HOLD])
-    metadata["annotations"] = _behaviour(**_some(rng, 0.25, ready_after_seconds=2))
+    metadata["annotations"] = _behaviour(**_some(rng, 0.4, ready_after_seconds=2))
     container = {"name": "c", "resources": {"requests": {"cpu": str(rng.choice(cpus))}}}
-    container |= _some(rng, 0.3, lifecycle={"preStop": {"sleep": {"seconds": 2}}})
+    container |= _some(rng, 0.55, lifecycle={"preStop": {"sleep": {"seconds": 2}}})
     container["image"] = f"app:{zlib.crc32(repr((metadata, spec, container)).encode()):x}"
     if "volumes" in spec:
         container["volumeMounts"] = [
@@ -71,7 +71,7 @@ def _deployment(rng: Random, name: str) -> Document:
     rolling = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": surge, "maxUnavailable": unavailable}}
     spec = {
         "replicas": rng.choice((0, 1, 2, 2, 2, 3, 3)),
-        "strategy": rng.choice((rolling, rolling, {"type": "Recreate"})),
+        "strategy": rng.choice((rolling, rolling, rolling, *[{"type": "Recreate"}] * 2)),
         "revisionHistoryLimit": rng.choice((0, 1)),
         "paused": rng.random() < 0.1,
     }
@@ -93,9 +93,9 @@ def _daemonset(rng: Random, name: str) -> Document:
 def _statefulset(rng: Random, name: str) -> Document:
     """Draw a StatefulSet. That with the name `db` has claims."""
     template = _template(rng, name, cpus=[0])
-    rolling = {"type": "RollingUpdate", "rollingUpdate": {"partition": rng.choice((0, 0, 1))}}
+    rolling = {"type": "RollingUpdate", "rollingUpdate": {"partition": rng.choice((0, 0, 0, 1))}}
     spec = {
-        "replicas": rng.choice((0, 1, 1, 2, 2) if name == "db" else (1, 2, 3, 3)),
+        "replicas": rng.choice((0, 1, 1, 2, 2) if name == "db" else (1, 2, 2, 3, 3)),
         "podManagementPolicy": rng.choice(("OrderedReady", "OrderedReady", "Parallel")),
         "updateStrategy": rolling if rng.random() < 0.85 else {"type": "OnDelete"},
         "revisionHistoryLimit": rng.choice((0, 1)),
@@ -333,7 +333,7 @@ def _storage_class(rng: Random, name: str) -> Document:
 
 _SIZE_AND_TEMPLATE = ("spec.replicas", "spec.replicas", "spec.template", "spec.template")
 _RETENTION = "spec.persistentVolumeClaimRetentionPolicy"
-_POD_ACTIONS = ("evict", "release", "delete slowly")
+_POD_ACTIONS = ("evict", "release", "delete slowly", "remove owners")
 
 DEPLOYMENT = Sample(
     apps_v1.DEPLOYMENTS,
@@ -341,7 +341,7 @@ DEPLOYMENT = Sample(
     _deployment,
     (*_SIZE_AND_TEMPLATE, "spec.template", "spec.template", "spec.strategy", "spec.paused"),
 )
-REPLICASET = Sample(apps_v1.REPLICASETS, ["solo"], _replicaset, ["spec.replicas"], ["release"])
+REPLICASET = Sample(apps_v1.REPLICASETS, ["solo"], _replicaset, ["spec.replicas"], ["release", "remove owners"])
 DAEMONSET = Sample(apps_v1.DAEMONSETS, ["agent"], _daemonset, [*["spec.template"] * 3, "spec.updateStrategy"])
 STATEFULSET = Sample(apps_v1.STATEFULSETS, ["ring"], _statefulset, (*_SIZE_AND_TEMPLATE, "spec.updateStrategy"))
 STATEFULSET_WITH_CLAIMS = Sample(

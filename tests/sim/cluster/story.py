@@ -104,12 +104,15 @@ async def _interfere(world: World, users: Users, step: Step, held: HeldWrite) ->
 async def _mislead(world: World, users: Users, step: Step, held: HeldWrite) -> None:
     """Only a component that asks the server again can know that its reason has ceased."""
     host, start_s = held.host.name, world.scheduler.now_s
-    spared = Random(step.seed).choice((held.request.resource, ""))
+    rng = Random(step.seed)
+    spared = rng.choice((held.request.resource, ""))
     world.scheduler.tell(f"its writes are refused for a while, and its watches are held back, but for «{spared}»")
     with world.lagging(*(Lag(host, resource, math.inf) for resource in world.theme.resources if resource != spared)):
         with lasting(world.weather.refusals, Refusal(host, "TooManyRequests", share=1.0, spares_reads=True)):
             held.release()
-            await _interfere(world, users, step._replace(action=UNDO), held)
+            await _interfere(
+                world, users, step._replace(action=rng.choice((UNDO, UNDO, UNDO, "replace", "change"))), held
+            )
             await asyncio.sleep(_MISLED_S)
         await asyncio.sleep(world.scheduler.now_s - start_s + 0.3)  # the back-off
 

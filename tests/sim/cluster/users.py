@@ -32,7 +32,7 @@ class Users:
         self.undos: list[Callable[[], Awaitable[Any]]] = []  # of the latest steps
 
     async def take(self, step: Step, target: Request | None = None) -> None:
-        """Take a step. With the request of a component, it concerns the object that this names, if users know it."""
+        """Take a step. With the request of a component, it concerns the object that this names, or its controller."""
         rng, samples = Random(step.seed), self.world.theme.samples
         if step.action == UNDO:
             if self.undos:
@@ -40,11 +40,15 @@ class Users:
             return
         if step.action == APPLY:
             for sample in _distinct(samples):
+                await User(self, sample, rng).let_some_go()
                 await User(self, sample, rng).create_missing()
             return
         sample = next((sample for sample in samples if target and sample.kind.plural == target.resource), None)
         user = User(self, sample or samples[step.sample], rng)
         obj = (sample and user.find(target.name)) or user.choose(step.choice)
+        if obj and sample and (owner := self.world.history.now.owner(obj, obj.controller)) and rng.random() < 0.5:
+            sample = next((sample for sample in samples if sample.kind.name == owner.kind), None)
+            user, obj = (User(self, sample, rng), owner) if sample else (user, obj)
         if step.action == "create" or obj is None:
             await user.create(step.choice)
         elif obj.is_deleting and rng.random() < 0.4:  # Otherwise most names would be taken for the rest of the run.
@@ -154,6 +158,11 @@ class User:
         for _ in range(3):
             if (held := self._world.history.now.version_of(obj)) and HOLD in held.finalizers:
                 await self.set_field(held, "metadata.finalizers", [name for name in held.finalizers if name != HOLD])
+
+    async def let_some_go(self) -> None:
+        for obj in self.objects():
+            if obj.is_deleting and self._rng.random() < 0.5:
+                await self.let_go(obj)
 
     async def add_owner(self, obj: Object) -> None:
         reference = self._draw_owner()

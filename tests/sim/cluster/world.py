@@ -50,6 +50,7 @@ class World:
         self.cores: dict[str, ApiServerCore] = {}
         self.involved: Sequence[Object] = ()  # in the violation
         self.forced: dict[str, str] = {}  # the kinds of the objects that users have removed by force, by uid
+        self.read_names: set[tuple[str, str]] = set()  # each host with the names of the objects that it has read
         self.asked_s: dict[tuple[str, str], float] = {}  # when a host has asked before writing an object of a name
         self.doubted_s: dict[str, float] = {}  # when a write of a pod first had an unknown outcome, by its name
         self.reservations: dict[tuple[Process, str, str], str] = {}  # scheduler, volume and version → uid of the claim
@@ -59,6 +60,7 @@ class World:
         self.awoken_s: dict[str, float] = {}  # when each host was last thawed
         self.loop = Process(Host(self, USER, USER, asyncio.sleep), random.Random(0))
         self.store = RaftStore(self) if has_raft else SingleStore(self)
+        self._trapped: set[object] = set()
         self._traps: list[tuple[str, asyncio.Future[HeldWrite]]] = []
 
     @property
@@ -140,9 +142,14 @@ class World:
         self._traps.append((moment, future := self.loop.create_future()))
         return future
 
-    def take_trap(self, moments: Sequence[str]) -> asyncio.Future[HeldWrite] | None:
+    def take_trap(self, moments: Sequence[str], kind_of_write: object) -> asyncio.Future[HeldWrite] | None:
+        """Return the trap for a write. Each kind of write is held once in a run, so that rare ones get their turn."""
         self._traps = [(moment, trap) for moment, trap in self._traps if not trap.done()]
-        return next((trap for moment, trap in self._traps if moment in moments), None)
+        trap = next((trap for moment, trap in self._traps if moment in moments), None)
+        if trap is None or kind_of_write in self._trapped:
+            return None
+        self._trapped.add(kind_of_write)
+        return trap
 
     def _add_host(self, name: str, component: str, program: Any) -> None:
         self.hosts[name] = Host(self, name, component, program)
