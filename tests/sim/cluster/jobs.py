@@ -8,6 +8,7 @@ from tests.sim.cluster.world import World
 _INDEX = "batch.kubernetes.io/job-completion-index"
 _SCHEDULED = "batch.kubernetes.io/cronjob-scheduled-timestamp"
 _BACK_OFF_S = 10
+_FAILURES_AWAITED = 3  # Each one doubles the back-off.
 _SHORT_S = 60  # A longer time to live is not awaited.
 
 
@@ -51,7 +52,9 @@ def check_status(world: World, change: Change) -> None:
         return
     results = _results(world, job)
     succeeded, failed = job["status.succeeded"] or 0, job["status.failed"] or 0
-    is_inflated = succeeded > results.count("Succeeded") or succeeded + failed > len(results)
+    # As upstream, a deleted pod that counts as failed can still complete its index.
+    total = failed if job["spec.completionMode"] == "Indexed" else succeeded + failed
+    is_inflated = succeeded > results.count("Succeeded") or total > len(results)
     if is_inflated and not _was_meddled_with(world, job):
         world.fail("a Job counts each pod once", f"{job} has the status {job['status']}", job)
     if has_ended(job) and not has_ended(change.before) and not _is_end_justified(world, job, change.at_s):
@@ -91,7 +94,8 @@ def job_goes_on(world: World, state: State, job: Object) -> str | None:
         return "does not fail"
     if len(active) > job["spec.parallelism"]:
         return "has too many pods"
-    return None if not all(map(is_finished, pods)) else "has no pod, and does not finish"
+    is_backing_off = sum(pod["status.phase"] == "Failed" for pod in pods) > _FAILURES_AWAITED
+    return None if is_backing_off or not all(map(is_finished, pods)) else "has no pod, and does not finish"
 
 
 def results_are_counted(world: World, state: State, job: Object) -> str | None:

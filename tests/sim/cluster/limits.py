@@ -3,6 +3,7 @@
 The nodes check the room and the runs of their pods, and the driver checks its volumes.
 """
 
+import math
 from collections.abc import Callable, Iterable
 
 from tests.sim.cluster import devices, jobs, placement, rollouts
@@ -11,6 +12,7 @@ from tests.sim.cluster.objects import Object, is_active, is_finished, is_ready
 from tests.sim.cluster.views import earliest_cached_s
 from tests.sim.cluster.world import World
 
+_BACK_OFF_MAX_S = 30.0  # of a controller whose write was refused
 _CREATIONS_MAX = 150  # of one kind in one run
 
 
@@ -53,12 +55,19 @@ def _check_unique_values(world: World, obj: Object) -> None:
 
 
 def _check_phase(world: World, change: Change) -> None:
+    """As upstream, a kubelet may not have seen yet that a controller has given up its pod."""
     pod = change.obj
     if change.before and is_finished(change.before) and change.before["status.phase"] != pod["status.phase"]:
-        world.fail("a pod runs once", f"{change.writer.host} changes the result of {pod}", pod)
+        versions = [other for other in world.history.changes_of("Pod", pod.name) if other.obj.uid == pod.uid]
+        if all(other.writer.component != "controllers" for other in versions if _ends_pod(other)):
+            world.fail("a pod runs once", f"{change.writer.host} changes the result of {pod}", pod)
     node = world.nodes.get(change.writer.host)
     if node and change.after and is_finished(pod) and pod.uid in node.running.values():
         world.fail("a pod ends after its containers", f"{node.name} reports the end of {pod}, which runs", pod)
+
+
+def _ends_pod(change: Change) -> bool:
+    return is_finished(change.obj) and (change.before or change.obj)["status.phase"] != change.obj["status.phase"]
 
 
 def _check_eviction(world: World, change: Change) -> None:
@@ -68,13 +77,16 @@ def _check_eviction(world: World, change: Change) -> None:
         return
     world.scheduler.reach("an eviction")
     evictions = [other for other in history.changes_of("Pod") if other.writer.subresource == "eviction"]
-    evicted = {other.obj.uid for other in evictions if other.obj.is_deleting}
-    for state in history.states(min(earliest_cached_s(history, host, change.at_s) for host in world.hosts)):
+    evicted = {other.obj.uid for other in evictions if is_ready(other.before) and other.obj.is_deleting}
+    since_s = min(earliest_cached_s(history, host, change.at_s) for host in world.hosts)
+    since_s = min([since_s, *(lag.start_s - 1 for lag in history.lags if lag.end_s + _BACK_OFF_MAX_S > change.at_s)])
+    desired, left = math.inf, 0
+    for state in history.states(since_s):
         budget = state.get("PodDisruptionBudget", pod.labels.get("app"), pod.namespace)
-        left = [other for other in state.all("Pod") if is_ready(other) and other.uid not in evicted]
-        if budget is None:
-            return
-        if sum(other.labels.get("app") == budget.name for other in left) >= (budget["status.desiredHealthy"] or 0):
+        alike = [other for other in state.all("Pod") if other.labels.get("app") == pod.labels.get("app")]
+        desired = min(desired, (budget and budget["status.desiredHealthy"]) or 0)
+        left = max(left, sum(is_ready(other) and other.uid not in evicted for other in alike))
+        if left >= desired:
             return
     world.fail("budgets hold", f"{pod} is evicted", pod, *history.now.all("PodDisruptionBudget"))
 

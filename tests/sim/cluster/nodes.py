@@ -47,15 +47,15 @@ class Node:
         cri = CriClient("", connection=self)
         self._reboots += 1
         try:
-            for view in (await cri.pod_views()).values():
+            for uid, view in (await cri.pod_views()).items():
                 for sandbox in view.sandboxes:
                     await cri.stop_sandbox(sandbox.id)
                     await cri.remove_sandbox(sandbox.id)
+                pod = self._find_pod(uid)
+                if pod and (pod["status.phase"] == "Pending" or pod["spec.restartPolicy"] != "Never"):
+                    self._results = {key: code for key, code in self._results.items() if key[0] != uid}
         finally:
             self._reboots -= 1
-            for pod in self.world.history.now.pods_on(self.name):
-                if pod["status.phase"] == "Pending" or pod["spec.restartPolicy"] != "Never":
-                    self._results = {key: code for key, code in self._results.items() if key[0] != pod.uid}
         self.world.driver.unmount_all(self.name)
 
     def on_start(self, container: str, uid: str, name: str) -> None:

@@ -30,7 +30,9 @@ def check_binding(world: World, change: Change) -> None:
     if change.before["spec.nodeName"]:
         world.fail("a pod is bound once", f"{change.writer.host} moves {pod} to {name}", pod)
     views = Views(world.history, change)
-    if claim_names(pod) or pod.name in world.doubted_s:  # The decision can be as old as the pod.
+    if (
+        claim_names(pod) or pod["spec.resourceClaims"] or pod.name in world.doubted
+    ):  # The decision can be as old as the pod.
         views.since_s = 0
     if why := _objection_to_binding(world, views, pod, name):
         details = f"{change.writer.host} binds {pod} to {name}, {why}"
@@ -60,7 +62,10 @@ def pod_is_scheduled(world: World, state: State, pod: Object) -> str | None:
         if not _clashes(pod, rivals) and _has_company(pod, neighbours, pods) and _is_spread(state, pod, rivals):
             return "is not scheduled, although it fits a node"
         stronger = [other for other in rivals if other["spec.priority"] >= pod["spec.priority"]]
-        is_plain = not _selectors(pod, "podAffinity") and not pod["spec.topologySpreadConstraints"]
+        # As upstream, a pod is tried again only for a change that concerns the first of its demands that was not met.
+        is_plain = not pod["spec.topologySpreadConstraints"] and not any(
+            other["spec.affinity"] for other in [pod, *stronger]
+        )
         if is_plain and not _clashes(pod, stronger) and all(map(world.serves, world.nodes)):
             return "preempts no pod, although it would then fit a node"
     return None
@@ -70,20 +75,20 @@ def _objection_to_binding(world: World, views: Views, pod: Object, name: str) ->
     if not any(_is_open(pod, node) for node in views.versions("Node", name)):
         return "which it must not use"
     volumes = filter(None, world.history.now.volumes_of(pod))
-    if not world.was_forced("PersistentVolume") and not all(_is_local_to(volume, name) for volume in volumes):
+    is_elsewhere = not all(_is_local_to(volume, name) for volume in volumes)
+    if is_elsewhere and not world.was_forced("PersistentVolume", "PersistentVolumeClaim"):
         return "which lacks its volume"
     if any(_is_relabelled(change) for change in views.changes("Pod")):
         return None
     bound = views.lists("Pod", lambda change: change.writer.subresource == "binding")
     if all(_clashes(pod, _neighbours(pod, pods, name)) for pods in bound):
         return "where it clashes with other pods"
+    nodes = {node.name for node in world.history.now.all("Node")}
+    if nodes != set(world.nodes) or not all(change.before and change.after for change in views.changes("Node")):
+        return None  # The pods of a missing Node do not count.
     if not any(_may_have_company(pod, pods, name) for pods in views.lists("Pod")):
         return "which lacks the pods that it needs"
-    nodes = {node.name for node in world.history.now.all("Node")}
-    has_same_nodes = all(change.before and change.after for change in views.changes("Node"))
-    if has_same_nodes and not any(_may_be_spread(pod, pods, name, nodes) for pods in views.lists("Pod")):
-        return "against its spread"
-    return None
+    return None if any(_may_be_spread(pod, pods, name, nodes) for pods in views.lists("Pod")) else "against its spread"
 
 
 def _is_relabelled(change: Change) -> bool:
@@ -135,7 +140,8 @@ def _may_have_company(pod: Object, pods: list[Object], node: str) -> bool:
     """A pod without a node may be on its way to this one."""
     company = [*_neighbours(pod, pods, node), *_neighbours(pod, pods, None)]
     selectors = _selectors(pod, "podAffinity")
-    return _has_company(pod, company, pods) or any(other.matches(selectors[0]) for other in company)
+    staying = [other for other in pods if not other.is_deleting]
+    return _has_company(pod, company, staying) or any(other.matches(selectors[0]) for other in company)
 
 
 def _count_alike(pod: Object, others: list[Object]) -> int:

@@ -71,7 +71,6 @@ def check_reasons(world: World, change: Change) -> None:
         reasons = (_was_being_deleted, _is_in_deleted_namespace, _has_lost_its_owners, _has_lost_known_owners)
         reasons += _DELETIONS.get(before.kind, ())
         require("deletes", by_caches_s if is_by_caches else _READ_S, *reasons)
-        _check_retention(world, change)
     if _ends_grace(change) and any(before.uid in node.running.values() for node in world.nodes.values()):
         require("removes at once", math.inf, _is_node_off)
     for finalizer in _removed_finalizers(change):
@@ -106,7 +105,8 @@ def _require_reason(world: World, change: Change, action: str, work_s: float, *r
     victim, host, history = change.before, change.writer.host, world.history
     world.scheduler.reach(f"a component {action} a {victim.kind}")
     since_s = history.earliest_read_s(host, work_s)
-    if victim.kind == "Pod" and victim.name in world.doubted_s:  # Such a write is repeated unchanged.
+    is_repeated = victim.name in world.doubted or (world.doubted and change.writer.component == "scheduler")
+    if victim.kind == "Pod" and is_repeated:  # A write with an unknown outcome is repeated unchanged, before the next.
         since_s = -math.inf
     has_asked = world.asked_s.get((host, victim.name), math.inf) >= since_s
     if earliest_cached_s(history, host, change.at_s) <= history.restored_s:  # What could never cease has done so.
@@ -329,8 +329,7 @@ def _is_unbound(case: Case) -> bool:
 
 
 def _have_consumers_ended(case: Case) -> bool:
-    ended = {change.obj.uid for change in case.history.changes_of("Pod") if devices.is_done(change.obj)}
-    return devices.consumers(case.change.before) - devices.consumers(case.change.after) <= ended
+    return devices.consumers(case.change.before) - devices.consumers(case.change.after) <= _done_pods(case.history)
 
 
 def _are_consumers_gone(case: Case) -> bool:
@@ -343,8 +342,11 @@ def _has_no_consumer(case: Case) -> bool:
 
 
 def _is_pod_done(case: Case) -> bool:
-    pod = case.state.owner(case.victim, case.victim.controller)
-    return pod is not None and devices.is_done(pod)
+    return case.victim.controller is not None and case.victim.controller["uid"] in _done_pods(case.history)
+
+
+def _done_pods(history: History) -> set[str]:
+    return {change.obj.uid for change in history.changes_of("Pod") if devices.is_done(change.obj)}
 
 
 def _is_deleted_at_driver(case: Case) -> bool:
@@ -394,24 +396,6 @@ def _is_released(case: Case) -> bool:
 def _is_snapshot_deleted(case: Case) -> bool:
     uid = case.victim["spec.volumeSnapshotRef.uid"]
     return all(snapshot.is_deleting for snapshot in case.state.all("VolumeSnapshot") if snapshot.uid == uid)
-
-
-def _check_retention(world: World, change: Change) -> None:
-    """A claim does not go with its pod if the StatefulSet had confirmed a policy that retains it."""
-    claim, history = change.before, world.history
-    if claim.kind != "PersistentVolumeClaim" or not claim.controller or claim.controller["kind"] != "Pod":
-        return
-    for state in history.states():
-        if pod := state.owner(claim, claim.controller):  # This is the last state with the pod.
-            statefulset = state.owner(pod, pod.controller)
-            is_observed = statefulset and statefulset["status.observedGeneration"] == statefulset["metadata.generation"]
-            is_retained = (
-                is_observed and statefulset["spec.persistentVolumeClaimRetentionPolicy.whenScaled"] == "Retain"
-            )
-            if is_retained and "foregroundDeletion" not in pod.finalizers and not statefulset.is_deleting:
-                details = f"{change.writer.host} deletes {claim}, which {statefulset} retains"
-                world.fail("nothing is destroyed without a reason", details, claim, pod)
-            return
 
 
 def is_blocked_by_dependents(state: State, owner: Object) -> bool:

@@ -94,7 +94,7 @@ def _is_taken_by_others(pod: Object) -> bool:
 def _may_have_other_reason(world: World, pod: Object) -> bool:
     """The garbage collector deletes pods, too, and a deletion with an unknown outcome is repeated."""
     workload = world.history.now.owner(pod, pod.controller)
-    return workload is None or workload.is_deleting or pod.name in world.doubted_s
+    return workload is None or workload.is_deleting or pod.name in world.doubted
 
 
 def _members(workload: Object, objects: list[Object]) -> list[Object]:
@@ -195,10 +195,13 @@ def _is_scaled_by_deployment(change: Change) -> bool:
 
 def _may_scale(views: Views, deployment: Object, change: Change, others: list[Object]) -> bool:
     before, after, size = change.before, change.after, deployment["spec.replicas"]
-    active = [replicaset for replicaset in filter(None, [before, *others]) if replicaset["spec.replicas"]]
+    earlier = [other.before for other in views.changes("ReplicaSet") if other.before and other.before.controller]
+    active = [replicaset for replicaset in [*earlier, *others] if replicaset["spec.replicas"]]
     is_resized = any(replicaset["metadata.annotations"][_SCALED_FOR] != str(size) for replicaset in active)
-    if deployment["spec.paused"] or is_resized:  # All ReplicaSets change in proportion.
+    if deployment["spec.paused"]:
         return before is not None
+    if is_resized and before:  # All ReplicaSets change in proportion.
+        return True
     rolling = deployment["spec.strategy.rollingUpdate"]
     if before and after["spec.replicas"] < before["spec.replicas"]:
         if not rolling or is_updated(after, deployment) or _available(after) == _available(before):

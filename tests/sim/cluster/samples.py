@@ -3,7 +3,6 @@
 A sample draws a whole object. Users create such a draw, or change an object by taking one of its fields.
 """
 
-import zlib
 from collections.abc import Callable, Sequence
 from random import Random
 from typing import Any, NamedTuple
@@ -48,7 +47,7 @@ def _template(rng: Random, app: str, *, cpus: Sequence[int] = (0, 1), **spec: An
     metadata["annotations"] = _behaviour(**_some(rng, 0.4, ready_after_seconds=2))
     container = {"name": "c", "resources": {"requests": {"cpu": str(rng.choice(cpus))}}}
     container |= _some(rng, 0.55, lifecycle={"preStop": {"sleep": {"seconds": 2}}})
-    container["image"] = f"app:{zlib.crc32(repr((metadata, spec, container)).encode()):x}"
+    container["image"] = f"app:{rng.getrandbits(32):x}"
     if "volumes" in spec:
         container["volumeMounts"] = [
             {"name": volume["name"], "mountPath": f"/{volume['name']}"} for volume in spec["volumes"]

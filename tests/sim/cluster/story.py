@@ -105,14 +105,14 @@ async def _mislead(world: World, users: Users, step: Step, held: HeldWrite) -> N
     """Only a component that asks the server again can know that its reason has ceased."""
     host, start_s = held.host.name, world.scheduler.now_s
     rng = Random(step.seed)
-    spared = rng.choice((held.request.resource, ""))
-    world.scheduler.tell(f"its writes are refused for a while, and its watches are held back, but for «{spared}»")
-    with world.lagging(*(Lag(host, resource, math.inf) for resource in world.theme.resources if resource != spared)):
+    action = rng.choice((UNDO, UNDO, UNDO, "replace", "change"))
+    spared = rng.choice((held.request.resource, ""))  # A component may wait until it has seen its own writes.
+    resources = [resource for resource in world.theme.resources if resource != spared]
+    world.scheduler.tell(f"its writes are refused for a while, and its watches of {', '.join(resources)} are held back")
+    with world.lagging(*(Lag(host, resource, math.inf) for resource in resources)):
         with lasting(world.weather.refusals, Refusal(host, "TooManyRequests", share=1.0, spares_reads=True)):
             held.release()
-            await _interfere(
-                world, users, step._replace(action=rng.choice((UNDO, UNDO, UNDO, "replace", "change"))), held
-            )
+            await _interfere(world, users, step._replace(action=action), held)
             await asyncio.sleep(_MISLED_S)
         await asyncio.sleep(world.scheduler.now_s - start_s + 0.3)  # the back-off
 

@@ -117,7 +117,7 @@ THEMES = {
         ["attachdetach", *_CLAIM_CONTROLLERS, *_NODE_CONTROLLERS],
         components=_WITH_STORAGE,
         derived=["volumeattachments", "csinodes"],
-        faults=["fail driver", "fail driver", "reboot"],
+        faults=["fail driver", "fail driver", "reboot", "lose node"],
         fixtures=[samples.STORAGE_CLASS],
         has_host_kubelets=True,
     ),

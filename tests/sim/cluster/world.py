@@ -52,7 +52,7 @@ class World:
         self.forced: dict[str, str] = {}  # the kinds of the objects that users have removed by force, by uid
         self.read_names: set[tuple[str, str]] = set()  # each host with the names of the objects that it has read
         self.asked_s: dict[tuple[str, str], float] = {}  # when a host has asked before writing an object of a name
-        self.doubted_s: dict[str, float] = {}  # when a write of a pod first had an unknown outcome, by its name
+        self.doubted: set[str] = set()  # the names of pods for which a write has had an unknown outcome
         self.reservations: dict[tuple[Process, str, str], str] = {}  # scheduler, volume and version → uid of the claim
         self.calls: list[Call] = []  # all requests, by their numbers
         self.continue_tokens: dict[str, tuple[int, str]] = {}  # the revision and the last key of each page of a list

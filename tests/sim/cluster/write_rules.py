@@ -15,7 +15,7 @@ from tests.sim.cluster.objects import Document, field
 READ_S: ContextVar[float] = ContextVar("read_s", default=-math.inf)
 """When a task of a component has last asked an API server."""
 # The fields whose new value depends on the old one. A merge patch replaces a list as a whole.
-_LISTS = ("metadata.finalizers", "metadata.ownerReferences", "spec.taints")
+_LISTS = ("metadata.finalizers", "metadata.ownerReferences", "spec.taints", "status.reservedFor")
 _DERIVED = {
     "cronjobs": ("status",),
     "endpoints": ("subsets",),
@@ -25,7 +25,7 @@ _DERIVED = {
     "persistentvolumes": ("spec.claimRef", "status.phase"),
     "poddisruptionbudgets": ("status",),
     "replicasets": ("spec.replicas",),
-    "resourceclaims": ("status",),
+    "resourceclaims": ("status.allocation",),
     "resourcequotas": ("status",),
     "statefulsets": ("status.currentRevision",),
 }
@@ -52,8 +52,8 @@ def judging(process: Process, request: Request) -> Iterator[None]:
     except StatusError as error:
         if reservation:
             world.reservations.pop(reservation, None)
-        if error.code >= 500 and request.resource == "pods":
-            world.doubted_s.setdefault(request.name, world.scheduler.now_s)
+        if error.code >= 500 and request.resource == "pods" and request.name and process.name not in world.nodes:
+            world.doubted.add(request.name)
         raise
 
 
