@@ -58,7 +58,7 @@ class Fault:
             route.quality = Quality(
                 latency_s=rng.choice((0.002, 0.01, 0.04)),
                 trail_s=rng.choice((0.1, 0.4, 0.8, 1.5) if server == trailing else (0, 0, 0.05)),
-                page_s=rng.choice((0.05, 0.2)),
+                page_s=rng.choice((0.1, 0.3)),
                 lost_responses=rng.choice((0, 0.1, 0.25)),
                 broken_connections=rng.choice((0, 0.03)),
             )
@@ -97,7 +97,7 @@ class Fault:
 
     async def lose_leader(self) -> None:
         """Freeze or cut off the leading operator for longer than its Lease lasts."""
-        self._duration_s, self._target = self._rng.uniform(2, 4), self._world.leader("operator")
+        self._duration_s, self._target = self._rng.uniform(2.8, 4.5), self._world.leader("operator")
         await self._rng.choice((self.freeze, self.freeze, self.cut))()
 
     async def freeze(self) -> None:

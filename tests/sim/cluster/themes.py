@@ -169,7 +169,9 @@ THEMES = {
     # These have no controllers. `api.traffic` says what their clients do.
     "requests": Theme((), (), components=["operator"] * 2, nodes=0, fixtures=[api_samples.NAMESPACES]),
     "allocations": Theme((), (), components=(), nodes=0),
-    "admission": Theme((), (), components=(), nodes=0, fixtures=[api_samples.POLICY_BINDING], namespace="shop"),
+    "admission": Theme(
+        (), (), components=(), nodes=0, fixtures=[api_samples.NAMESPACES, api_samples.POLICY_BINDING], namespace="shop"
+    ),
 }
 ROTATION = [*THEMES, "requests", "admission", "allocations", "requests"]
 """The themes of successive seeds. Few themes have the dense traffic that tests API servers, so they get more turns."""

@@ -8,7 +8,7 @@ import msgspec
 
 from minik8s.api.request import Request
 from tests.sim.cluster.history import Change
-from tests.sim.cluster.objects import Object
+from tests.sim.cluster.objects import Object, field
 
 if TYPE_CHECKING:
     from tests.sim.cluster.world import World
@@ -42,7 +42,7 @@ class Call:
     @property
     def name(self) -> str:
         is_in_body = self.request.verb == "create" and not self.request.name
-        return self.body["metadata"].get("name", "") if is_in_body else self.request.name
+        return field(self.body, "metadata.name") or "" if is_in_body else self.request.name
 
     @property
     def is_dry_run(self) -> bool:

@@ -35,13 +35,15 @@ class Clients:
     def __init__(self, world: World, traffic: Traffic) -> None:
         self.world, self.traffic = world, traffic
         self.tokens: list[str] = []
-        self._transports: dict[tuple[str, str], Transport] = {}
+        self._transports: dict[tuple[str, str, int], Transport] = {}
 
     def transport(self, user: str, server: str) -> Transport:
-        if (user, server) not in self._transports:
+        """Return a connection. A server that has restarted gets a new one, which has no back-off to wait for."""
+        key = (user, server, self.world.hosts[server].starts)
+        if key not in self._transports:
             groups = [] if user in GUESTS else ["system:masters"]
-            self._transports[user, server] = grpc_transport(self.world.loop, user, groups, [server])
-        return self._transports[user, server]
+            self._transports[key] = grpc_transport(self.world.loop, user, groups, [server])
+        return self._transports[key]
 
     async def take(self, step: Step) -> None:
         await STEPS[step.action](Visit(self, step, Random(step.seed)))
@@ -61,14 +63,14 @@ class Visit:
         self._version = rng.choice(("v1", "v2")) if self._kind.name == "Widget" else self._kind.version
         has_guests = self._kind.name == "ConfigMap" and self._world.theme.namespace == "shop"
         self._server = ""  # if all requests go to the same one
-        self._user = rng.choice(GUESTS) if has_guests and rng.random() < 0.25 else USER
+        self._user = rng.choice(GUESTS) if has_guests and rng.random() < 0.35 else USER
 
     async def write(self) -> None:
         """Write anything. Mostly an object that is missing is created, and one that is being deleted is removed."""
         obj, rng = self._current(), self._rng
         if obj is None and rng.random() < 0.8:
             await (self.create() if rng.random() < 0.8 else self.apply())
-        elif obj and obj.is_deleting and rng.random() < 0.5:
+        elif obj and obj.is_deleting and rng.random() < 0.6:
             await self.replace()
         else:
             own = [action for action in self._sample.actions if action in _ACTIONS]
@@ -91,12 +93,13 @@ class Visit:
     async def race(self) -> None:
         """Let several clients write at the same moment: the same object, or its neighbours in the same way."""
         action = self._rng.choice(["create", "change", *self._sample.actions])
-        is_spread = self._rng.random() < 0.4 and action in _ACTIONS
-        async with asyncio.TaskGroup() as tasks:
-            for number in range(3):
-                step = self._step._replace(choice=self._step.choice + number * is_spread)
-                visit = Visit(self._clients, step, Random(self._rng.random()))
-                tasks.create_task(visit._after_a_moment(_ACTIONS[action] if is_spread else Visit.write))
+        is_spread = self._rng.random() < 0.6 and action in _ACTIONS
+        steps = [self._step._replace(choice=self._step.choice + number * is_spread) for number in range(3)]
+        visits = [Visit(self._clients, step, Random(self._rng.random())) for step in steps]
+        if is_spread and action != "create":
+            await asyncio.gather(*(visit._renew() for visit in visits))
+        write = _ACTIONS[action] if is_spread else Visit.write
+        await asyncio.gather(*(visit._after_a_moment(write) for visit in visits))
 
     async def read(self) -> None:
         """Get or list, with any consistency. The pages of a list come from either server, after pauses."""
@@ -214,6 +217,12 @@ class Visit:
             body = msgspec.json.encode({"spec": {"token": token}})
             await self._call(Request("create", "authentication.k8s.io", "v1", "tokenreviews", body=body))
 
+    async def _renew(self) -> None:
+        """Make sure that the object exists, and is not being deleted."""
+        obj = self._current()
+        if obj is None or obj.is_deleting:
+            await (self.replace() if obj else self.create())
+
     async def _after_a_moment(self, action: Callable[["Visit"], Awaitable[None]]) -> None:
         await asyncio.sleep(self._rng.uniform(0, 0.004))
         await action(self)
@@ -255,9 +264,9 @@ class Visit:
         return self._world.history.versions_of(self._kind.plural, self._namespace, self._name, 0)
 
     def _known(self) -> Object | None:
-        """Return the present version of the object, or one of the last ones, which may be of a predecessor."""
+        """Return the present version of the object, or an earlier one, which may be of a predecessor."""
         versions = self._versions()
-        return self._rng.choice([*versions[-4:], *versions[-1:] * 6])
+        return self._rng.choice([*versions[-3:], *self._rng.choices(versions, k=3), *versions[-1:] * 7])
 
     def _preconditions(self) -> Document:
         known = self._known()
@@ -296,9 +305,11 @@ class Visit:
         return {"dryRun": "All"} if self._rng.random() < 0.08 else {}
 
     def _choose_server(self) -> str:
-        """Choose an API server. Some requests go to one that is down, cut off or far behind."""
+        """Choose an API server. Most requests go to one that fills its cache, and some to one that is in trouble."""
+        filling = [host for host, core in self._world.cores.items() if not core.cache.filled.is_set()]
         healthy = [host for host in SERVER_HOSTS if self._world.serves(host)]
-        return self._server or self._rng.choice(healthy if healthy and self._rng.random() < 0.6 else SERVER_HOSTS)
+        preferred = [host for host in healthy if host in filling] or healthy
+        return self._server or self._rng.choice(preferred if preferred and self._rng.random() < 0.7 else SERVER_HOSTS)
 
     def _request(self, verb: str, name: str, namespace: str, **parts: Any) -> Request:
         return Request(verb, self._kind.group, self._version, self._kind.plural, namespace, name, **parts)

@@ -23,6 +23,7 @@ from tests.sim.cluster.api.calls import Call
 from tests.sim.cluster.api.judge import CALLS
 from tests.sim.cluster.history import UNREAD, Change
 from tests.sim.cluster.hosts import Process, current_process
+from tests.sim.cluster.objects import field
 
 if TYPE_CHECKING:
     from tests.sim.cluster.world import World
@@ -160,6 +161,9 @@ def check_lease(world: "World", change: Change) -> None:
     before, after = change.before, change.after
     if change.obj.kind != "Lease" or not before or not after or not change.writer.is_component:
         return
+    call = change.writer.call
+    if call and change.obj.namespace == "kube-system" and not field(call.body, "metadata.resourceVersion"):
+        world.fail(_ONE_LEADER, f"{call} names no version", after)
     if before.revision < world.history.restored_revision:
         return
     holder, successor = before["spec.holderIdentity"], after["spec.holderIdentity"]

@@ -32,14 +32,14 @@ def _service(rng: Random, name: str) -> Document:
 
 def _pod(rng: Random, name: str) -> Document:
     container = {"name": "c", "image": "app", "resources": {"limits": {"cpu": rng.choice("123")}}}
-    spec = {"containers": [container]} | ({"nodeName": "n0"} if rng.random() < 0.5 else {})
-    ready = {"type": "Ready", "status": rng.choice(("True", "True", "True", "False"))}
+    spec = {"containers": [container]} | ({"nodeName": "n0"} if rng.random() < 0.35 else {})
+    ready = {"type": "Ready", "status": rng.choice((*["True"] * 5, "False"))}
     status = {"phase": "Running", "conditions": [ready], "message": f"{rng.getrandbits(16)}"}
     return {"metadata": {"labels": {"app": "web"}}, "spec": spec, "status": status}
 
 
 def _budget(rng: Random, name: str) -> Document:
-    status = {"observedGeneration": rng.choice((1, 9, 9)), "disruptionsAllowed": rng.choice((0, 1, 1))}
+    status = {"observedGeneration": rng.choice((1, 9, 9, 9)), "disruptionsAllowed": rng.choice((0, 1, 3, 5))}
     spec = {"selector": {"matchLabels": {"app": "web"}}, "minAvailable": rng.randint(1, 2)}
     return {"spec": spec, "status": status | {"desiredHealthy": 1, "currentHealthy": rng.randint(0, 1)}}
 
@@ -81,10 +81,17 @@ CONFIGMAP = Sample(
     core_v1.CONFIGMAPS, ["m", "m1", "m2"], lambda rng, name: {"data": {"key": rng.choice("abc")}}, ["data"]
 )
 SERVICE = Sample(core_v1.SERVICES, ["s0", "s1"], _service, ["spec", "spec.ports", "spec.ipFamilyPolicy"])
-POD = Sample(core_v1.PODS, ["p0", "p1"], _pod, ["status"], ["bind", "bind", "evict", "evict", "evict", "delete"])
-BUDGET = Sample(policy_v1.PODDISRUPTIONBUDGETS, ["b"], _budget, ["status", "status", "spec.minAvailable"])
+POD = Sample(core_v1.PODS, ["p0", "p1", "p2"], _pod, ["status"], [*["bind"] * 2, *["evict"] * 4, "delete"])
+BUDGET = Sample(
+    policy_v1.PODDISRUPTIONBUDGETS,
+    ["b"],
+    _budget,
+    ["status", "status", "spec.minAvailable"],
+    ["delete", "change", "change"],
+)
 REPLICASET = Sample(apps_v1.REPLICASETS, ["r"], _replicaset, ["spec.replicas", "status"], ["scale"])
 SCALED_WIDGET = WIDGET._replace(fields=["spec", "spec", "status"], actions=["scale"])
+GUARDED_POD = POD._replace(names=["p0"], actions=["replace"] * 6)
 QUOTA = Sample(core_v1.RESOURCEQUOTAS, ["a", "b"], _quota, ["status"])
 ACCOUNT = Sample(core_v1.SERVICEACCOUNTS, ["robot"], actions=["use token"] * 6)
 LIMITS = Sample(core_v1.LIMITRANGES, [GUARD], _limits, ["spec"])

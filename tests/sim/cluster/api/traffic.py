@@ -36,13 +36,19 @@ TRAFFIC = {
         ("shop", "shop", "shop", "shop-2"),
     ),
     "allocations": Traffic(
-        [*[samples.SERVICE, samples.POD] * 2, samples.BUDGET],
-        12,
+        [samples.SERVICE, samples.POD, samples.POD, samples.BUDGET],
+        15,
         (*[WRITE] * 6, RACE, RACE, RACE, READ, WATCH),
         _FAULTS,
     ),
     "admission": Traffic(
-        [*[samples.CONFIGMAP] * 8, *_GUARDS, *[samples.POD, samples.QUOTA] * 2, samples.NAMESPACE, samples.ACCOUNT],
+        [
+            *[samples.CONFIGMAP] * 8,
+            *_GUARDS,
+            *[samples.GUARDED_POD, samples.QUOTA] * 2,
+            samples.NAMESPACE,
+            samples.ACCOUNT,
+        ],
         20,
         (*[WRITE] * 6, RACE, READ),
         (*_FAULTS, "restart server", "compact", "compact", "fail webhooks"),
@@ -64,11 +70,13 @@ def add_traffic(plan: Plan) -> Plan:
 
 
 def _requests(rng: Random, traffic: Traffic, duration_s: float) -> Iterator[Step]:
-    """Yield the steps of clients. They often stay with one object."""
+    """Yield the steps of clients. They often stay with one object, and each run prefers some kinds."""
+    factors = {sample.kind: rng.choice((0.2, 1, 4)) for sample in traffic.samples} | {traffic.samples[0].kind: 1}
+    places, weights = range(len(traffic.samples)), [factors[sample.kind] for sample in traffic.samples]
     at_s, place, choice = 0.2, 0, 0
     while (at_s := at_s + rng.expovariate(traffic.steps_per_s)) < duration_s:
         if rng.random() < 0.6:
-            place, choice = rng.randrange(len(traffic.samples)), rng.randrange(12)
+            place, choice = rng.choices(places, weights)[0], rng.randrange(12)
         yield Step(rng.choice(traffic.actions), rng.getrandbits(32), at_s, place, choice)
 
 
