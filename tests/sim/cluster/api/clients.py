@@ -72,6 +72,8 @@ class Visit:
             await (self.create() if rng.random() < 0.8 else self.apply())
         elif obj and obj.is_deleting and rng.random() < 0.6:
             await self.replace()
+        elif not all(map(self._world.serves, SERVER_HOSTS)) and rng.random() < 0.25:
+            await self.delete()  # Of the changes that a cache misses, this leaves the fewest traces.
         else:
             own = [action for action in self._sample.actions if action in _ACTIONS]
             await _ACTIONS[rng.choice([*_WRITES, *_DELETIONS, *own, *own])](self)
