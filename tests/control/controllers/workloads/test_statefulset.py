@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.api.apps_v1 import STATEFULSETS
+from minik8s.api.apps_v1 import CONTROLLERREVISIONS, STATEFULSETS
 from minik8s.api.core_v1 import PODS
 from minik8s.control.controllers.workloads.revision_history import HASH
 from minik8s.control.controllers.workloads.stateful_pods import POD_INDEX, POD_NAME
@@ -10,6 +10,7 @@ from minik8s.control.controllers.workloads.statefulset import StatefulSetControl
 from tests.control.controllers.factories import at, pod
 from tests.control.controllers.statefulsets import PARALLEL, decide, names
 from tests.control.controllers.test_outdated_caches import HERE, workload
+from tests.factories import make_pod
 from tests.sim.control.steered import in_virtual_time, settle, steered_controllers
 
 
@@ -126,3 +127,17 @@ async def test_the_labels_of_a_pods_identity_are_restored():
         await settle()
         labels = (await client.get(PODS, "web-0", **HERE)).metadata.labels
         assert (labels.get(POD_NAME), labels.get(POD_INDEX)) == ("web-0", "0")
+
+
+@in_virtual_time
+async def test_old_revisions_go_although_no_pod_can_be_created():
+    async with steered_controllers(StatefulSetController) as (client, _):
+        await client.create(PODS, make_pod("web-0"))
+        await client.create(STATEFULSETS, workload(STATEFULSETS, revisionHistoryLimit=0))
+        for version in "abc":
+            await settle()
+            change = {"spec": {"template": {"metadata": {"labels": {"version": version}}}}}
+            await client.patch(STATEFULSETS, "web", change, **HERE)
+        await settle()
+        revisions = (await client.list(CONTROLLERREVISIONS, **HERE)).items
+        assert sorted(revision.revision for revision in revisions) == [1, 4]  # the current one, and the update

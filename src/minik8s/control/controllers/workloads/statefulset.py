@@ -22,6 +22,7 @@ from minik8s.api.meta_v1 import ObjectWithMetadata, is_terminating, key_of
 from minik8s.api.pod_phases import has_ended
 from minik8s.client.compact_pods import COMPACT_PODS
 from minik8s.client.controller import Writes
+from minik8s.client.independent_writes import defer_write_errors
 from minik8s.control.controllers.shared import pod_states as pod_rules
 from minik8s.control.controllers.shared.concurrent_writes import write_concurrently
 from minik8s.control.controllers.shared.context import Context, Watch
@@ -141,9 +142,13 @@ class StatefulSetController:
         await self._control.adopt_and_release(statefulset, decided.adopt, decided.release, writes)
         if decided.adopt:
             return None
-        await self._apply_plan(statefulset, decided, revisions, writes)
         live = {revision_of(pod) for pod in candidates} | {current, update}
-        await self._history.truncate_history(statefulset, history, live, writes, keeps_live=True)
+        # As upstream, the history stays short even while pods cannot be created.
+        with defer_write_errors() as attempt:
+            with attempt():
+                await self._apply_plan(statefulset, decided, revisions, writes)
+            with attempt():
+                await self._history.truncate_history(statefulset, history, live, writes, keeps_live=True)
         self._pacing.start_pause(key, len(candidates))
         return decided.again_s
 
