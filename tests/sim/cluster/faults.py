@@ -176,10 +176,13 @@ class Fault:
                 tasks.create_task(self._stop_kubelet(node, loses_pods=loses_pods))
 
     async def lose_node(self) -> None:
-        """Cut a node off for longer than the controllers wait for it. Its containers run on."""
+        """Cut a node off, or all of them, for longer than the controllers wait. The containers run on."""
         self._duration_s = max(self._duration_s, 60)
-        with self._world.delaying("n0"), self._cutting(["n0"], SERVER_HOSTS):
-            await self._last("n0 is cut off", "n0")
+        names = self._rng.choice((["n0"], ["n0"], list(self._world.nodes)))
+        with contextlib.ExitStack() as stack, self._cutting(names, SERVER_HOSTS):
+            for name in names:
+                stack.enter_context(self._world.delaying(name))
+            await self._last(f"the servers are out of reach for {' and '.join(names)}", *names)
 
     async def fail_webhooks(self) -> None:
         with lasting(self._world.weather.outages, "webhook"):

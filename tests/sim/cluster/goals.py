@@ -105,6 +105,7 @@ def _toleration_ends(world: World, state: State, pod: Object) -> str | None:
 
 
 def _node_status_is_true(world: World, state: State, node: Object) -> str | None:
+    """As upstream, a silent node loses its pods only if another node is ready."""
     is_alive = world.serves(node.name)
     if not node["spec.podCIDR"] and not node.is_deleting:
         return "has no range for its pods"
@@ -116,7 +117,8 @@ def _node_status_is_true(world: World, state: State, node: Object) -> str | None
     if ("unschedulable" in keys) != bool(node["spec.unschedulable"]):
         return "has wrong taints for its cordon"
     has_healthy_peer = any(other.condition("Ready") == "True" for other in state.all("Node"))
-    return "keeps its pods" if not is_alive and has_healthy_peer and not taints(node, "NoExecute") else None
+    is_evicting = any(taint["key"].endswith("/unreachable") for taint in taints(node, "NoExecute"))
+    return None if is_alive or is_evicting == has_healthy_peer else "evicts its pods, or keeps them, wrongly"
 
 
 def _definition_is_established(world: World, state: State, definition: Object) -> str | None:

@@ -1,14 +1,9 @@
-"""The rule that whatever a component destroys had a reason in the store, which applied to that uid.
-
-The reason must have held since the component can have confirmed it: a moment ago, unless a fault has delayed its
-requests. A watch that lags is no excuse. Only the pods of a workload are counted in a cache, as upstream does.
-"""
+"""The reasons for which a component may destroy something. `destructions` requires that one of them has held."""
 
 import hashlib
 import ipaddress
 import math
-from collections.abc import Callable, Iterator, Sequence
-from functools import partial
+from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from tests.sim.cluster import devices, jobs
@@ -18,7 +13,6 @@ from tests.sim.cluster.objects import (
     JOB_TRACKING,
     Object,
     State,
-    begins_deletion,
     is_active,
     is_eligible,
     is_finished,
@@ -33,11 +27,6 @@ from tests.sim.cluster.objects import (
 from tests.sim.cluster.views import earliest_cached_s
 from tests.sim.cluster.world import World
 
-_READ_S = 0.7  # from a read at the server to its write
-_CATCH_UP_S = 12.0  # the same if the component waits for its caches
-_CONFIRMED_BY_CACHES = ("VolumeAttachment", "VolumeSnapshotContent", "PersistentVolume")
-_OF_COLLECTOR = ("orphan", "foregroundDeletion")
-_MEMBERS = ("Pod", "ReplicaSet", "ControllerRevision")  # that workloads adopt and release
 _GRACE_S = 40.0  # for the heartbeats of a node
 _QUARANTINE_S = 40.0  # for the pods of a Node that is gone
 _EARLY_S = 0.1  # Timers are not exact.
@@ -59,93 +48,10 @@ class Case(NamedTuple):
 Reason = Callable[[Case], object]
 
 
-def check_reasons(world: World, change: Change) -> None:
-    before, after = change.before, change.after
-    if before is None or not change.writer.is_component:
-        return
-
-    require = partial(_require_reason, world, change)
-    by_caches_s = _confirmation_by_caches_s(world, change.writer.host)
-    if begins_deletion(before, after):
-        is_by_caches = before.kind in _CONFIRMED_BY_CACHES or change.writer.component == "scheduler"
-        reasons = (_was_being_deleted, _is_in_deleted_namespace, _has_lost_its_owners, _has_lost_known_owners)
-        reasons += _DELETIONS.get(before.kind, ())
-        require("deletes", by_caches_s if is_by_caches else _READ_S, *reasons)
-    if _ends_grace(change) and any(before.uid in node.running.values() for node in world.nodes.values()):
-        require("removes at once", math.inf, _is_node_off)
-    for finalizer in _removed_finalizers(change):
-        work_s = _CATCH_UP_S if finalizer in _OF_COLLECTOR else by_caches_s
-        require(f"removes {finalizer} from", work_s, _FINALIZERS.get(finalizer, lambda case: False))
-    if before.kind == "Namespace" and before["spec.finalizers"] and not (after and after["spec.finalizers"]):
-        require("finalizes", _CATCH_UP_S, lambda case: not case.state.content(case.victim))
-    if after:
-        _check_update(world, change)
-
-
-def _check_update(world: World, change: Change) -> None:
-    """Judge the writes that destroy nothing yet, but let other components do so."""
-    before, after, require = change.before, change.after, partial(_require_reason, world, change)
-    if before.kind in _MEMBERS and before.controller and not after.controller:
-        require("takes the controller from", _READ_S, _is_released_by_controller)
-    if after.controller and after.controller["uid"] not in [owner["uid"] for owner in before.owners]:
-        if before.kind in _MEMBERS:
-            require("gives a controller to", _READ_S, _may_be_adopted)
-        elif before.kind == "PersistentVolumeClaim":
-            require("gives a controller to", _READ_S, _is_policy_to_delete)
-    if devices.consumers(before) - devices.consumers(after) and change.writer.component == "controllers":
-        require("takes a reservation from", _READ_S, _have_consumers_ended, _are_consumers_gone)
-    if before.kind == "Node" and (before.condition("Ready"), after.condition("Ready")) == ("True", "Unknown"):
-        require("gives up", _READ_S, _is_silent)
-    if before["status.phase"] not in ("Released", "Failed") and after["status.phase"] == "Released":
-        require("releases", _READ_S, _has_no_claim, _is_claim_elsewhere)
-
-
-def _require_reason(world: World, change: Change, action: str, work_s: float, *reasons: Reason) -> None:
-    """Require that a reason has held. If it can cease outside of the victim, the writer must have asked the server."""
-    victim, host, history = change.before, change.writer.host, world.history
-    world.scheduler.reach(f"a component {action} a {victim.kind}")
-    since_s = history.earliest_read_s(host, work_s)
-    is_repeated = victim.name in world.doubted or (world.doubted and change.writer.component == "scheduler")
-    if victim.kind == "Pod" and is_repeated:  # A write with an unknown outcome is repeated unchanged, before the next.
-        since_s = -math.inf
-    has_asked = world.asked_s.get((host, victim.name), math.inf) >= since_s
-    if earliest_cached_s(history, host, change.at_s) <= history.restored_s:  # What could never cease has done so.
-        since_s = min(since_s, history.restored_s - _CATCH_UP_S)
-    if not _has_held(world, change, since_s, reasons):
-        world.fail("nothing is destroyed without a reason", f"{host} {action} {victim}", victim)
-    if not has_asked and not _has_held(world, change, since_s, [reason for reason in reasons if reason in _CERTAIN]):
-        world.fail(
-            "nothing is destroyed on the word of a cache", f"{host} {action} {victim}, and has not asked", victim
-        )
-
-
-def _has_held(world: World, change: Change, since_s: float, reasons: Sequence[Reason]) -> bool:
-    return any(reason(case) for case in _cases(world, change, since_s) for reason in reasons)
-
-
-def _confirmation_by_caches_s(world: World, host: str) -> float:
-    """Caches that are held back confirm nothing, but those that were slow may have kept the others waiting."""
-    has_lag_ended = any(0 <= world.scheduler.now_s - lag.end_s < _CATCH_UP_S for lag in world.history.lags)
-    is_slow = any(lag.host == host and lag.delay_s < math.inf for lag in world.weather.lags)
-    return _CATCH_UP_S if has_lag_ended or is_slow or host.startswith("storage") else _READ_S
-
-
-def _cases(world: World, change: Change, since_s: float) -> Iterator[Case]:
+def cases(world: World, change: Change, since_s: float) -> Iterator[Case]:
     for state in world.history.states(since_s):
         if victim := state.version_of(change.before):
             yield Case(world, change, state, victim)
-
-
-def _ends_grace(change: Change) -> bool:
-    grace = "metadata.deletionGracePeriodSeconds"
-    return change.before.kind == "Pod" and change.before[grace] != 0 and (not change.after or change.after[grace] == 0)
-
-
-def _removed_finalizers(change: Change) -> list[str]:
-    """A deletion chooses among the garbage collector's finalizers anew."""
-    left = change.after.finalizers if change.after else ()
-    chosen = _OF_COLLECTOR if change.writer.verb == "delete" else ()
-    return [name for name in change.before.finalizers if name not in left and name not in chosen]
 
 
 def _was_being_deleted(case: Case) -> bool:
@@ -204,7 +110,7 @@ def _is_account_gone(case: Case) -> object:
 
 def _is_unwanted_by_workload(case: Case) -> bool:
     """Whether the workload, as it is in the state, has no place for the pod, among pods as a cache may have them."""
-    for cached in _cases(case.world, case.change, -math.inf):
+    for cached in cases(case.world, case.change, -math.inf):
         workload = case.state.owner(cached.victim, cached.victim.controller)
         if workload and _SURPLUS[workload.kind](workload, cached.victim, cached.state, case.state):
             return True
@@ -232,10 +138,9 @@ def _is_surplus_daemon(daemonset: Object, pod: Object, cached: State, state: Sta
 
 def _is_surplus_worker(job: Object, pod: Object, cached: State, state: State) -> bool:
     pods = cached.controlled("Pod", job)
-    has_results = job["status.succeeded"] or job["status.failed"] or not all(map(is_active, pods))
-    may_be_over = (
-        has_results or job["spec.activeDeadlineSeconds"] or any((job["status.uncountedTerminatedPods"] or {}).values())
-    )
+    has_results = job["status.succeeded"] or job["status.failed"] or job["status.uncountedTerminatedPods.failed"]
+    has_results = has_results or job["status.uncountedTerminatedPods.succeeded"] or not all(map(is_active, pods))
+    may_be_over = has_results or job["spec.activeDeadlineSeconds"]
     is_beyond = len(pods) > min(job["spec.parallelism"], job["spec.completions"])
     indexes = [other.labels.get("batch.kubernetes.io/job-completion-index", other.uid) for other in pods]
     return bool(
@@ -455,8 +360,19 @@ _SURPLUS = {
     "DaemonSet": _is_surplus_daemon,
     "Job": _is_surplus_worker,
 }
-# Any object may go with its namespace or its owners. These are the further reasons.
-_DELETIONS: dict[str, tuple[Reason, ...]] = {
+# The reasons for each action. A deletion can have further ones, by the kind of its victim.
+ACTIONS: dict[str, tuple[Reason, ...]] = {
+    "deletes": (_was_being_deleted, _is_in_deleted_namespace, _has_lost_its_owners, _has_lost_known_owners),
+    "removes at once": (_is_node_off,),
+    "finalizes": (lambda case: not case.state.content(case.victim),),
+    "takes the controller from": (_is_released_by_controller,),
+    "adopts": (_may_be_adopted,),
+    "gives an owner to": (_is_policy_to_delete,),
+    "takes a reservation from": (_have_consumers_ended, _are_consumers_gone),
+    "gives up": (_is_silent,),
+    "releases": (_has_no_claim, _is_claim_elsewhere),
+}
+DELETIONS: dict[str, tuple[Reason, ...]] = {
     "Pod": (_has_outstayed_toleration, _is_node_off, _is_preempted, _is_unwanted_by_workload),
     "ReplicaSet": (_is_old_revision,),
     "ControllerRevision": (_is_old_revision,),
@@ -472,7 +388,7 @@ _DELETIONS: dict[str, tuple[Reason, ...]] = {
     "VolumeSnapshotContent": (_is_snapshot_deleted,),
     "Widget": (_is_definition_deleted,),
 }
-_FINALIZERS: dict[str, Reason] = {
+FINALIZERS: dict[str, Reason] = {
     "foregroundDeletion": _may_end_foreground_deletion,
     "orphan": _may_end_orphaning,
     "customresourcecleanup.apiextensions.k8s.io": lambda case: (
@@ -491,7 +407,7 @@ _FINALIZERS: dict[str, Reason] = {
     "snapshot.storage.kubernetes.io/volumesnapshotcontent-bound-protection": _is_being_deleted,
 }
 # These lie in the victim, whose version is a precondition, or they can never cease.
-_CERTAIN = (
+CERTAIN = (
     *(_was_being_deleted, _has_lost_known_owners, _is_released_by_controller, _has_expired, _is_counted_or_free),
     *(_is_address_unused, _is_unbound, _is_claim_elsewhere, _is_pod_done, _has_no_consumer, _have_consumers_ended),
 )

@@ -100,6 +100,7 @@ def _statefulset(rng: Random, name: str) -> Document:
         "revisionHistoryLimit": rng.choice((0, 1)),
     }
     if name == "db":
+        template["metadata"] |= _some(rng, 0.4, finalizers=[HOLD])
         template["spec"]["containers"][0]["volumeMounts"] = [{"name": "data", "mountPath": "/data"}]
         claim = {"metadata": {"name": "data"}, "spec": _claim_spec(rng.choice(("disks", "late")))}
         policy = {when: rng.choice(("Retain", "Delete")) for when in ("whenScaled", "whenDeleted")}
@@ -216,7 +217,7 @@ def _service(rng: Random, name: str) -> Document:
     }
     if spec["type"] == "NodePort":
         spec["ports"][0] |= _some(rng, 0.7, nodePort=30000)
-    return {"spec": spec | _some(rng, 0.2, clusterIP="10.97.0.2")}
+    return {"metadata": _some(rng, 0.4, finalizers=[HOLD]), "spec": spec | _some(rng, 0.2, clusterIP="10.97.0.2")}
 
 
 def _endpoints(rng: Random, name: str) -> Document:

@@ -12,12 +12,12 @@ from tests.sim.cluster.api.lifecycle import check_lifecycle
 from tests.sim.cluster.api.traffic import traffic_of
 from tests.sim.cluster.caches import damaged_informers, stale_informers, stale_servers
 from tests.sim.cluster.connections import HeldWrite
+from tests.sim.cluster.destructions import check_reasons
 from tests.sim.cluster.faults import FAULTS, Fault
 from tests.sim.cluster.goals import Complaint, complaints, missing_leaders
 from tests.sim.cluster.history import Change
 from tests.sim.cluster.limits import check_limits
 from tests.sim.cluster.plan import IDLE, MISLEAD, UNDO, WAIT, Plan, Step
-from tests.sim.cluster.reasons import check_reasons
 from tests.sim.cluster.themes import Theme
 from tests.sim.cluster.users import User, Users
 from tests.sim.cluster.weather import Lag, Refusal, lasting

@@ -48,28 +48,13 @@ class Theme(NamedTuple):
 
 THEMES = {
     "replicas": Theme(
-        [
-            samples.DEPLOYMENT,
-            samples.DEPLOYMENT,
-            samples.DEPLOYMENT,
-            samples.REPLICASET,
-            samples.GUARDED_POD,
-            samples.BUDGET,
-        ],
+        [*[samples.DEPLOYMENT] * 3, samples.REPLICASET, samples.GUARDED_POD, samples.BUDGET],
         ["deployment", "replicaset", "disruption", "nodeipam", "nodelifecycle", "garbage"],
         components=(*_WITH_STANDBY, "scheduler", "scheduler"),
         faults=["restore"],
     ),
     "namespaces": Theme(
-        [
-            samples.NAMESPACE,
-            samples.NAMESPACE,
-            samples.ACCOUNT,
-            samples.SECRET,
-            samples.CONFIGMAP,
-            samples.QUOTA,
-            samples.WEBHOOK,
-        ],
+        [*[samples.NAMESPACE] * 2, samples.ACCOUNT, samples.SECRET, samples.CONFIGMAP, samples.QUOTA, samples.WEBHOOK],
         ["namespace", "serviceaccount", "serviceaccount-token", "resourcequota", "garbage"],
         components=_WITH_STANDBY,
         nodes=0,
