@@ -82,7 +82,7 @@ class FaultyConnection:
             return await self._inner.call(request)
         finally:
             self._world.read_names.add((self._process.name, request.name))
-            write_rules.READ_S.set(self._world.scheduler.now_s)
+            write_rules.HAS_ASKED.set(True)
 
     async def _send(self, request: Request, *, loses_response: bool) -> Response:
         response = await self._inner.call(request)

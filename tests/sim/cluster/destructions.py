@@ -68,7 +68,7 @@ def _require_reason(world: World, change: Change, action: str, work_s: float, *f
     is_repeated = victim.name in world.doubted or (world.doubted and change.writer.component == "scheduler")
     if victim.kind == "Pod" and is_repeated:  # A write with an unknown outcome is repeated unchanged, before the next.
         since_s = -math.inf
-    has_asked = world.asked_s.get((host, victim.name), math.inf) >= since_s
+    has_asked = world.confirmed.get((host, change.writer.verb, victim.name), True)
     if earliest_cached_s(history, host, change.at_s) <= history.restored_s:  # What could never cease has done so.
         since_s = min(since_s, history.restored_s - _CATCH_UP_S)
     reasons, write = (*ACTIONS.get(action, ()), *further), f"{host} {action} {victim}"

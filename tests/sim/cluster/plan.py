@@ -107,6 +107,15 @@ def _use(rng: random.Random, theme: Theme, actions: list[str], at_s: float) -> I
             action = UNDO if number and rng.random() < 0.6 else APPLY
         yield Step(action, rng.getrandbits(32), at_s, place, choice)
         at_s += rng.choice((0.002, 0.05, 0.2, 0.6))
+        if action == "delete slowly":  # Components must not overlook an object while a finalizer keeps it.
+            yield from _change_some(rng, theme, at_s)
+            return
+
+
+def _change_some(rng: random.Random, theme: Theme, at_s: float) -> Iterator[Step]:
+    places = [place for place, sample in enumerate(theme.samples) if sample.fields]
+    for number, place in enumerate(rng.sample(places, min(2, len(places)))):
+        yield Step("change", rng.getrandbits(32), at_s + 0.1 * number, place, rng.randrange(12))
 
 
 def _disturb(rng: random.Random, step: Step, faults: list[str]) -> Iterator[Step]:

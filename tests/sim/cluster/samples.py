@@ -184,7 +184,7 @@ def _claim_volumes(claims: Sequence[str]) -> list[Document]:
 
 
 def _pod_with_claims(rng: Random, name: str) -> Document:
-    volumes = _claim_volumes(rng.choice((["c0"], ["c0", "c1"], *[[f"c{name[-1]}"]] * 6)))
+    volumes = _claim_volumes(rng.choice((["c0"], ["c0", "c1"], *[[f"c{name[-1]}"]] * 8)))
     return _template(rng, "solo", cpus=[1], volumes=volumes, **_some(rng, 0.6, nodeName=f"n{int(name[-1]) % 2}"))
 
 
@@ -264,7 +264,7 @@ def _claim_spec(class_name: str) -> Document:
 
 
 def _claim_of_any_class(rng: Random, name: str) -> Document:
-    return {"spec": _claim_spec(rng.choice((*[""] * 8, "disks", "late")))}
+    return {"spec": _claim_spec(rng.choice((*[""] * 12, "disks", "late")))}
 
 
 def _claim_with_source(rng: Random, name: str) -> Document:
@@ -275,7 +275,7 @@ def _claim_with_source(rng: Random, name: str) -> Document:
 
 def _volume(rng: Random, name: str) -> Document:
     """Draw a volume that an administrator has made. Two can name the same disk, as after a restore."""
-    source = {"driver": DRIVER, "volumeHandle": rng.choice(("disk-a", "disk-a", "disk-b"))}
+    source = {"driver": DRIVER, "volumeHandle": rng.choice((*["disk-a"] * 4, "disk-b"))}
     spec = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "csi": source}
     return {"spec": spec | {"claimRef": None, "persistentVolumeReclaimPolicy": "Retain"}}
 

@@ -10,6 +10,7 @@ import itertools
 import logging
 import random
 import traceback
+from collections.abc import Awaitable, Callable
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -19,8 +20,10 @@ import msgspec
 from minik8s.client.controller import Controller, Writes
 from minik8s.client.events import EventRecorder
 from minik8s.client.informer import Informer
+from minik8s.client.workqueue import WorkQueue
 from minik8s.control.apiserver.storage.store import _EtcdWatch
 from minik8s.control.apiserver.webhooks.webhook_client import WebhookClient, WebhookFailed
+from minik8s.control.scheduler.queue import SchedulingQueue
 from minik8s.control.storage import manager as storage_manager
 from minik8s.kit.data import ids
 from minik8s.kit.rpc import keepalive
@@ -34,6 +37,7 @@ from tests.sim.cluster.api import admission, library
 from tests.sim.cluster.driver import DriverConnection
 from tests.sim.cluster.hosts import current_process
 from tests.sim.cluster.nodes import RecordingEngine
+from tests.sim.cluster.write_rules import HAS_ASKED
 from tests.sim.store import seams as store_seams
 from tests.sim.store.plan import Settings
 
@@ -53,6 +57,8 @@ _NEVER_CLOSED = contextlib.ExitStack()
 
 def install() -> None:
     ids.system_random = lambda: random.Random(0)
+    WorkQueue.get = _begins_work(WorkQueue.get)
+    SchedulingQueue.pop = _begins_work(SchedulingQueue.pop)
     Informer.run = library.checking_handlers(Informer.run)
     Informer.reach = library.checking_arrival(Informer.reach)
     Informer._announce_news = library.checking_content(Informer._announce_news)
@@ -101,6 +107,16 @@ def _set_sizes(sizes: dict[str, int]) -> None:
 
 def _drop_event(*arguments: Any, **options: Any) -> None:
     pass
+
+
+def _begins_work(take: Callable[[Any], Awaitable[str]]) -> Callable[[Any], Awaitable[str]]:
+    """Let what a task has read for one key confirm nothing about the next."""
+
+    async def take_key(queue: Any) -> str:
+        HAS_ASKED.set(False)
+        return await take(queue)
+
+    return take_key
 
 
 async def _do_nothing(*arguments: Any) -> None:

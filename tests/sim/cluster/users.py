@@ -51,7 +51,9 @@ class Users:
             user, obj = (User(self, sample, rng), owner) if sample else (user, obj)
         if step.action == "create" or obj is None:
             await user.create(step.choice)
-        elif obj.is_deleting and rng.random() < 0.4:  # Otherwise most names would be taken for the rest of the run.
+        elif (
+            obj.is_deleting and step.action != "change" and rng.random() < 0.5
+        ):  # Otherwise most names would be taken for the rest of the run.
             await user.finish_deletion(obj)
         else:
             await ACTIONS[step.action](user, obj)

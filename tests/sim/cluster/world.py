@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import random
+from collections import Counter
 from collections.abc import Coroutine, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
@@ -51,7 +52,8 @@ class World:
         self.involved: Sequence[Object] = ()  # in the violation
         self.forced: dict[str, str] = {}  # the kinds of the objects that users have removed by force, by uid
         self.read_names: set[tuple[str, str]] = set()  # each host with the names of the objects that it has read
-        self.asked_s: dict[tuple[str, str], float] = {}  # when a host has asked before writing an object of a name
+        # The writes that may be on their way, and whose sender has asked a server first; by host, verb and name.
+        self.confirmed: Counter[tuple[str, str, str]] = Counter()
         self.doubted: set[str] = set()  # the names of pods for which a write has had an unknown outcome
         self.reservations: dict[tuple[Process, str, str], str] = {}  # scheduler, volume and version → uid of the claim
         self.calls: list[Call] = []  # all requests, by their numbers

@@ -1,7 +1,6 @@
 """The rules for a write as a component sends it. It may arrive at any later time, and must be harmless then."""
 
 import contextlib
-import math
 from collections.abc import Iterator
 from contextvars import ContextVar
 
@@ -12,8 +11,8 @@ from minik8s.api.request import MERGE_PATCH, Request
 from tests.sim.cluster.hosts import Process
 from tests.sim.cluster.objects import Document, field
 
-READ_S: ContextVar[float] = ContextVar("read_s", default=-math.inf)
-"""When a task of a component has last asked an API server."""
+HAS_ASKED: ContextVar[bool] = ContextVar("has_asked", default=False)
+"""Whether a task of a component has asked an API server since it took its work from a queue."""
 # The fields whose new value depends on the old one. A merge patch replaces a list as a whole.
 _LISTS = ("metadata.finalizers", "metadata.ownerReferences", "spec.taints", "status.reservedFor")
 _DERIVED = {
@@ -44,12 +43,14 @@ def judging(process: Process, request: Request) -> Iterator[None]:
     _check_leader(process, request)
     if isinstance(body, dict):
         _check_preconditions(process, request, body)
-    place = (process.name, request.name)
-    world.asked_s[place] = max(world.asked_s.get(place, -math.inf), READ_S.get())
+    write, has_asked = (process.name, request.verb, request.name), HAS_ASKED.get()
+    world.confirmed[write] += has_asked
     reservation = _reserve(process, request, body)
     try:
         yield
+        world.confirmed[write] -= has_asked
     except StatusError as error:
+        world.confirmed[write] -= has_asked and error.code < 500
         if reservation:
             world.reservations.pop(reservation, None)
         if error.code >= 500 and request.resource == "pods" and request.name and process.name not in world.nodes:
