@@ -219,6 +219,7 @@ class Informer(Generic[T]):
         self._relists = relists
         self._backoff = Backoff(rng, first_s=0.1, max_s=5.0)
         self._handlers = list(self.observers)
+        self._relist_handlers: list[Callable[[], None]] = []
         self._decode = model_decoder(kind.model)
         self._stream: WatchStream | None = None
         self._moved = LightweightAsyncEvent()  # set and replaced whenever `revision` changes
@@ -235,6 +236,10 @@ class Informer(Generic[T]):
     def add_handler(self, handler: Callable[[str, T | None, T], None]) -> None:
         """Call `handler` for every change. Add it before `run`, so that it misses none."""
         self._handlers.append(handler)
+
+    def add_relist_handler(self, handler: Callable[[], None]) -> None:
+        """Call `handler` after each list but the first. A write that a restore has undone may have had no event."""
+        self._relist_handlers.append(handler)
 
     def clear(self) -> None:
         """Report all objects as deleted, because their kind was deleted. Call it after `run`."""
@@ -316,6 +321,8 @@ class Informer(Generic[T]):
             if self.store.must_list:
                 await sleep(0)  # The handlers of 100,000 pods take so long that the process would lose its Lease.
         self._announce_news()
+        for handler in self._relist_handlers if self.synced.is_set() else ():
+            handler()
         self.synced.set()
 
     async def _watch_until_restored(self) -> None:

@@ -208,6 +208,7 @@ class Kubelet:
             async with asyncio.TaskGroup() as group:
                 self._group = group
                 self._pods.add_handler(self._on_pod_changed)
+                self._pods.add_relist_handler(self._resend_missing_statuses)
                 self._node.add_handler(self._announcer.on_node_changed)
                 self._node.add_handler(self._heartbeat.on_node_changed)
                 self._node.add_handler(self._on_node_changed)
@@ -311,6 +312,10 @@ class Kubelet:
                 worker.update(None)
         else:
             self._ensure_worker(uid).update(self._parts.effective_pod(new))
+
+    def _resend_missing_statuses(self) -> None:
+        for worker in self._workers.values():
+            worker.resend_missing_status()
 
     def _on_node_changed(self, type_: str, old: Node | None, new: Node) -> None:
         if type_ == "ADDED":

@@ -27,6 +27,7 @@ class Api:
     def __init__(self, *, overwrites: int, response_s: float = 0.0, overwrite_s: float = 0.1) -> None:
         self.pod: Any = make_pod()
         self.patches = 0
+        self.has_events = True
         self._revision = 0
         self._overwrites, self._response_s, self._overwrite_s = overwrites, response_s, overwrite_s
         reporter: Any = StatusManager(self, self.pod, rng=random.Random(1))
@@ -55,7 +56,8 @@ class Api:
         self._revision += 1
         meta = replace(self.pod.metadata, resourceVersion=str(self._revision))
         self.pod = replace(self.pod, metadata=meta, status=status)
-        self.worker.update(self.pod)
+        if self.has_events:
+            self.worker.update(self.pod)
         return self.pod
 
 
@@ -91,6 +93,20 @@ def test_the_status_is_sent_again_after_a_restore_of_the_store_has_undone_it():
             api.worker.update(api.pod)
             await asyncio.sleep(60)
         assert api.patches == 2 and api.ready == "True"
+
+    run(main())
+
+
+@pytest.mark.parametrize(("is_undone", "patches"), [(True, 2), (False, 1)])
+def test_a_new_list_has_a_status_sent_again_that_was_undone_before_its_event_came(is_undone, patches):
+    async def main():
+        api = Api(overwrites=0)
+        api.has_events = not is_undone
+        async with in_background(api.worker.run()):
+            await asyncio.sleep(60)
+            api.worker.resend_missing_status()
+            await asyncio.sleep(60)
+        assert api.patches == patches
 
     run(main())
 

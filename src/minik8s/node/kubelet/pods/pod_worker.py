@@ -142,6 +142,11 @@ class PodWorker:
         if self._is_done and self.pod_restored_in_api:
             self._status.cancel()  # It would delete the pod that was created again.
 
+    def resend_missing_status(self) -> None:
+        """Sends the last status again if the pod lacks it in a new list, as after a restore of the store."""
+        if self.pod:
+            self._status.resend_if_missing(self.pod)
+
     @property
     def uses_node_resources(self) -> bool:
         """Whether the pod uses resources of the node."""

@@ -59,6 +59,11 @@ class StatusUpdater:
         if self._reporter and int(after.metadata.resourceVersion or 0) < int(before.metadata.resourceVersion or 0):
             self._reporter.resend_status()
 
+    def resend_if_missing(self, pod: Pod) -> None:
+        """Sends the last status again if a pod from the API lacks it."""
+        if self._reporter and self._newest and not self.is_last_status_in_pod(pod):
+            self._reporter.resend_status()
+
     def start_reporter(self, pod: Pod, group: asyncio.TaskGroup) -> None:
         """Starts the pod's StatusReporter, unless it runs."""
         if self._reporter is None:
