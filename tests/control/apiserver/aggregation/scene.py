@@ -120,7 +120,7 @@ class Scene:
         async with aiohttp.ClientSession(base, connector=connector) as session:
             yield session
 
-    async def register(self, server, *, selector=None, **spec):
+    async def register(self, server, *, selector=None, labels=None, **spec):
         handler = server.api.as_user(ADMIN)
         await call(handler, "create", ("", "v1", "namespaces"), document={"metadata": {"name": "shop"}})
         ports = [{"port": 443, "name": "https"}]
@@ -134,7 +134,7 @@ class Scene:
         }
         await call(handler, "create", SLICES, namespace="shop", document=piece)
         document = {
-            "metadata": {"name": "v1.fruit.example.org"},
+            "metadata": {"name": "v1.fruit.example.org", "labels": labels or {}},
             "spec": {
                 "group": "fruit.example.org",
                 "version": "v1",

@@ -8,6 +8,7 @@ from minik8s.control.apiserver.aggregation.aggregated_discovery import (
     merge_legacy_discovery,
 )
 from minik8s.control.apiserver.resources import ALL
+from minik8s.control.apiserver.resources.apiservice import APISERVICES
 from minik8s.control.apiserver.rest.discovery import unaggregated_discovery_documents
 from tests.control.apiserver.aggregation.scene import OPENAPI, Scene, condition_of
 from tests.control.apiserver.extensions.samples import call
@@ -100,3 +101,13 @@ async def test_api_service_takes_precedence_over_a_definition_of_the_same_versio
         [(_, _, resources)] = await listed_versions(session)
         assert [resource["resource"] for resource in resources] == ["fruits"]
         assert (await session.get("/apis/fruit.example.org/v1/pears")).headers["X-Fruit"] == "yes"
+
+
+@pytest.mark.parametrize("value", ["false", "onstart"])
+@scenario
+async def test_api_service_that_is_not_managed_continuously_leads_to_its_server(tmp_path, value):
+    scene = Scene(tmp_path)
+    async with scene.playing() as server, scene.session(server) as session:
+        await scene.register(server, labels={"kube-aggregator.kubernetes.io/automanaged": value})
+        await until(lambda: "v1.fruit.example.org" in server.core.cache.kind_cache(APISERVICES).entries)
+        assert (await session.get("/apis/fruit.example.org/v1/fruits")).headers.get("X-Fruit") == "yes"

@@ -256,7 +256,7 @@ def _parse_api_service(document: Document) -> AggregatedApi | None:
     spec = document.get("spec", {})
     if not spec.get("service") or not spec.get("group"):
         return None  # Served locally, as is the core group.
-    if MANAGED in (document["metadata"].get("labels") or {}):
+    if (document["metadata"].get("labels") or {}).get(MANAGED) == "true":
         return None  # It stands for a local group, and upstream would take the Service out again.
     availability = find_available_condition(document)
     return AggregatedApi(
