@@ -18,7 +18,6 @@ from tests.control.apiserver.authn import tokens
 from tests.control.apiserver.extensions.samples import definition
 from tests.control.apiserver.faultystores import CuttableStore
 from tests.control.apiserver.harness import leave_policy, local_core, local_store
-from tests.sim.control.contention import CONTAINERS
 from tests.sim.control.servers import Reply, named, request
 from tests.sim.control.steered import in_virtual_time, settle
 
@@ -28,6 +27,7 @@ BINDINGS = "rolebindings.rbac.authorization.k8s.io/default"
 BUDGETS = "poddisruptionbudgets.policy/default"
 ANN, KUBELET = User("ann", ("system:authenticated",)), User("system:node:n1", ("system:nodes",))
 READY = {"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}
+CONTAINERS = {"containers": [{"name": "c", "image": "i"}]}
 GADGET = {"apiVersion": "example.com/v1", "kind": "Gadget", "spec": {"size": 1}}
 AT_ONCE = {"gracePeriodSeconds": 0}
 

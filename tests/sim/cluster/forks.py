@@ -13,7 +13,6 @@ import logging
 import os
 import pkgutil
 import random
-import signal
 import sys
 import tempfile
 import time
@@ -31,7 +30,6 @@ from tests.sim.cluster.report import story_of
 from tests.sim.cluster.themes import THEMES
 from tests.sim.cluster.world import World
 
-_RUN_CPU_MAX_S = 30  # A run that takes longer is in an endless loop.
 _PACKAGES = ("minik8s.control.apiserver", "minik8s.control.controllers", "minik8s.node.kubelet")
 _MEMORY = Path("/dev/shm")
 _WARM_THEME = "replicas"
@@ -113,8 +111,6 @@ def _run(world: World, plan: Plan, home: str, shows_logs: bool) -> Outcome:
     os.chdir(home)
     seams.vary(random.Random(plan.seed), has_traffic=plan.theme in TRAFFIC)
     logging.getLogger("minik8s").setLevel(logging.INFO if shows_logs else logging.ERROR)
-    signal.signal(signal.SIGVTALRM, lambda *_: world.fail("no busy loop", f"no end after {_RUN_CPU_MAX_S} s of CPU"))
-    signal.setitimer(signal.ITIMER_VIRTUAL, _RUN_CPU_MAX_S)
     start_s, scheduler = world.scheduler.now_s, world.scheduler
     world.run(story.tell(world, plan))
     lines = [(at_s - start_s, line) for at_s, line in story_of(world, shows_all=shows_logs) if at_s >= start_s]

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import random
+import signal
 from collections import Counter
 from collections.abc import Coroutine, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
@@ -32,6 +33,7 @@ _PROGRAMS = {
     "scheduler": programs.run_scheduler,
     "storage": programs.run_storage,
 }
+_RUN_CPU_MAX_S = 30  # A run that takes longer is in an endless loop.
 _AWAKENING_S = 3.0  # After a freeze, tasks run before the timers that are due.
 
 
@@ -72,7 +74,10 @@ class World:
 
     def run(self, story: Coroutine[Any, Any, None]) -> None:
         """Run until a story ends or a rule is violated. All processes stay as they are."""
+        signal.signal(signal.SIGVTALRM, self._interrupt)
+        signal.setitimer(signal.ITIMER_VIRTUAL, _RUN_CPU_MAX_S, 1)
         self.scheduler.run_until_done(self.loop.spawn(story))
+        signal.setitimer(signal.ITIMER_VIRTUAL, 0)
 
     def fail(self, rule: str, details: str, *involved: Object) -> None:
         if not self.scheduler.is_over:
@@ -152,6 +157,11 @@ class World:
             return None
         self._trapped.add(kind_of_write)
         return trap
+
+    def _interrupt(self, *signal_and_frame: object) -> None:
+        """End the run, and the present step too, which may never wait."""
+        self.fail("no busy loop", f"no end after {_RUN_CPU_MAX_S} s of CPU")
+        raise RuntimeError("the run is over")
 
     def _add_host(self, name: str, component: str, program: Any) -> None:
         self.hosts[name] = Host(self, name, component, program)

@@ -5,11 +5,12 @@ import contextlib
 import json
 import random
 from collections import Counter
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from typing import Any, NamedTuple
 
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from minik8s.api.documents import Document
 from minik8s.api.errors import StatusError
 from minik8s.api.request import JSON, MERGE_PATCH, Request
 from minik8s.control.apiserver.admission.enabled_plugins import AdmissionConfig
@@ -22,8 +23,7 @@ from minik8s.control.apiserver.storage.store import Store, StoreError
 from minik8s.kit.crypto import jws
 from minik8s.kit.time.clock import LoopClock
 from minik8s.wire.etcd import rpc_pb2 as rpc
-from tests.control.apiserver.harness import local_store, running
-from tests.sim.control.store_record import Document, StoreRecord
+from tests.control.apiserver.harness import local_store
 from tests.sim.control.unreliable_store import UnreliableStore
 from tests.waiting import until
 
@@ -43,12 +43,9 @@ class ServerPair:
 
     def __init__(self, store: Store, rng: random.Random, tasks: asyncio.TaskGroup) -> None:
         self.rng = rng
-        self.record = StoreRecord(store)
         self.reached: Counter[str] = Counter()
         self.cores: dict[int, ApiServerCore] = {}
         self.is_troubled = True
-        self.start_observers: list[Callable[[int], None]] = []
-        """Are called with the number of a server that has just been started."""
         self._store, self._tasks = store, tasks
         self._links = [UnreliableStore(store, rng, tasks) for _ in range(2)]
         self._runs: dict[int, asyncio.Task[None]] = {}
@@ -94,7 +91,7 @@ class ServerPair:
 
     async def catch_up(self) -> None:
         """Waits until both servers have seen all writes so far."""
-        revision = await self.record.newest()
+        revision = await self._newest_revision()
         await until(lambda: all(core.cache.revision >= revision for core in self.cores.values()), within_s=120)
 
     async def goes_on(self, pause_s: float) -> bool:
@@ -116,7 +113,7 @@ class ServerPair:
             await asyncio.sleep(0.9 * duration_s)
             if fault == "compaction":
                 with contextlib.suppress(StoreError):  # Nothing was written since the last one.
-                    await self._store.compact(rpc.CompactionRequest(revision=await self.record.newest()))
+                    await self._store.compact(rpc.CompactionRequest(revision=await self._newest_revision()))
             await asyncio.sleep(self.rng.uniform(0.5, 3))
         for link in self._links:
             link.failure_rate = 0
@@ -129,12 +126,13 @@ class ServerPair:
             self.cores[number].cache.end_watches()
         self.cores[number] = ApiServerCore(self._config, self._links[number], clock=LoopClock(), rng=self.rng)
         self._runs[number] = self._tasks.create_task(self.cores[number].run())
-        for observer in self.start_observers:
-            observer(number)
 
     def stop(self) -> None:
         for task in self._runs.values():
             task.cancel()
+
+    async def _newest_revision(self) -> int:
+        return (await self._store.range(rpc.RangeRequest(key=b"/"))).header.revision
 
 
 @contextlib.asynccontextmanager
@@ -142,12 +140,11 @@ async def server_pair(seed: int) -> AsyncIterator[ServerPair]:
     """Yields two servers that are ready."""
     async with local_store(clock=LoopClock(), seed=seed) as store, asyncio.TaskGroup() as tasks:
         pair = ServerPair(store, random.Random(seed), tasks)
-        async with running(pair.record.run()):
-            for number in range(2):
-                pair.start(number)
-            await until(lambda: not any(core.not_ready_reason() for core in pair.cores.values()))
-            yield pair
-            pair.stop()
+        for number in range(2):
+            pair.start(number)
+        await until(lambda: not any(core.not_ready_reason() for core in pair.cores.values()))
+        yield pair
+        pair.stop()
 
 
 def request(verb: str, path: str, body: Any = None, **query: Any) -> Request:

@@ -5,6 +5,7 @@ from collections.abc import Iterable
 from contextlib import nullcontext
 
 from tests.cached_objects import mutation_detector
+from tests.control.apiserver.harness import leave_policy, local_store
 from tests.large_clusters import paths_of_large_clusters
 from tests.sim.control import leaders_story, rollouts_story, servers_story
 from tests.sim.store.virtual_loop import run
@@ -18,6 +19,7 @@ def simulate(seed: int, *, chapters: int = 6, stories: Iterable[str] = STORIES) 
     Even seeds take the paths of large clusters.
     """
     reached: Counter[str] = Counter()
+    run(_make_first_policy())
     for story in stories:
         try:
             with mutation_detector(), nullcontext() if seed % 2 else paths_of_large_clusters():
@@ -25,6 +27,12 @@ def simulate(seed: int, *, chapters: int = 6, stories: Iterable[str] = STORIES) 
         except Exception as error:
             raise AssertionError(f"{story}, seed {seed}, {chapters} chapters: {_first_cause(error)!r}") from error
     return reached
+
+
+async def _make_first_policy() -> None:
+    """The harness makes it once in a process. Within a story, that would change the first run."""
+    async with local_store() as store:
+        await leave_policy(store)
 
 
 def _first_cause(error: Exception) -> Exception:

@@ -15,10 +15,8 @@ FOUND = [
 ]
 SITUATIONS = (
     "requests to a server without a cache",
-    "lists",
-    "watch events",
-    "bindings",
-    "evictions",
+    "changes of permissions",
+    "tokens",
     "late writes",
     "takeovers",
 )

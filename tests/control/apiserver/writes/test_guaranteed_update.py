@@ -255,6 +255,24 @@ async def test_patch_in_slow_admission_does_not_block_other_writes_and_is_retrie
         assert seen == [{"x": "1"}, {"x": "2"}]
 
 
+def test_an_update_is_not_taken_for_a_deletion_whose_request_was_lost():
+    async def main():
+        async with server_pair(1) as pair:
+            maps, link = "configmaps/default", pair.cores[0].registry.store
+            await pair.insist("create", maps, named("a"), server=0)
+
+            async def lose_once(request):
+                del link.txn
+                await pair.insist("patch", f"{maps}/a", {"data": {"x": "1"}}, server=1)
+                raise StoreError("UNAVAILABLE", "connection reset")
+
+            link.txn = lose_once
+            assert (await pair.call("delete", f"{maps}/a", server=0)).code == 200
+            assert (await pair.call("get", f"{maps}/a", server=1)).code == 404
+
+    run(main())
+
+
 def test_an_earlier_deletion_is_not_taken_for_one_whose_request_was_lost():
     async def main():
         async with server_pair(1) as pair:
