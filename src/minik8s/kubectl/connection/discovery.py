@@ -155,7 +155,8 @@ def _parse_aggregated_resources(answer: Document) -> Iterator[DiscoveredResource
     for group in answer["items"]:
         for version in group["versions"]:
             for each in version.get("resources") or []:
-                if not each.get("responseKind"):
+                # The entries of an aggregated API server may lack any field.
+                if not (each.get("resource") and (each.get("responseKind") or {}).get("kind")):
                     continue
                 yield DiscoveredResource(
                     group=group["metadata"].get("name") or "",
@@ -163,9 +164,9 @@ def _parse_aggregated_resources(answer: Document) -> Iterator[DiscoveredResource
                     kind=each["responseKind"]["kind"],
                     plural=each["resource"],
                     singular=each.get("singularResource") or each["responseKind"]["kind"].lower(),
-                    is_namespaced=each["scope"] == "Namespaced",
+                    is_namespaced=each.get("scope") == "Namespaced",
                     short_names=tuple(each.get("shortNames") or ()),
                     categories=tuple(each.get("categories") or ()),
                     verbs=tuple(each.get("verbs") or ()),
-                    subresources=tuple(below["subresource"] for below in each.get("subresources") or ()),
+                    subresources=tuple(below.get("subresource", "") for below in each.get("subresources") or ()),
                 )
