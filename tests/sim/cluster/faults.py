@@ -159,11 +159,13 @@ class Fault:
                 await self._world.store.connect().compact(rpc.CompactionRequest(revision=self._world.history.revision))
 
     async def restore(self) -> None:
+        await self._world.store.wait_for_history()
         restore = self._world.store.back_up()
         with self._world.delaying(SERVERS):
             try:
                 await self._last("a backup is taken, and kept")
             finally:
+                await self._world.store.wait_for_history()
                 self._world.scheduler.tell("the store is restored from the backup")
                 restore()
 

@@ -71,6 +71,11 @@ class SingleStore:
     def connect(self) -> Store:
         return self.current
 
+    async def wait_for_history(self) -> None:
+        """Return at a moment when the history has every write, as a backup and a restore need."""
+        while self._world.history.revision < self._local.service.machine.space.mvcc.revision:
+            await asyncio.sleep(0)
+
     def back_up(self) -> Callable[[], None]:
         """Return the function that restores the present state, as `--bump-revision --mark-compacted` does."""
         machine, recorded = StoreStateMachine(), self._world.history.backup()

@@ -158,5 +158,5 @@ THEMES = {
         (), (), components=(), nodes=0, fixtures=[api_samples.NAMESPACES, api_samples.POLICY_BINDING], namespace="shop"
     ),
 }
-ROTATION = [*THEMES, "requests", "admission", "allocations", "requests"]
+ROTATION = [*THEMES, "requests", "definitions", "admission", "allocations", "requests"]
 """The themes of successive seeds. Few themes have the dense traffic that tests API servers, so they get more turns."""

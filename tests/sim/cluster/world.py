@@ -59,7 +59,7 @@ class World:
         self.doubted: set[str] = set()  # the names of pods for which a write has had an unknown outcome
         self.reservations: dict[tuple[Process, str, str], str] = {}  # scheduler, volume and version → uid of the claim
         self.calls: list[Call] = []  # all requests, by their numbers
-        self.continue_tokens: dict[str, tuple[int, str]] = {}  # the revision and the last key of each page of a list
+        self.continue_tokens: dict[tuple[str, object], tuple[int, str]] = {}  # token, selection → revision, last key
         self.routes = {server: Route() for server in SERVER_HOSTS}
         self.awoken_s: dict[str, float] = {}  # when each host was last thawed
         self.loop = Process(Host(self, USER, USER, asyncio.sleep), random.Random(0))

@@ -95,7 +95,7 @@ def check_refusal(call: Call, error: StatusError) -> None:
         call.expect(not all(_grants(call)), _ACCESS, "is forbidden")
     elif call.request.verb == "create" and not call.world.theme.controllers:
         for guard in _GUARDS:
-            if guard.words in error.message:
+            if guard.guarded == call.request.resource and guard.words in error.message:
                 call.expect(any(_verdicts(call, guard, call.body)), _RULE, f"is told: {error.message[:160]}")
 
 

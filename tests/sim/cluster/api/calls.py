@@ -78,7 +78,9 @@ class Call:
         self.check_commits()
 
     def check_commits(self) -> None:
-        """An eviction and the deletion of a collection take several transactions, and can fail between them."""
+        """An eviction and the deletion of a collection take several transactions. A restore also undoes the fence."""
+        if self.history.restored_revision > self.since:
+            return
         rule = "a write happens once, and a refused one never"
         self.expect(not (self.commits and self.is_dry_run), rule, "is a dry run, and changes the store")
         if self.request.subresource != "eviction" and self.request.verb != "deletecollection":

@@ -32,7 +32,7 @@ def check_list(call: Call, shown: Document) -> None:
     query, revision = call.request.query, int(shown["metadata"]["resourceVersion"])
     last_key = ""
     if token := query.get("continue"):
-        first_revision, last_key = call.world.continue_tokens[token]
+        first_revision, last_key = call.world.continue_tokens[token, selection_of(call.request)]
         call.expect(revision == first_revision, _SHOWS_STORE, f"continues a list of {first_revision} at {revision}")
     elif query.get("resourceVersionMatch") == "Exact":
         call.expect(revision == oldest_allowed(call), _SHOWS_STORE, f"gets the revision {revision}")
@@ -44,7 +44,8 @@ def check_list(call: Call, shown: Document) -> None:
         left = shown["metadata"].get("remainingItemCount")
         call.expect(left in (None, len(stored) - len(items)), _SHOWS_STORE, f"is told that {left} objects remain")
         stored = stored[: len(items)]
-        call.world.continue_tokens[token] = revision, key_of(stored[-1]) if stored else last_key
+        last_key = key_of(stored[-1]) if stored else last_key
+        call.world.continue_tokens[token, selection_of(call.request)] = revision, last_key
     _check_items(call, items, stored)
 
 

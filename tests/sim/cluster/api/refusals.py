@@ -33,7 +33,9 @@ def _has_reason(call: Call, error: StatusError) -> bool:
     if error.reason == "AlreadyExists":
         return request.verb == "create" and (not call.name or any(call.versions()))
     if error.reason == "Conflict" or "metadata.uid" in error.message:
-        return request.subresource == "eviction" or any(_conflicts(call, version) for version in call.versions())
+        return request.subresource in ("eviction", "token") or any(
+            _conflicts(call, version) for version in call.versions()
+        )
     if exceeded := _EXCEEDED.search(error.message):
         name, counted, used, hard = exceeded.groups()
         quotas = filter(None, history.versions_of("resourcequotas", request.namespace, name, call.since))
