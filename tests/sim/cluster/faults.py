@@ -43,6 +43,15 @@ class Fault:
         with self._world.lagging(*(Lag(host, name, delay_s) for host, name in itertools.product(hosts, resources))):
             await self._last(f"the watches of {', '.join(resources)} at {component} {_lag_words(delay_s)}")
 
+    async def skew(self) -> None:
+        """Let each resource lag by a time of its own, so that a component sees changes in another order."""
+        theme, rng = self._world.theme, self._rng
+        component = rng.choice(("controllers", *theme.components))
+        delays_s = {resource: rng.choice((0, 0.4, 0.8, 1.5)) for resource in theme.resources}
+        hosts = [host.name for host in self._world.hosts.values() if host.component == component]
+        with self._world.lagging(*(Lag(host, *lag) for host, lag in itertools.product(hosts, delays_s.items()))):
+            await self._last(f"the watches at {component} are late by the seconds {delays_s}")
+
     async def lag_store(self) -> None:
         server = self._choose_server()
         delay_s = self._rng.choice((math.inf, 0.3, 1.5))

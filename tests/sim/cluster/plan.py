@@ -65,12 +65,14 @@ def draw_plan(seed: int, theme_name: str | None = None) -> Plan:
     if not theme.samples:
         return Plan(seed, name, _TRAFFIC_S, ())
     actions = [*rng.sample(_ACTIONS, 4), "create"]
-    faults = ["lag", "lag", "lag", *rng.sample(_FAULTS, rng.choice((0, 1, 2, 3))), *theme.faults]
+    faults = ["lag", "lag", "skew", *rng.sample(_FAULTS, rng.choice((0, 1, 2, 3))), *theme.faults]
     steps = [*_apply_manifests(rng, theme), Step(WAIT, 0, _SETUP_S)]
+    if rng.random() < 0.7:
+        steps.append(Step("skew", rng.getrandbits(32), 0.45))
     at_s = _SETUP_S
     for _ in range(theme.episodes):
         if rng.random() < theme.idleness:
-            steps.append(Step(IDLE, 0, at_s))
+            steps += [Step(IDLE, 0, at_s), Step(APPLY, rng.getrandbits(32), at_s)]
         episode = list(_use(rng, theme, actions, at_s + 0.1))
         steps += [*_disturb(rng, rng.choice((episode[0], episode[0], episode[-1])), faults), *episode]
         at_s = episode[-1].at_s + rng.choice((0.1, 0.3))

@@ -383,7 +383,9 @@ BUDGET = Sample(policy_v1.PODDISRUPTIONBUDGETS, ["web"], _budget, ["spec"])
 OWNED_CLAIM = Sample(core_v1.PERSISTENTVOLUMECLAIMS)
 CLAIM = Sample(core_v1.PERSISTENTVOLUMECLAIMS, ["c0", "c1", "c2"], _claim_of_any_class)
 CLAIM_WITH_SOURCE = Sample(core_v1.PERSISTENTVOLUMECLAIMS, ["c0", "c1"], _claim_with_source)
-VOLUME = Sample(core_v1.PERSISTENTVOLUMES, ["v0", "v1", "v2"], _volume, ["spec.claimRef"], ["replace", "force"])
+VOLUME = Sample(
+    core_v1.PERSISTENTVOLUMES, ["v0", "v1", "v2"], _volume, ["spec.claimRef"], ["replace", "force", "force"]
+)
 LOCAL_VOLUME = Sample(core_v1.PERSISTENTVOLUMES, ["v0", "v1", "v2"], _local_volume, ["spec.claimRef"], share=0.8)
 LOCAL_CLAIM = Sample(core_v1.PERSISTENTVOLUMECLAIMS, ["c0", "c1", "c2"], _local_claim)
 DEVICE_CLAIM = Sample(resource_v1.RESOURCECLAIMS, ["shared"], _device_claim)

@@ -98,7 +98,7 @@ THEMES = {
         episodes=24,
     ),
     "volumes": Theme(
-        [samples.VOLUME, samples.CLAIM, samples.POD_WITH_CLAIMS, samples.POD_WITH_CLAIMS, samples.PLAIN_NODE],
+        [*[samples.VOLUME] * 2, samples.CLAIM, *[samples.POD_WITH_CLAIMS] * 2, samples.PLAIN_NODE],
         ["attachdetach", *_CLAIM_CONTROLLERS, *_NODE_CONTROLLERS],
         components=_WITH_STORAGE,
         derived=["volumeattachments", "csinodes"],

@@ -10,9 +10,10 @@ import msgspec
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import JSON, JSON_PATCH, MERGE_PATCH, Request
+from tests.sim.cluster import jobs
 from tests.sim.cluster.connections import SERVER_HOSTS, grpc_transport
 from tests.sim.cluster.history import USER
-from tests.sim.cluster.objects import HOLD, Document, Object, field, is_finished, taints
+from tests.sim.cluster.objects import HOLD, Document, Object, field, is_active, is_finished, taints
 from tests.sim.cluster.plan import APPLY, UNDO, Step
 from tests.sim.cluster.samples import Sample
 from tests.sim.cluster.world import World
@@ -38,10 +39,12 @@ class Users:
             if self.undos:
                 await self.undos.pop()()
             return
-        if step.action == APPLY:
+        if step.action == APPLY or not self._has_living_object(samples[step.sample]):
             for sample in _distinct(samples):
                 await User(self, sample, rng).let_some_go()
                 await User(self, sample, rng).create_missing()
+            await asyncio.sleep(0.1)
+        if step.action == APPLY:
             return
         sample = next((sample for sample in samples if target and sample.kind.plural == target.resource), None)
         user = User(self, sample or samples[step.sample], rng)
@@ -51,12 +54,15 @@ class Users:
             user, obj = (User(self, sample, rng), owner) if sample else (user, obj)
         if step.action == "create" or obj is None:
             await user.create(step.choice)
-        elif (
-            obj.is_deleting and step.action != "change" and rng.random() < 0.5
-        ):  # Otherwise most names would be taken for the rest of the run.
+        elif obj.is_deleting and step.action != "change" and rng.random() < 0.5:
+            # Otherwise most names would be taken for the rest of the run.
             await user.finish_deletion(obj)
         else:
             await ACTIONS[step.action](user, obj)
+
+    def _has_living_object(self, sample: Sample) -> bool:
+        """Whether a step on objects that components make can find one. Otherwise users revive their world first."""
+        return bool(sample.names) or any(map(is_active, User(self, sample, Random(0)).objects()))
 
     async def tidy_up(self) -> None:
         """Take back what keeps components from coming to rest: the finalizers of users, and their taints."""
@@ -102,11 +108,11 @@ class User:
             self._users.undos.append(partial(self._delete, missing[0]))
 
     async def create_missing(self) -> None:
-        """Create most of the objects that are missing. Pods that have ended make way."""
+        """Create most of the objects that are missing. Pods and Jobs that have ended make way."""
         for name in self._sample.names:
-            if (obj := self.find(name)) and obj.kind == "Pod" and is_finished(obj):
+            if (obj := self.find(name)) and _has_ended(obj):
                 await self.let_go(obj)
-                await self._delete(name)
+                await self._delete(name, propagationPolicy="Background")
             if self._rng.random() < 0.8 and not self.find(name):
                 await self._create(name, self._sample.draw(self._rng, name))
 
@@ -180,7 +186,7 @@ class User:
 
     async def release(self, obj: Object) -> None:
         """Take an object from its controller, as for debugging."""
-        taken = {"labels": None} | self._rng.choice(({}, {"ownerReferences": None}))
+        taken = {"labels": None} | ({"ownerReferences": None} if self._rng.random() < 0.6 else {})
         if await self._send(f"removes the {' and '.join(taken)} of {obj}", "patch", obj.name, {"metadata": taken}):
             self._users.undos.append(partial(self.set_field, obj, "metadata.labels", obj.labels))
 
@@ -274,6 +280,10 @@ class User:
         world = self._world
         healthy = [host for host in SERVER_HOSTS if world.serves(host)]
         return self._rng.choice(healthy if healthy and self._rng.random() < 0.9 else SERVER_HOSTS)
+
+
+def _has_ended(obj: Object) -> bool:
+    return jobs.has_ended(obj) if obj.kind == "Job" else obj.kind == "Pod" and is_finished(obj)
 
 
 def _distinct(samples: Sequence[Sample]) -> list[Sample]:
