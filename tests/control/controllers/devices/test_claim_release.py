@@ -1,5 +1,6 @@
 """ResourceClaims that pods no longer use."""
 
+import asyncio
 import contextlib
 
 from minik8s.api.core_v1 import PODS
@@ -73,3 +74,18 @@ async def test_resource_claim_generated_from_a_template_is_deleted_when_its_pod_
             return not await made.all()
 
         await until(is_gone)
+
+
+@scenario
+async def test_a_claim_is_released_although_its_pod_names_another_one():
+    async with cluster() as made:
+        pod = await made.pod("a", SHARED, nodeName="n1")
+        await made.allocated("former", pod)
+        await asyncio.sleep(0.1)  # The controller finds that the pod needs the claim.
+        await finish(made, "a")
+
+        async def is_free():
+            [claim] = await made.all()
+            return not claim.status.allocation
+
+        await until(is_free)

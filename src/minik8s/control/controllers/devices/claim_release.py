@@ -36,13 +36,14 @@ class ClaimReleaseController:
         self._client = context.client
         self._pods = context.informer(COMPACT_PODS)
         self._claims = context.informer(RESOURCECLAIMS)
+        self._claims.add_index("consumer", _consumer_uids)
 
     def watches(self) -> Iterable[Watch]:
         return (
             Watch(RESOURCECLAIMS, lambda claim: [key_of(claim)]),
             Watch(
                 COMPACT_PODS,
-                resource_claims.pod_claim_keys,
+                self._keys_of_pod,
                 lambda type_, _, pod: type_ == "DELETED" or is_pod_done(pod),
             ),
         )
@@ -69,6 +70,11 @@ class ClaimReleaseController:
             await victim.delete(writes)
         return None
 
+    def _keys_of_pod(self, pod: Pod) -> list[str]:
+        """Returns the claims that a pod names, and those reserved for it: its status may name their successors."""
+        reserved = self._claims.by_index("consumer", pod.metadata.uid)
+        return [*resource_claims.pod_claim_keys(pod), *map(key_of, reserved)]
+
     async def _is_claim_needed_by_consumer(self, claim: ResourceClaim, user: ResourceClaimConsumerReference) -> bool:
         """Whether a user of a claim still needs it. Users other than pods are never removed."""
         if user.apiGroup or user.resource != "pods":
@@ -90,6 +96,10 @@ class ClaimReleaseController:
         if not _has_uid(pod, uid):  # The cache may not show the pod yet, or still show its predecessor.
             pod = await read_live(self._client, PODS, name, namespace=namespace)
         return pod is not None and _has_uid(pod, uid) and not is_pod_done(pod)
+
+
+def _consumer_uids(claim: ResourceClaim) -> list[str]:
+    return [consumer.uid for consumer in (claim.status and claim.status.reservedFor) or ()]
 
 
 def _has_uid(pod: Pod | None, uid: str) -> bool:
