@@ -196,6 +196,13 @@ class Visit:
             await self._send("update", obj.document | {"spec": {}}, subresource="finalize")
         await self.create()
 
+    async def reinstall(self) -> None:
+        """Replace the object, and then create those of the theme's first kind, which need it."""
+        await self.replace()
+        await asyncio.sleep(self._rng.uniform(0.05, 0.2))
+        for choice in range(2):
+            await Visit(self._clients, self._step._replace(sample=0, choice=choice), self._rng).create()
+
     async def scale(self) -> None:
         patch = {"metadata": self._preconditions(), "spec": {"replicas": self._rng.randrange(9)}}
         await self._send("patch", patch, subresource="scale")
@@ -358,5 +365,5 @@ STEPS = {
 }
 _ACTIONS = {
     name: getattr(Visit, name.replace(" ", "_"))
-    for name in (*_WRITES, *_DELETIONS, "scale", "bind", "evict", "use token")
+    for name in (*_WRITES, *_DELETIONS, "reinstall", "scale", "bind", "evict", "use token")
 }

@@ -6,7 +6,7 @@ from minik8s.api import admissionregistration_v1 as admission
 from minik8s.api import apps_v1, core_v1, policy_v1, rbac_v1
 from tests.sim.cluster.api.admission import ENFORCE, GUARD, GUESTS
 from tests.sim.cluster.objects import Document
-from tests.sim.cluster.samples import WIDGET, Sample
+from tests.sim.cluster.samples import DEFINITION, WIDGET, Sample
 
 COLORS = ("red", "red", "blue", "green")
 _RULE = {"apiGroups": [""], "apiVersions": ["v1"], "resources": ["configmaps"], "operations": ["CREATE", "UPDATE"]}
@@ -76,7 +76,7 @@ def _role_binding(rng: Random, name: str) -> Document:
 
 # One name is a prefix of the other, as are their keys in the store.
 NAMESPACES = Sample(core_v1.NAMESPACES, ["shop", "shop-2"])
-NAMESPACE = Sample(core_v1.NAMESPACES, ["shop"], _namespace, ["metadata.labels"])
+NAMESPACE = Sample(core_v1.NAMESPACES, ["shop"], _namespace, ["metadata.labels"], ["reinstall"] * 2)
 CONFIGMAP = Sample(
     core_v1.CONFIGMAPS, ["m", "m1", "m2"], lambda rng, name: {"data": {"key": rng.choice("abc")}}, ["data"]
 )
@@ -90,6 +90,7 @@ BUDGET = Sample(
     ["delete", "change", "change"],
 )
 REPLICASET = Sample(apps_v1.REPLICASETS, ["r"], _replicaset, ["spec.replicas", "status"], ["scale"])
+REPLACED_DEFINITION = DEFINITION._replace(actions=["reinstall"] * 4)
 SCALED_WIDGET = WIDGET._replace(fields=["spec", "spec", "status"], actions=["scale"])
 GUARDED_POD = POD._replace(names=["p0"], actions=["replace"] * 6)
 QUOTA = Sample(core_v1.RESOURCEQUOTAS, ["a", "b"], _quota, ["status"], ["change"] * 8)

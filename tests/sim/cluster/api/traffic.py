@@ -4,7 +4,6 @@ from collections.abc import Iterator, Sequence
 from random import Random
 from typing import NamedTuple
 
-from tests.sim.cluster import samples as common
 from tests.sim.cluster.api import samples
 from tests.sim.cluster.plan import Plan, Step
 from tests.sim.cluster.samples import Sample
@@ -53,7 +52,9 @@ TRAFFIC = {
         (*[WRITE] * 6, RACE, READ),
         (*_FAULTS, "restart server", "compact", "compact", "fail webhooks"),
     ),
-    "definitions": Traffic([*[samples.SCALED_WIDGET] * 5, common.DEFINITION], 8, (*_ALL_ACTIONS, WATCH), _FAULTS),
+    "definitions": Traffic(
+        [*[samples.SCALED_WIDGET] * 5, samples.REPLACED_DEFINITION], 8, (*_ALL_ACTIONS, WATCH), _FAULTS
+    ),
     "owners": Traffic([samples.CONFIGMAP], 2, (WRITE_AND_READ, WRITE_AND_READ, RACE, READ, WATCH)),
 }
 
