@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 import msgspec
 import pytest
 
+from minik8s.api import core_v1
 from minik8s.api.errors import StatusError
 from minik8s.api.request import Response
 from minik8s.api.storage_v1 import CSIDriver
@@ -387,6 +388,22 @@ def test_volume_leaves_volumes_in_use_after_an_api_outage(root, tmp_path, is_kil
         else:
             await node.volumes.release("u1")
         assert api.node["status"]["volumesInUse"] == []
+
+    asyncio.run(main())
+
+
+def test_volume_leaves_volumes_in_use_after_an_earlier_report_has_arrived_late(root, tmp_path):
+    async def main():
+        api = with_attachment()
+        node = Node(root, StrictDriver(tmp_path / "data"), api)
+        await node.volumes.set_up(user(), {"v": behind()})
+        earlier = api.node["status"]["volumesInUse"]
+        await node.volumes.release("u1")
+        api.node["status"]["volumesInUse"] = earlier
+        shown = msgspec.convert({"status": {"volumesInUse": earlier}}, core_v1.Node)
+        async with running(node.volumes.attachments.run()):
+            node.volumes.attachments.on_node_changed("MODIFIED", None, shown)
+            await until(lambda: not api.node["status"]["volumesInUse"], within_s=5)
 
     asyncio.run(main())
 

@@ -38,6 +38,7 @@ class AttachmentTracker:
     clock: Clock
     uses: Callable[[], Iterable[PodVolumeUseRecord]]
     _reported: list[str] | None = None  # None: unknown what an earlier kubelet has reported
+    _has_sent: bool = False
     _lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     _must_report: asyncio.Event = field(default_factory=asyncio.Event)
 
@@ -46,9 +47,14 @@ class AttachmentTracker:
         return sorted({use.unique_name for use in self.uses() if not use.is_inline})
 
     def on_node_changed(self, type_: str, old: Node | None, new: Node) -> None:
-        """Has the volumes reported again if the Node lacks one, as after another client has replaced it."""
-        shown = (new.status and new.status.volumesInUse) or ()
-        if type_ != "DELETED" and not set(shown).issuperset(self.volumes_in_use()):
+        """Has the volumes reported again if the Node shows others.
+
+        Another client may have replaced the Node, or a report without a response may have arrived after a later one.
+        Until its first report, a kubelet may not know all volumes in use, so it only adds some.
+        """
+        shown = set((new.status and new.status.volumesInUse) or ())
+        in_use = set(self.volumes_in_use())
+        if type_ != "DELETED" and (in_use - shown or (self._has_sent and shown - in_use)):
             self.report_soon()
 
     def report_soon(self) -> None:
@@ -76,6 +82,7 @@ class AttachmentTracker:
             names = self.volumes_in_use()
             if names == self._reported and not is_forced:
                 return None
+            self._has_sent = True
             node = await self.client.patch(NODES, self.name, {"status": {"volumesInUse": names}}, subresource="status")
             self._reported = names
             return node
