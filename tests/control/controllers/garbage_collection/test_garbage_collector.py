@@ -169,7 +169,8 @@ async def test_an_object_stays_if_its_absent_owner_is_named_by_a_version_that_is
         assert await names() == {"v1beta2"}
 
 
-def test_a_missing_owner_is_read_once_for_all_its_dependents() -> None:
+@pytest.mark.parametrize(("pause_s", "relisted_revision"), [(60, 0), (0, 1000)], ids=["later", "after a restore"])
+def test_a_missing_owner_is_read_once_for_all_its_dependents_and_again(pause_s: int, relisted_revision: int) -> None:
     reads: list[str] = []
 
     async def get(kind: object, name: str, **_: object) -> None:
@@ -196,7 +197,8 @@ def test_a_missing_owner_is_read_once_for_all_its_dependents() -> None:
         for dependent in pods:
             await collector.reconcile(f"pods/n/{dependent.metadata.name}", None)  # type: ignore
         assert deleted == ["p0", "p1", "p2"]
-        context.clock.at_s += 60
+        context.clock.at_s += pause_s
+        collector._informers["pods"].relisted_revision = relisted_revision
         await collector.reconcile("pods/n/p0", None)  # type: ignore[arg-type]
 
     asyncio.run(main())

@@ -124,7 +124,7 @@ class GarbageCollector:
             self._add_indexes(plural)
         self._context = context
         self._gone: BoundedCache[str, Kind[Any]] = BoundedCache(_GONE_MAX)  # the latest deleted objects, by UID
-        self._absent: dict[tuple[str, ...], float] = {}  # owners that the server did not have → until when
+        self._absent: dict[tuple[object, ...], float] = {}  # owners that the server did not have → until when
         self._api_services = context.informer(APISERVICES)
         self._aggregated: dict[tuple[str, str], Kind[PartialObject]] | None = None  # by group and name; None: unknown
         definitions = context.informer(DEFINITIONS)
@@ -325,9 +325,11 @@ class GarbageCollector:
     ) -> PartialObject | None:
         """Reads an owner from the server; None if it is gone. Raises StatusError 404 if its version is not served.
 
-        A missing owner is not read again for `_ABSENT_S`: it may have had thousands of dependents.
+        A missing owner is not read again for `_ABSENT_S`: it may have had thousands of dependents. It is read again
+        once a cache has been filled anew, as a restore may have brought it back together with its dependents.
         """
-        place = (owner.apiVersion, owner.kind, namespace, owner.name, owner.uid)
+        relists = sum(informer.relisted_revision for informer in self._informers.values())
+        place = (owner.apiVersion, owner.kind, namespace, owner.name, owner.uid, relists)
         now_s = self._context.clock.monotonic_s()
         if now_s < self._absent.get(place, 0.0):
             return None
