@@ -5,6 +5,7 @@ import contextlib
 import os
 import socket
 import subprocess
+import threading
 from pathlib import Path
 
 import msgspec
@@ -80,6 +81,43 @@ def test_partitioned_connection_holds_back_data_and_eof_until_healed(tmp_path, m
         target.close()
 
     asyncio.run(main())
+
+
+def test_data_is_relayed_while_the_owner_of_another_connection_is_sought(tmp_path, monkeypatch):
+    is_seeking, has_relayed = threading.Event(), threading.Event()
+    relayed_meanwhile = []
+
+    def seek_slowly(*_):
+        is_seeking.set()
+        relayed_meanwhile.append(has_relayed.wait(10))
+
+    async def echo(reader, writer):
+        while data := await reader.read(100):
+            writer.write(data)
+        writer.close()
+
+    async def main():
+        target = await asyncio.start_server(echo, "127.0.0.1", 0)
+        target_port = target.sockets[0].getsockname()[1]
+        route = RelayedPort(port=free_port(), target="store-1", target_port=target_port, is_between_peers=False)
+        monkeypatch.setattr(FaultRelay, "_find_socket_owner", lambda *_: "apiserver-1")
+        relay = asyncio.create_task(FaultRelay(tmp_path, lambda: [route]).run())
+        reader, writer = await until(lambda: asyncio.open_connection("127.0.0.1", route.port), failures=OSError)
+        writer.write(b"one")
+        await reader.readexactly(3)
+        monkeypatch.setattr(FaultRelay, "_find_socket_owner", seek_slowly)
+        with socket.create_connection(("127.0.0.1", route.port)):
+            await until(is_seeking.is_set)
+            writer.write(b"two")
+            await reader.readexactly(3)
+            has_relayed.set()
+        writer.close()
+        relay.cancel()
+        await asyncio.wait([relay])
+        target.close()
+
+    asyncio.run(main())
+    assert relayed_meanwhile == [True]
 
 
 def test_relay_identifies_a_component_by_process_name_before_its_pid_is_recorded(tmp_path):

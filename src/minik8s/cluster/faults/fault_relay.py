@@ -155,7 +155,8 @@ class FaultRelay:
         """Connect a client to the target of the route, once the connection is not cut."""
         assert client.transport
         address = client.transport.get_extra_info("peername")  # None if the client has reset the connection already
-        source = self._find_socket_owner(address, route.port) if address else None
+        # The search reads much of /proc. A burst of connections must not stall those that are relayed.
+        source = await asyncio.to_thread(self._find_socket_owner, address, route.port) if address else None
         if source is None:
             client.close()
             return

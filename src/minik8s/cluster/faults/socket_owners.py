@@ -16,7 +16,10 @@ Address = tuple[str, int]
 
 def find_socket_inode(local: Address, remote: Address) -> int | None:
     """Return the inode of the IPv4 socket that is connected from `local` to `remote`; None if there is none."""
-    return _query_kernel_for_inode(local, remote) or _scan_socket_table(local[1], remote[1])
+    inode = _query_kernel_for_inode(local, remote)
+    if inode is None:
+        inode = _scan_socket_table(local[1], remote[1])
+    return inode or None  # A socket that its process has closed has the inode 0.
 
 
 def has_socket(pid: int, inode: int) -> bool:
