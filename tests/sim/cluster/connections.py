@@ -4,7 +4,9 @@ Each watch lags by itself, and a write can be held or lose its response. Faults 
 after the component has read and decided.
 """
 
+from collections import Counter
 from collections.abc import AsyncIterator, Sequence
+from contextvars import ContextVar
 
 from minik8s.api import errors
 from minik8s.api.request import Request, Response, WatchEvent
@@ -14,9 +16,12 @@ from minik8s.client.transport_grpc import GrpcTransport
 from tests.sim.cluster import write_rules
 from tests.sim.cluster.api.judge import JudgedTransport
 from tests.sim.cluster.hosts import Process
+from tests.sim.cluster.weather import LOST, Lag
 
 SERVER_HOSTS = ("apiserver-0", "apiserver-1")
 WRITES, CREATES, DESTROYS, DELETES = "writes", "creates", "destroys", "deletes"
+IS_WORKER: ContextVar[bool] = ContextVar("is_worker", default=False)
+"""Whether a task works on the keys of a queue."""
 _ROUTINE = ("leases", "events")
 _TAKEN = (b"finalizers", b"ownerReferences", b"claimRef", b"volumesAttached", b"DisruptionTarget")
 
@@ -69,6 +74,8 @@ class FaultyConnection:
                 trap.set_result(held)
                 await held.released
                 loses_response |= held.loses_response
+            else:
+                loses_response |= self._meet_mishap(request)
             self._refuse_some(is_write=True)
             return await self._send(request, loses_response=loses_response)
 
@@ -78,6 +85,8 @@ class FaultyConnection:
     async def _read(self, request: Request) -> Response:
         if request.resource not in _ROUTINE:
             self._refuse_some(is_write=False)
+            if IS_WORKER.get() and self._meet_mishap(request):
+                raise errors.timeout("the response is lost")
         try:
             return await self._inner.call(request)
         finally:
@@ -90,6 +99,19 @@ class FaultyConnection:
             self._world.scheduler.reach("a lost response")
             raise errors.timeout("the response is lost")
         return response
+
+    def _meet_mishap(self, request: Request) -> bool:
+        """Refuse a request, or return whether its response gets lost."""
+        host = self._process.host
+        if not self._world.weather.mishaps:
+            return False
+        names_pod = request.resource == "pods" and bool(request.name) and host.component != "kubelet"
+        outcome = self._world.weather.mishaps[0].draw((host.component, *_kind_of_write(request)), names_pod=names_pod)
+        if outcome:
+            self._world.scheduler.tell(f"{write_rules.describe(host.name, request)}, with the outcome: {outcome}")
+        if outcome and outcome != LOST:
+            raise errors.StatusError(outcome, "the request is refused")
+        return outcome == LOST
 
     def _refuse_some(self, *, is_write: bool) -> None:
         for refusal in self._world.weather.refusals:
@@ -119,9 +141,11 @@ class _LaggingWatch:
         self.request_progress, self.close = inner.request_progress, inner.close
 
     async def __aiter__(self) -> AsyncIterator[WatchEvent]:
-        world = self._process.world
+        world, passed = self._process.world, Counter[Lag]()
         async for event in self._inner:
-            if world.weather.lags:
+            if lags := world.weather.lags_of(self._process.name, self._resource):
                 written_s = None if event.type == "BOOKMARK" else world.history.times_s.get(event.revision)
-                await world.weather.wait_for_event(self._process.name, self._resource, written_s)
+                ignored = [lag for lag in lags if passed[lag] < lag.passes]
+                passed.update(ignored if event.type != "BOOKMARK" else ())
+                await world.weather.wait_for_event(self._process.name, self._resource, written_s, ignored)
             yield event

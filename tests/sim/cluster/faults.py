@@ -15,11 +15,12 @@ from tests.sim.cluster.hosts import Host
 from tests.sim.cluster.nodes import Node
 from tests.sim.cluster.plan import Step
 from tests.sim.cluster.stores import STORE, Quality
-from tests.sim.cluster.weather import Lag, Refusal, lasting
+from tests.sim.cluster.weather import LOST, Lag, Mishaps, Refusal, lasting
 from tests.sim.cluster.world import World
 
 _DURATIONS_S = (0.3, 1, 1, 1, 2, 2, 2, 2, 3, 3, 6, 12, 20)  # The last one outlasts a Lease.
 _BRIEF_DURATIONS_S = (0.1, 0.5, 1, 1, 2, 4)
+_OUTCOMES = ("TooManyRequests", "InternalError", "ServiceUnavailable", "ServiceUnavailable", LOST, LOST)
 
 
 class Fault:
@@ -29,19 +30,28 @@ class Fault:
         self._world, self._step, self._held, self._rng = world, step, held, Random(step.seed)
         self._target = held and held.host
         durations_s = _BRIEF_DURATIONS_S if step.is_brief else _DURATIONS_S
-        self._duration_s = math.inf if step.is_lasting else self._rng.choice(durations_s)
+        self._duration_s = math.inf if step.is_lasting else step.span_s or self._rng.choice(durations_s)
 
     async def lag(self) -> None:
-        """Let the watches of one resource, or of all others, lag at all instances of a component."""
+        """Let watches stand still, mostly those of what a user is about to change, at one component or at all."""
         theme, rng = self._world.theme, self._rng
-        resource = rng.choice((theme.samples[self._step.sample].kind.plural, rng.choice(theme.resources)))
-        others = [other for other in theme.resources if other != resource]
-        resources = others if rng.random() < 0.3 else [resource]
-        component = rng.choice(("controllers", *theme.components, *["kubelet"] * bool(theme.nodes)))
-        delay_s = rng.choice((math.inf, math.inf, math.inf, 0.5, 1.5))
-        hosts = [host.name for host in self._world.hosts.values() if host.component == component]
-        with self._world.lagging(*(Lag(host, name, delay_s) for host, name in itertools.product(hosts, resources))):
-            await self._last(f"the watches of {', '.join(resources)} at {component} {_lag_words(delay_s)}")
+        changed = theme.samples[self._step.sample].kind.plural
+        others = [other for other in theme.resources if other != changed] or [changed]
+        resources = rng.choice((*[[changed]] * 3, [rng.choice(others)], [rng.choice(others)], others))
+        present = [*theme.components, *["kubelet"] * bool(theme.nodes)]
+        components = rng.choice((dict.fromkeys(present), ["controllers"], [rng.choice(present)]))
+        hosts = [host.name for host in self._world.hosts.values() if host.component in components]
+        await self._hold_back(hosts, resources, passes=rng.choice((0, 0, 0, 1, 1, 2)))
+
+    async def hide_write(self) -> None:
+        """Let a write succeed, and keep it from its sender's cache. A long fault outlasts the sender's patience."""
+        self._held.release()
+        await self._hold_back([self._held.host.name], [self._held.request.resource])
+
+    async def mishaps(self) -> None:
+        self._duration_s = math.inf
+        with lasting(self._world.weather.mishaps, Mishaps(self._rng, _OUTCOMES, spares_pods=self._rng.random() < 0.5)):
+            await self._last("single requests of components fail")
 
     async def skew(self) -> None:
         """Let each resource lag by a time of its own, so that a component sees changes in another order."""
@@ -91,13 +101,20 @@ class Fault:
             await self._last(f"{server} is cut off from the store", server)
 
     async def kill(self) -> None:
-        """Kill a process. One with a held write has just sent it."""
+        """Kill a process. One with a held write has just sent it, or dies just before."""
         host = self._choose_host()
-        if self._held:
+        if self._held and self._rng.random() < 0.6:
             self._held.release()
             await asyncio.sleep(0.0005)
-        with self._world.delaying(host.name, reorders=False):
+        with self._world.delaying(host.name, reorders=False, breaks_watches=False):
             await self._keep_down(host, "is killed")
+
+    async def restart(self) -> None:
+        """Keep a leader or a kubelet down while a user acts. It then finds a state without its events."""
+        world = self._world
+        component = self._rng.choice(("controllers", "controllers", *world.theme.components, *world.nodes))
+        self._target = world.hosts.get(component) or world.leader(component)
+        await self.kill()
 
     async def restart_server(self) -> None:
         self._duration_s /= 4
@@ -135,6 +152,7 @@ class Fault:
         if self._held:
             self._held.loses_response = True
             self._world.scheduler.tell("its response is lost")
+            await self.hide_write()
             return
         host = self._choose_host()
         with self._world.delaying(host.name, reorders=False), lasting(self._world.weather.losses, (host.name, 0.3)):
@@ -232,6 +250,13 @@ class Fault:
         name = self._choose_member()
         with self._world.delaying(SERVERS), self._cutting([name], list(self._world.store.members.machines)):
             await self._last(f"the store's member {name} is cut off from its peers")
+
+    async def _hold_back(self, hosts: Sequence[str], resources: Sequence[str], *, passes: int = 0) -> None:
+        now_s = self._world.scheduler.now_s
+        lags = [Lag(*watch, math.inf, passes, now_s) for watch in itertools.product(hosts, resources)]
+        story = f"the watches of {', '.join(resources)} at {', '.join(hosts)} are held back"
+        with self._world.lagging(*lags):
+            await self._last(f"{story} after {passes} events" if passes else story)
 
     async def _stop_kubelet(self, node: Node, *, loses_pods: bool) -> None:
         with self._world.delaying(node.name, reorders=False):

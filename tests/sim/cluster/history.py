@@ -73,6 +73,7 @@ class Delay:
     start_s: float
     end_s: float = math.inf
     reorders: bool = False  # A write may take effect after its sender, or a successor, has gone on without it.
+    breaks_watches: bool = True  # Then they may wait long for their next attempt.
 
 
 class History:

@@ -16,19 +16,19 @@ IDLE = "idle"
 """Users do nothing until just before the next full minute, at which schedules are due."""
 MISLEAD = "mislead"
 """A component's write is refused, and a user takes its reason back. The component tries again with its old caches."""
+REUSE = "reuse name"
 _ACTIONS = (
     *("create", "delete", "delete", "delete slowly", "delete slowly", "create again", "create again", "replace"),
     *("hold", "let go", "add owner", "add owner", "remove owners", "force"),
 )
 _FAULTS = (
-    *("kill", "kill", "freeze", "cut", "lose responses", "fail requests", "fail requests", "break connections"),
+    *("kill", "freeze", "cut", "lose responses", "fail requests", "fail requests", "break connections"),
     *("lag store", "cut store", "compact"),
 )
-# What happens while a write is held: a fault of its component, or a step of a user.
-_INTERRUPTIONS = (
-    *(MISLEAD, MISLEAD, MISLEAD, MISLEAD, "kill", "freeze", "lose responses", "fail requests"),
-    *(UNDO, UNDO, "replace", "change", "remove owners"),
-)
+# What happens while a write is held: a step of a user, or a fault of its component.
+_INTERFERENCES = (*[MISLEAD] * 5, UNDO, UNDO, "replace", REUSE, "change", "change", "delete", "remove owners")
+_INTERRUPTIONS = (*["kill"] * 3, *["lose responses"] * 3, "hide write", "hide write", "freeze", "fail requests")
+_PATIENCE_S = 11.5  # Components wait ten seconds for a cache.
 _LASTING_FAULTS = ("cut store", "cut store", "lag store", "kill", "freeze", "cut")
 _LASTING_FAULTS_OF_THEMES = ("fail webhooks", "lose node", "kill member")
 _SETUP_S = 2.0
@@ -46,6 +46,7 @@ class Step(NamedTuple):
     moment: str = ""  # The step waits for the next component that is about to do this, and holds its write.
     is_lasting: bool = False  # The cluster has to do its work although this fault goes on.
     is_brief: bool = False  # The fault ends within a few seconds.
+    span_s: float = 0.0  # how long the fault lasts; 0: it chooses
 
 
 class Plan(NamedTuple):
@@ -65,15 +66,20 @@ def draw_plan(seed: int, theme_name: str | None = None) -> Plan:
     if not theme.samples:
         return Plan(seed, name, _TRAFFIC_S, ())
     actions = [*rng.sample(_ACTIONS, 4), "create"]
-    faults = ["lag", "lag", "skew", *rng.sample(_FAULTS, rng.choice((0, 1, 2, 3))), *theme.faults]
+    faults = ["skew", *rng.sample(_FAULTS, rng.choice((0, 1, 2, 3))), *theme.faults]
     steps = [*_apply_manifests(rng, theme), Step(WAIT, 0, _SETUP_S)]
     if rng.random() < 0.7:
         steps.append(Step("skew", rng.getrandbits(32), 0.45))
+    if rng.random() < 0.85:
+        steps.append(Step("mishaps", rng.getrandbits(32), rng.choice((0.45, _SETUP_S))))
     at_s = _SETUP_S
     for _ in range(theme.episodes):
         if rng.random() < theme.idleness:
             steps += [Step(IDLE, 0, at_s), Step(APPLY, rng.getrandbits(32), at_s)]
         episode = list(_use(rng, theme, actions, at_s + 0.1))
+        if rng.random() < 0.55:
+            episode[0] = _maybe_reuse_name(rng, theme, episode[0])
+            steps.append(_blind(rng, episode))
         steps += [*_disturb(rng, rng.choice((episode[0], episode[0], episode[-1])), faults), *episode]
         at_s = episode[-1].at_s + rng.choice((0.1, 0.3))
         if rng.random() < 0.7:
@@ -114,6 +120,20 @@ def _use(rng: random.Random, theme: Theme, actions: list[str], at_s: float) -> I
             return
 
 
+def _maybe_reuse_name(rng: random.Random, theme: Theme, step: Step) -> Step:
+    if theme.samples[step.sample].names and rng.random() < 0.4:
+        return step._replace(action=rng.choice((REUSE, REUSE, REUSE, "replace", "delete")))
+    return step
+
+
+def _blind(rng: random.Random, episode: list[Step]) -> Step:
+    """Return a fault that lasts as long as an episode: watches stand still, or a component is down."""
+    first = episode[0]
+    fault = rng.choice(("lag", "lag", "lag", "lag", "restart"))
+    span_s = episode[-1].at_s - first.at_s + rng.choice((0.5, 1.2, 1.2, 2) if fault == "lag" else (0.3, 0.6))
+    return first._replace(action=fault, seed=rng.getrandbits(32), at_s=first.at_s - 0.02, span_s=round(span_s, 2))
+
+
 def _change_some(rng: random.Random, theme: Theme, at_s: float) -> Iterator[Step]:
     places = [place for place, sample in enumerate(theme.samples) if sample.fields]
     for number, place in enumerate(rng.sample(places, min(2, len(places)))):
@@ -122,12 +142,17 @@ def _change_some(rng: random.Random, theme: Theme, at_s: float) -> Iterator[Step
 
 def _disturb(rng: random.Random, step: Step, faults: list[str]) -> Iterator[Step]:
     """Yield the faults that begin around a step of a user, and those that wait for the reaction to it."""
-    if rng.random() < 0.4:
+    if rng.random() < 0.25:
         lead_s = rng.choice((0.01, 0.01, 0.01, 0.09, -0.03))
         yield step._replace(action=rng.choice(faults), seed=rng.getrandbits(32), at_s=step.at_s - lead_s)
         if rng.random() < 0.5:  # Work piles up during the fault.
             yield Step(APPLY, rng.getrandbits(32), step.at_s + 0.15)
     if rng.random() < 0.45:
-        action = rng.choice(_INTERRUPTIONS)
+        action = rng.choice(_INTERFERENCES)
         moment = rng.choice((DESTROYS, DELETES) if action == MISLEAD else (DESTROYS, DELETES, CREATES, WRITES))
         yield step._replace(action=action, seed=rng.getrandbits(32), moment=moment)
+    if rng.random() < 0.35:
+        action, moment = rng.choice(_INTERRUPTIONS), rng.choice((DESTROYS, CREATES, WRITES, WRITES))
+        span_s = rng.choice((0.1, 0.5, 1.2, _PATIENCE_S if action == "hide write" else 2))
+        span_s = 0 if action == "freeze" else span_s
+        yield step._replace(action=action, seed=rng.getrandbits(32), moment=moment, span_s=span_s)

@@ -155,7 +155,7 @@ async def run_operator(process: Process) -> None:
 
 
 def _stand_for_election(process: Process) -> str:
-    """Return the identity of a candidate. Two of three restarts keep it, and so take over their own Lease at once."""
+    """Return the identity of a candidate. Three of four restarts keep it, and so take over their own Lease at once."""
     process.lease = LEASES[process.host.component]
-    process.identity = f"{process.name}_{process.host.starts // 3}"
+    process.identity = f"{process.name}_{process.host.starts // 4}"
     return process.identity

@@ -34,6 +34,7 @@ from minik8s.node.runtime import server as runtime_server
 from minik8s.store.services.watch_stream import WatchStream
 from tests.large_clusters import SIZES
 from tests.sim.cluster.api import admission, library
+from tests.sim.cluster.connections import IS_WORKER
 from tests.sim.cluster.driver import DriverConnection
 from tests.sim.cluster.hosts import current_process
 from tests.sim.cluster.nodes import RecordingEngine
@@ -114,6 +115,7 @@ def _begins_work(take: Callable[[Any], Awaitable[str]]) -> Callable[[Any], Await
 
     async def take_key(queue: Any) -> str:
         HAS_ASKED.set(False)
+        IS_WORKER.set(True)
         return await take(queue)
 
     return take_key

@@ -86,7 +86,7 @@ async def _take_step(world: World, users: Users, step: Step) -> None:
         elif held and step.action == MISLEAD:
             await _mislead(world, users, step, held)
         elif held:
-            with world.delaying(held.host.name, reorders=False):
+            with world.delaying(held.host.name, reorders=False, breaks_watches=False):
                 await _interfere(world, users, step, held)
         else:
             await users.take(step)

@@ -1,6 +1,7 @@
 """Users who do to any kind what kubectl can do to it. They choose by the store's state, and accept each refusal."""
 
 import asyncio
+import math
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from random import Random
@@ -14,7 +15,7 @@ from tests.sim.cluster import jobs
 from tests.sim.cluster.connections import SERVER_HOSTS, grpc_transport
 from tests.sim.cluster.history import USER
 from tests.sim.cluster.objects import HOLD, Document, Object, field, is_active, is_finished, taints
-from tests.sim.cluster.plan import APPLY, UNDO, Step
+from tests.sim.cluster.plan import APPLY, REUSE, UNDO, Step
 from tests.sim.cluster.samples import Sample
 from tests.sim.cluster.world import World
 from tests.waiting import until
@@ -33,7 +34,7 @@ class Users:
         self.undos: list[Callable[[], Awaitable[Any]]] = []  # of the latest steps
 
     async def take(self, step: Step, target: Request | None = None) -> None:
-        """Take a step. With the request of a component, it concerns the object that this names, or its controller."""
+        """Take a step. With the request of a component, it mostly concerns an object that this depends on."""
         rng, samples = Random(step.seed), self.world.theme.samples
         if step.action == UNDO:
             if self.undos:
@@ -46,12 +47,10 @@ class Users:
             await asyncio.sleep(0.1)
         if step.action == APPLY:
             return
-        sample = next((sample for sample in samples if target and sample.kind.plural == target.resource), None)
-        user = User(self, sample or samples[step.sample], rng)
-        obj = (sample and user.find(target.name)) or user.choose(step.choice)
-        if obj and sample and (owner := self.world.history.now.owner(obj, obj.controller)) and rng.random() < 0.5:
-            sample = next((sample for sample in samples if sample.kind.name == owner.kind), None)
-            user, obj = (User(self, sample, rng), owner) if sample else (user, obj)
+        user = User(self, samples[step.sample], rng)
+        obj = user.choose(step.choice)
+        if target and (concerned := self._concerned(target, rng)) and rng.random() < 0.8:
+            user, obj = rng.choice(concerned)
         if step.action == "create" or obj is None:
             await user.create(step.choice)
         elif obj.is_deleting and step.action != "change" and rng.random() < 0.5:
@@ -59,6 +58,20 @@ class Users:
             await user.finish_deletion(obj)
         else:
             await ACTIONS[step.action](user, obj)
+
+    def _concerned(self, request: Request, rng: Random) -> list[tuple["User", Object]]:
+        """Return the object of a write, and those whose name or uid is in the write or in that object."""
+        texts = [f'"{request.name}"'.encode(), request.body]
+        for obj in self.world.history.versions_of(request.resource, request.namespace, request.name, math.inf):
+            texts += [msgspec.json.encode([obj.owners, obj["spec"]])] if obj else []
+        text, concerned = b"".join(texts), []
+        for sample in _distinct(self.world.theme.samples):
+            user = User(self, sample, rng)
+            for obj in user.objects():
+                is_named = (sample.kind.plural, obj.name) == (request.resource, request.name)
+                is_mentioned = obj.uid.encode() in text or f'"{obj.name}"'.encode() in text
+                concerned += [(user, obj)] * (is_named + is_mentioned)
+        return concerned
 
     def _has_living_object(self, sample: Sample) -> bool:
         """Whether a step on objects that components make can find one. Otherwise users revive their world first."""
@@ -136,6 +149,14 @@ class User:
 
     async def create_again(self, obj: Object) -> None:
         await self._delete(obj.name, propagationPolicy=self._rng.choice(_POLICIES))
+        await self._create_successor(obj)
+
+    async def reuse_name(self, obj: Object) -> None:
+        """Delete an object so that it goes at once, and create another one. Only what lingers is forced to go."""
+        await self.let_go(obj)
+        await self._delete(obj.name, propagationPolicy="Background")
+        if self._world.history.now.version_of(obj) and self._rng.random() < 0.5:
+            await self.force(obj)
         await self._create_successor(obj)
 
     async def force(self, obj: Object) -> None:
@@ -305,6 +326,7 @@ ACTIONS: dict[str, Callable[[User, Object], Awaitable[None]]] = {
     "delete": User.delete,
     "delete slowly": User.delete_slowly,
     "create again": User.create_again,
+    REUSE: User.reuse_name,
     "force": User.force,
     "replace": User.replace,
     "hold": User.hold,

@@ -15,7 +15,8 @@ _RECOVERY_S = 35.0  # After a fault, watches and requests may wait this long for
 
 def earliest_cached_s(history: History, host: str, at_s: float) -> float:
     """Return the oldest moment that the caches of a host may show at a time."""
-    spans = [(delay.end_s + _RECOVERY_S, delay.start_s) for delay in history.delays if delay.host in (host, SERVERS)]
+    delays = [delay for delay in history.delays if delay.host in (host, SERVERS)]
+    spans = [(delay.end_s + (_RECOVERY_S if delay.breaks_watches else _CACHE_S), delay.start_s) for delay in delays]
     spans += [(lag.end_s + _CACHE_S, lag.start_s) for lag in history.lags if lag.host == host]
     earliest_s = at_s - _CACHE_S
     for end_s, start_s in sorted(spans, reverse=True):

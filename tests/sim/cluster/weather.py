@@ -3,11 +3,14 @@
 import asyncio
 import contextlib
 import math
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from random import Random
 from typing import NamedTuple, TypeVar
 
 T = TypeVar("T")
 _LOOK_S = 0.25  # for the end of a lag
+LOST = "lost"
 
 
 class Lag(NamedTuple):
@@ -16,6 +19,8 @@ class Lag(NamedTuple):
     host: str
     resource: str
     delay_s: float
+    passes: int = 0  # So many events come in time first. A cache then has a deletion, and lacks the successor.
+    start_s: float = 0.0
 
 
 class Refusal(NamedTuple):
@@ -27,6 +32,29 @@ class Refusal(NamedTuple):
     spares_reads: bool = False
 
 
+class Mishaps:
+    """Single requests of components fail, which ends a reconcile halfway as a crash does, at a much lower cost.
+
+    The more often a kind of request has failed, the less likely it fails again. So rare kinds get their turn.
+    """
+
+    def __init__(self, rng: Random, outcomes: Sequence[str], *, spares_pods: bool) -> None:
+        self._rng, self._outcomes = rng, outcomes
+        self._spares_pods = spares_pods  # After an unknown outcome, the rules expect less for a pod's name.
+        self._counts: Counter[object] = Counter()
+        self._just_failed: set[object] = set()
+
+    def draw(self, kind_of_request: object, *, names_pod: bool) -> str:
+        """Return the reason of a refusal, LOST for a lost response, or ""."""
+        share = 0.3 if kind_of_request in self._just_failed else 1 / (3 + 3 * self._counts[kind_of_request])
+        if self._rng.random() >= share:
+            self._just_failed.discard(kind_of_request)
+            return ""
+        self._just_failed.add(kind_of_request)
+        self._counts[kind_of_request] += 1
+        return "TooManyRequests" if names_pod and self._spares_pods else self._rng.choice(self._outcomes)
+
+
 class Weather:
     """Faults add to the lists, with `lasting`."""
 
@@ -34,6 +62,7 @@ class Weather:
         self.lags: list[Lag] = []
         self.losses: list[tuple[str, float]] = []  # a host, and the share of its writes that fail
         self.refusals: list[Refusal] = []
+        self.mishaps: list[Mishaps] = []  # They leave the weather calm: work has to be done in spite of them.
         self.outages: list[str] = []  # "webhook", or the name of a call of the driver
         self.disabled: list[str] = []  # the hosts, or "webhook", of which no work is expected
 
@@ -44,10 +73,15 @@ class Weather:
     def loss_rate(self, host: str) -> float:
         return max((rate for name, rate in self.losses if name == host), default=0.0)
 
-    async def wait_for_event(self, host: str, resource: str, written_s: float | None) -> None:
+    def lags_of(self, host: str, resource: str) -> list[Lag]:
+        return [lag for lag in self.lags if lag.host == host and lag.resource == resource]
+
+    async def wait_for_event(
+        self, host: str, resource: str, written_s: float | None, ignored: Sequence[Lag] = ()
+    ) -> None:
         """Wait until an event may reach a watch. `written_s` is None for a bookmark."""
         loop = asyncio.get_running_loop()
-        while delays_s := [lag.delay_s for lag in self.lags if lag.host == host and lag.resource == resource]:
+        while delays_s := [lag.delay_s for lag in self.lags_of(host, resource) if lag not in ignored]:
             left_s = math.inf if math.inf in delays_s else (written_s or 0) + max(delays_s) - loop.time()
             if left_s <= 0:
                 return

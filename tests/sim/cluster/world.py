@@ -64,7 +64,7 @@ class World:
         self.awoken_s: dict[str, float] = {}  # when each host was last thawed
         self.loop = Process(Host(self, USER, USER, asyncio.sleep), random.Random(0))
         self.store = RaftStore(self) if has_raft else SingleStore(self)
-        self._trapped: set[object] = set()
+        self._trapped: Counter[object] = Counter()
         self._traps: list[tuple[str, asyncio.Future[HeldWrite]]] = []
 
     @property
@@ -100,10 +100,11 @@ class World:
                 delay.end_s = self.scheduler.now_s
 
     @contextlib.contextmanager
-    def delaying(self, host: str, *, reorders: bool = True) -> Iterator[None]:
+    def delaying(self, host: str, *, reorders: bool = True, breaks_watches: bool = True) -> Iterator[None]:
         """Tell the rules that the requests of a host may wait during the block."""
         is_server = host in SERVER_HOSTS
         delay = Delay(SERVERS if is_server else host, self.scheduler.now_s, reorders=reorders or is_server)
+        delay.breaks_watches = breaks_watches or is_server
         self.history.delays.append(delay)
         try:
             yield
@@ -150,12 +151,12 @@ class World:
         return future
 
     def take_trap(self, moments: Sequence[str], kind_of_write: object) -> asyncio.Future[HeldWrite] | None:
-        """Return the trap for a write. Each kind of write is held once in a run, so that rare ones get their turn."""
+        """Return the trap for a write. A kind of write is seldom held again, so that rare ones get their turn."""
         self._traps = [(moment, trap) for moment, trap in self._traps if not trap.done()]
         trap = next((trap for moment, trap in self._traps if moment in moments), None)
-        if trap is None or kind_of_write in self._trapped:
+        if trap is None or self.loop.rng.random() * (1 + 6 * self._trapped[kind_of_write]) > 1:
             return None
-        self._trapped.add(kind_of_write)
+        self._trapped[kind_of_write] += 1
         return trap
 
     def _interrupt(self, *signal_and_frame: object) -> None:
