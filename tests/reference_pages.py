@@ -25,7 +25,7 @@ def commands() -> str:
 def _help(context: click.Context) -> Iterator[str]:
     command = context.command
     if context.info_name == "kubectl":
-        yield "## minik8s kubectl\nIt has the commands and flags of kubectl. `minik8s kubectl --help` lists them.\n"
+        yield "## minik8s kubectl\nIt has most commands and flags of kubectl. `minik8s kubectl --help` lists them.\n"
         return
     yield f"## {context.command_path}\n```\n{context.get_help()}\n```\n"
     for name in command.list_commands(context) if isinstance(command, click.Group) else ():
