@@ -81,6 +81,7 @@ def configure(level: str = "info", stream: TextIO | None = None) -> None:
     logging.basicConfig(level=level.upper(), handlers=[handler], force=True)
     logging.getLogger("aiohttp.access").setLevel(logging.WARNING)
     logging.getLogger("aiohttp.server").addFilter(_is_server_side_failure)
+    logging.getLogger("asyncio").addFilter(_is_not_about_cancelled_connect)
 
 
 def _is_own_handler_for_stream(stream: TextIO, handler: logging.Handler) -> bool:
@@ -95,3 +96,16 @@ def _is_server_side_failure(record: logging.LogRecord) -> bool:
     """Returns whether a failure is not caused by a client. aiohttp logs a traceback for each malformed request."""
     error = record.exc_info and record.exc_info[1]
     return not 400 <= getattr(error, "code", 500) < 500
+
+
+def _is_not_about_cancelled_connect(record: logging.LogRecord) -> bool:
+    """Returns False for uvloop's traceback about a TLS connect that was cancelled just as its handshake ended.
+
+    uvloop closes the socket, and then writes the rest of the handshake to it. A protocol that writes to another, closed
+    connection causes the same error. That is a bug and stays in the log: the transport in its message is open.
+    """
+    error = record.exc_info and record.exc_info[1]
+    if not (isinstance(error, RuntimeError) and str(error).endswith("the handler is closed")):
+        return True
+    message = record.getMessage()
+    return not (message.startswith("Fatal error on SSL protocol") and "closed=True" in message)
