@@ -1,5 +1,7 @@
 """Pods with ResourceClaims: which node they get, and what their claims say."""
 
+import asyncio
+
 import pytest
 
 from minik8s.api import errors
@@ -199,6 +201,44 @@ async def test_resource_claim_is_reserved_once_despite_lost_api_responses():
         assert devices(status) == [("n1", "gpu-0")]
         assert [user.name for user in status.reservedFor] == ["p"]
         assert transports[0].lost == {"", "status"}
+
+
+class RefusesFirstReservationLate:
+    """A transport that holds the first write to a claim until `refuses` is set."""
+
+    def __init__(self):
+        self.holds, self.refuses = asyncio.Event(), asyncio.Event()
+
+    def wrap(self, inner):
+        self._inner = inner
+        return self
+
+    def __getattr__(self, name):
+        return getattr(self._inner, name)
+
+    async def call(self, request):
+        if request.verb == "patch" and request.resource == "resourceclaims" and not self.holds.is_set():
+            self.holds.set()
+            await self.refuses.wait()
+            raise errors.StatusError("TooManyRequests", "refused")
+        return await self._inner.call(request)
+
+
+@scenario
+async def test_device_is_free_again_if_its_pod_is_deleted_before_its_allocation_fails():
+    transport = RefusesFirstReservationLate()
+    async with scheduling(through=transport.wrap) as made:
+        await gpu_class(made)
+        await offer(made, "n1", "gpu-0")
+        await claim(made, "one")
+        await claim(made, "two")
+        await made.pod("first", resourceClaims=using("one"))
+        await transport.holds.wait()
+        await made.leave("first")
+        await made.pod("second", resourceClaims=using("two"))
+        await made.refusal_of("second")
+        transport.refuses.set()
+        assert await made.node_of("second") == "n1"
 
 
 GPU = "example.com/gpu"

@@ -292,6 +292,7 @@ class SchedulingAttemptRunner:
             await self._handle_binding_failure(profile, key, info, error)
             return
         self._volumes.release(info)
+        self._devices.release(info)
         self._queue.delete(key)
         self._meters.record_attempt("scheduled", profile.name)
         log.debug("pod bound", pod=info.key, node=node)
@@ -366,10 +367,10 @@ class SchedulingAttemptRunner:
         """Releases the resources of an assumed pod whose binding failed, and returns the coroutine that retries it."""
         node = self._snapshot.assumed_node(info.uid)
         self._volumes.release(info)
+        self._devices.release(info)
         self._evicted.discard(info.uid)
         if node:
             self._snapshot.unassume(info.uid)
-            self._devices.release(info)
             # Other pods may have been rejected for lack of these resources.
             self._queue.on_cluster_change(queueing_hints.ROOM)
         self._meters.record_attempt("error", profile.name)
