@@ -377,6 +377,26 @@ def greeted_link():
     return network, inbox, link
 
 
+def test_a_connection_whose_loss_is_never_reported_gives_up_its_place():
+    """uvloop reports none if a connect is cancelled just as its TLS handshake ends. Neither does a Wire."""
+
+    async def scenario():
+        peers = {"a": ("h", 1), "b": ("h", 2)}
+        config = RaftConfig("a", PATH, peers, ("h", 1), hello_timeout_s=0, max_unidentified=1)
+        network = SocketNetwork(config, random.Random(1))
+        inbox = network._receiver = Inbox()
+        silent = Wire()
+        PeerLink(network, None).connection_made(silent)
+        await until(silent.is_closing)
+
+        link = PeerLink(network, None)
+        link.connection_made(Wire())
+        link.data_received(frame(GREETING))
+        assert inbox.peers == {"b"}
+
+    asyncio.run(scenario())
+
+
 def test_messages_that_arrive_byte_by_byte_are_delivered_whole():
     async def scenario():
         _, inbox, link = greeted_link()

@@ -305,7 +305,7 @@ class PeerLink(asyncio.Protocol):
         if not self._network.register_link(self):
             self.abort()
             return
-        self._hello_timer = asyncio.get_running_loop().call_later(self._config.hello_timeout_s, self.abort)
+        self._hello_timer = asyncio.get_running_loop().call_later(self._config.hello_timeout_s, self._give_up)
         if self._expected:
             self._origin = self._network.origin()
             self._send_handshake(self._expected)
@@ -361,6 +361,11 @@ class PeerLink(asyncio.Protocol):
     def abort(self) -> None:
         if self._transport:
             self._transport.abort()
+
+    def _give_up(self) -> None:
+        self.abort()
+        # uvloop does not call connection_lost after a connect that was cancelled just as its TLS handshake ended.
+        self._network.on_link_closed(self)
 
     def _on_frame(self, message: Message) -> None:
         if self.peer is not None:
