@@ -76,6 +76,7 @@ class FaultyConnection:
                 loses_response |= held.loses_response
             else:
                 loses_response |= self._meet_mishap(request)
+            await self._world.weather.wait_for_event(self._process.name, WRITES, None)
             self._refuse_some(is_write=True)
             return await self._send(request, loses_response=loses_response)
 

@@ -9,7 +9,7 @@ from random import Random
 
 from minik8s.control.apiserver.storage.store import StoreError
 from minik8s.wire.etcd import rpc_pb2 as rpc
-from tests.sim.cluster.connections import SERVER_HOSTS, HeldWrite
+from tests.sim.cluster.connections import SERVER_HOSTS, WRITES, HeldWrite
 from tests.sim.cluster.history import SERVERS
 from tests.sim.cluster.hosts import Host
 from tests.sim.cluster.nodes import Node
@@ -47,6 +47,14 @@ class Fault:
         """Let a write succeed, and keep it from its sender's cache. A long fault outlasts the sender's patience."""
         self._held.release()
         await self._hold_back([self._held.host.name], [self._held.request.resource])
+
+    async def stall_writes(self) -> None:
+        """Hold all writes of a leader while its watches go on. Its events then arrive in the middle of its work."""
+        world = self._world
+        if leader := world.leader(self._rng.choice(world.theme.components)):
+            lag = Lag(leader.name, WRITES, math.inf)
+            with world.delaying(leader.name, reorders=False, breaks_watches=False), lasting(world.weather.lags, lag):
+                await self._last(f"the writes of {leader.name} are held back")
 
     async def mishaps(self) -> None:
         self._duration_s = math.inf

@@ -6,6 +6,7 @@ from typing import NamedTuple
 from tests.sim.cluster import devices, jobs, placement, programs, service_goals, storage_goals, workload_goals
 from tests.sim.cluster.objects import HOLD, JOB_TRACKING, Object, State, is_finished, is_ready, taints, tolerated_s
 from tests.sim.cluster.reasons import is_blocked_by_dependents, is_claim_in_use, is_range_in_use
+from tests.sim.cluster.schedulers import wrong_counts
 from tests.sim.cluster.world import World
 
 _SHORT_TOLERATION_S = 60
@@ -33,6 +34,7 @@ def complaints(world: World) -> Iterator[Complaint]:
             if text := goal(world, state, obj):
                 yield Complaint(f"{obj} {text}", obj)
     yield from missing_leaders(world)
+    yield from map(Complaint, wrong_counts(world))
     for node in world.nodes.values():
         if world.serves(node.name):
             if not state.get("Node", node.name):
@@ -158,6 +160,7 @@ _GOALS: dict[str, tuple[Goal, ...]] = {
         workload_goals.members_are_claimed,
         workload_goals.deployment_status_is_true,
         workload_goals.rollout_ends,
+        workload_goals.stuck_rollout_is_reported,
     ),
     "ReplicaSet": (workload_goals.members_are_claimed, workload_goals.replicas_exist),
     "StatefulSet": (

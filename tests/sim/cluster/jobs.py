@@ -1,6 +1,6 @@
 """The rules and goals of Jobs and CronJobs: each piece of work is begun once, and each result is counted once."""
 
-from tests.sim.cluster.history import Change
+from tests.sim.cluster.history import Change, History
 from tests.sim.cluster.objects import JOB_TRACKING, Object, State, is_active, is_finished, is_ready, seconds
 from tests.sim.cluster.views import Views
 from tests.sim.cluster.world import World
@@ -36,14 +36,31 @@ def may_create_pod(views: Views, job: Object, pod: Object, pods: list[Object]) -
 
 
 def may_delete_pod(views: Views, job: Object, pod: Object, pods: list[Object]) -> bool:
-    """A Job stops its pods before its status tells why."""
-    active = [other for other in pods if is_active(other)]
-    may_fail = job["spec.activeDeadlineSeconds"] or job["status.failed"] or job["status.uncountedTerminatedPods.failed"]
-    if may_fail or len(active) < len(pods) or job["spec.suspend"] or _has_result(job):
+    """A Job stops its pods before its status tells why. One that is merely surplus must not count as failed."""
+    if _has_result(job) or _may_fail(job, pods):
         return True
-    is_doubled = len({other.labels.get(_INDEX, other.uid) for other in active}) < len(active)
-    done = (job["status.succeeded"] or 0) + len(job["status.uncountedTerminatedPods.succeeded"] or ())
-    return is_doubled or len(active) > min(job["spec.parallelism"], job["spec.completions"] - done)
+    latest = views.versions("Pod", pod.name, pod.namespace)[0]
+    return JOB_TRACKING not in latest.finalizers and _has_surplus(job, pods)
+
+
+def check_release(world: World, change: Change) -> None:
+    """A pod keeps its finalizer until the status has its result, as the controller may crash after any write."""
+    pod, after = change.before, change.after
+    if pod is None or JOB_TRACKING not in pod.finalizers or (after and JOB_TRACKING in after.finalizers):
+        return
+    job = world.history.now.owner(pod, pod.controller)
+    if change.writer.component != "controllers" or job is None or job.is_deleting or _has_result(job):
+        return
+    if _is_recorded(world, job, pod) or _was_taken_away(world.history.changes_of("Pod", pod.name)):
+        return
+    views = Views(world.history, change)
+    versions = views.controllers(pod)
+    for pods in views.lists("Pod"):
+        members = [other for other in pods if other.controller and other.controller["uid"] == job.uid]
+        was_active = any(other.uid == pod.uid and is_active(other) for other in members)
+        if was_active and any(_has_surplus(version, members) for version in versions):
+            return
+    world.fail("a Job counts each pod once", f"{change.writer.host} releases {pod}, which is not counted", pod, job)
 
 
 def check_status(world: World, change: Change) -> None:
@@ -59,6 +76,10 @@ def check_status(world: World, change: Change) -> None:
         world.fail("a Job counts each pod once", f"{job} has the status {job['status']}", job)
     if has_ended(job) and not has_ended(change.before) and not _is_end_justified(world, job, change.at_s):
         world.fail("a Job ends for a reason", f"{job} has the status {job['status']}", job)
+    if _failure_reason(job) == "DeadlineExceeded" and not _failure_reason(change.before):
+        deadline_s = _resumed_s(world, job) + job["spec.activeDeadlineSeconds"]
+        if change.at_s + 1 < deadline_s:
+            world.fail("a Job ends for a reason", f"{job} fails before its deadline", job)
 
 
 def check_schedule(world: World, change: Change) -> None:
@@ -78,6 +99,18 @@ def check_schedule(world: World, change: Change) -> None:
     world.fail("a schedule gets one Job", f"{change.writer.host} creates {job}", job, *views.controllers(job))
 
 
+def is_superseded(history: History, cronjob: Object, job: Object, at_s: float) -> bool:
+    """Whether a CronJob may delete a Job: a later one is due, or it has ended and the status remembers its time."""
+    due_s = seconds(job["metadata.annotations"][_SCHEDULED])
+    if not has_ended(job):
+        return cronjob["spec.concurrencyPolicy"] == "Replace" and due_s + 60 <= at_s
+    outcome, limit = ("Complete", "successful") if job.condition("Complete") == "True" else ("Failed", "failed")
+    ended = [change.obj for change in history.changes_of("Job") if change.obj.condition(outcome)]
+    alike = {other.uid for other in ended if other.controller and other.controller["uid"] == cronjob.uid}
+    last = cronjob["status.lastScheduleTime"]
+    return bool(last) and seconds(last) >= due_s and len(alike) > cronjob[f"spec.{limit}JobsHistoryLimit"]
+
+
 def job_goes_on(world: World, state: State, job: Object) -> str | None:
     pods = state.controlled("Pod", job)
     active = [pod for pod in pods if is_active(pod)]
@@ -88,6 +121,8 @@ def job_goes_on(world: World, state: State, job: Object) -> str | None:
         return "keeps an active pod" if active else "outlives its time to live" if is_expiring else None
     if (job["status.active"] or 0, job["status.ready"] or 0) != (len(active), sum(map(is_ready, active))):
         return "has a wrong number of active or ready pods in its status"
+    if (job["status.terminating"] or 0) != sum(pod.is_deleting and not is_finished(pod) for pod in pods):
+        return "has a wrong number of terminating pods in its status"
     if job["spec.suspend"]:
         return "keeps an active pod" if active else None
     if (job["status.failed"] or 0) > job["spec.backoffLimit"] or _is_overdue(job, world.scheduler.now_s):
@@ -138,6 +173,52 @@ def _has_result(job: Object) -> bool:
     return "True" in (job.condition("SuccessCriteriaMet"), job.condition("FailureTarget"))
 
 
+def _failure_reason(job: Object) -> str:
+    return next((entry["reason"] for entry in job["status.conditions"] or () if entry["type"] == "FailureTarget"), "")
+
+
+def _resumed_s(world: World, job: Object) -> float:
+    """Return when a Job was created, or last resumed after its controller had suspended it."""
+    for change in reversed(world.history.changes_of("Job", job.name)):
+        if change.before is None:
+            return change.at_s
+        was_suspended = change.before["spec.suspend"] and change.before.condition("Suspended") == "True"
+        if was_suspended and not change.obj["spec.suspend"]:
+            return change.at_s
+    return 0.0
+
+
+def _has_surplus(job: Object, pods: list[Object]) -> bool:
+    active = [pod for pod in pods if is_active(pod)]
+    if job["spec.suspend"] or len({pod.labels.get(_INDEX, pod.uid) for pod in active}) < len(active):
+        return True
+    succeeded = [pod for pod in pods if pod["status.phase"] == "Succeeded"]
+    done = _total(job, "succeeded", succeeded)
+    return len(active) > min(job["spec.parallelism"], job["spec.completions"] - done)
+
+
+def _may_fail(job: Object, pods: list[Object]) -> bool:
+    failed = [pod for pod in pods if pod.is_deleting or pod["status.phase"] == "Failed"]
+    allowed = job["spec.backoffLimit"] if job["spec.backoffLimitPerIndex"] is None else 0
+    return bool(job["spec.activeDeadlineSeconds"]) or _total(job, "failed", failed) > allowed
+
+
+def _total(job: Object, result: str, pods: list[Object]) -> int:
+    """Return how many pods may have a result: those of the status, and those of `pods` that it may lack."""
+    uncounted = {pod.uid for pod in pods if JOB_TRACKING in pod.finalizers}
+    return (job[f"status.{result}"] or 0) + len(uncounted.union(job[f"status.uncountedTerminatedPods.{result}"] or ()))
+
+
+def _is_recorded(world: World, job: Object, pod: Object) -> bool:
+    index = pod.labels.get(_INDEX)
+    if index and int(index) in _indexes(job, "completedIndexes"):
+        return True
+    for change in world.history.changes_of("Job", job.name):
+        if any(pod.uid in (uids or ()) for uids in (change.obj["status.uncountedTerminatedPods"] or {}).values()):
+            return True
+    return False
+
+
 def _may_keep_pods(job: Object) -> bool:
     """A failed pod keeps its finalizer until its successor has the number of failures of their index."""
     return job["spec.backoffLimitPerIndex"] is not None and not has_ended(job)
@@ -183,8 +264,14 @@ def _results(world: World, job: Object) -> list[str]:
 
 def _was_meddled_with(world: World, job: Object) -> bool:
     """As upstream, a pod that is adopted again is counted again, and one that is removed by force may not be."""
-    for change in _pod_changes(world, job):
+    changes = _pod_changes(world, job)
+    return _was_taken_away(changes) or any(change.obj.uid in world.forced for change in changes)
+
+
+def _was_taken_away(changes: list[Change]) -> bool:
+    """Whether a pod has got another controller, or other labels."""
+    for change in changes:
         before, after = change.before or change.obj, change.obj
-        if after.uid in world.forced or before.controller != after.controller or before.labels != after.labels:
+        if before.controller != after.controller or before.labels != after.labels:
             return True
     return False

@@ -158,6 +158,7 @@ _CHECKS = {
         placement.check_rejection,
         devices.check_binding,
         rollouts.check_pod,
+        jobs.check_release,
         _check_phase,
         _check_eviction,
         _check_quota,

@@ -73,9 +73,12 @@ class Node:
         pod = self._find_pod(uid)
         if pod is None or not is_active(pod) or self._reboots or self.world.is_restored:
             return
-        pods = [change.obj for change in self.world.history.changes_of("Pod")]
-        if not any(other["spec.nodeName"] == self.name and other["spec.priority"] > _CRITICAL for other in pods):
+        if not self.has_had_critical_pod():
             self.world.fail("nothing is destroyed without a reason", f"{self.name} stops a container of {pod}", pod)
+
+    def has_had_critical_pod(self) -> bool:
+        pods = [change.obj for change in self.world.history.changes_of("Pod")]
+        return any(pod["spec.nodeName"] == self.name and pod["spec.priority"] > _CRITICAL for pod in pods)
 
     def on_exit(self, container: str, name: str, exit_code: int) -> None:
         uid = self.running.pop(container, "")

@@ -40,12 +40,14 @@ def check_binding(world: World, change: Change) -> None:
 
 
 def check_rejection(world: World, change: Change) -> None:
-    """A kubelet rejects a pod for lack of room only if that is so."""
+    """A kubelet rejects a pod for lack of room only if that is so, and not in favour of one that came later."""
     pod = change.obj
     if pod["status.reason"] != "OutOfcpu" or change.before["status.reason"] == "OutOfcpu":
         return
     views = Views(world.history, change)
-    if not any(_lacks_room(pod, _neighbours(pod, pods, pod["spec.nodeName"])) for pods in views.lists("Pod")):
+    node = pod["spec.nodeName"]
+    is_displaced = change.before["status.phase"] == "Running" and not world.nodes[node].has_had_critical_pod()
+    if is_displaced or not any(_lacks_room(pod, _neighbours(pod, pods, node)) for pods in views.lists("Pod")):
         world.fail("a pod gets a node that fits", f"{change.writer.host} rejects {pod}", *world.history.now.all("Pod"))
 
 

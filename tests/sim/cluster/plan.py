@@ -79,7 +79,7 @@ def draw_plan(seed: int, theme_name: str | None = None) -> Plan:
         episode = list(_use(rng, theme, actions, at_s + 0.1))
         if rng.random() < 0.55:
             episode[0] = _maybe_reuse_name(rng, theme, episode[0])
-            steps.append(_blind(rng, episode))
+            steps.append(_blind(rng, theme, episode))
         steps += [*_disturb(rng, rng.choice((episode[0], episode[0], episode[-1])), faults), *episode]
         at_s = episode[-1].at_s + rng.choice((0.1, 0.3))
         if rng.random() < 0.7:
@@ -126,10 +126,10 @@ def _maybe_reuse_name(rng: random.Random, theme: Theme, step: Step) -> Step:
     return step
 
 
-def _blind(rng: random.Random, episode: list[Step]) -> Step:
-    """Return a fault that lasts as long as an episode: watches stand still, or a component is down."""
+def _blind(rng: random.Random, theme: Theme, episode: list[Step]) -> Step:
+    """Return a fault that lasts as long as an episode: watches or writes stand still, or a component is down."""
     first = episode[0]
-    fault = rng.choice(("lag", "lag", "lag", "lag", "restart"))
+    fault = rng.choice(("lag", "lag", "lag", "lag", "restart", "stall writes", *theme.blinds))
     span_s = episode[-1].at_s - first.at_s + rng.choice((0.5, 1.2, 1.2, 2) if fault == "lag" else (0.3, 0.6))
     return first._replace(action=fault, seed=rng.getrandbits(32), at_s=first.at_s - 0.02, span_s=round(span_s, 2))
 

@@ -134,14 +134,16 @@ async def run_controllers(process: Process) -> None:
 
 async def run_scheduler(process: Process) -> None:
     client, identity = connect(process, "system:kube-scheduler"), _stand_for_election(process)
-    await Scheduler(
+    scheduler = Scheduler(
         SchedulerConfig(),
         client,
         clock=LoopClock(),
         rng=process.rng,
         identity=identity,
         compile_selector=compile_selector,
-    ).run()
+    )
+    process.world.snapshots[process.name] = scheduler._snapshot
+    await scheduler.run()
 
 
 async def run_storage(process: Process) -> None:

@@ -13,6 +13,7 @@ from tests.sim.cluster.objects import (
     JOB_TRACKING,
     Object,
     State,
+    field,
     is_active,
     is_eligible,
     is_finished,
@@ -184,7 +185,10 @@ def _is_node_off(case: Case) -> object:
 
 
 def _is_preempted(case: Case) -> bool:
-    waiting = [pod for pod in case.state.all("Pod") if not pod["spec.nodeName"]]
+    """The stronger pod has been nominated for the node, so that the next leader keeps its room, too."""
+    versions = [change.obj for change in case.history.changes_of("Pod")]
+    nominated = {pod.uid for pod in versions if pod["status.nominatedNodeName"] == case.victim["spec.nodeName"]}
+    waiting = [pod for pod in case.state.all("Pod") if not pod["spec.nodeName"] and pod.uid in nominated]
     is_weaker = any(pod["spec.priority"] > case.victim["spec.priority"] for pod in waiting)
     return is_weaker and case.change.writer.component == "scheduler"
 
@@ -193,9 +197,15 @@ def _first_s(history: History, kind: str, name: str, is_so: Callable[[Object | N
     return next((change.at_s for change in history.changes_of(kind, name) if is_so(change.after)), math.inf)
 
 
+def _names_version(case: Case) -> bool:
+    """A reason that lies in the victim and can cease counts only if the deletion fails after a change of the victim."""
+    call = case.change.writer.call
+    return call is not None and bool(field(call.body, "preconditions.resourceVersion"))
+
+
 def _is_old_revision(case: Case) -> object:
     workload = case.state.owner(case.victim, case.victim.controller)
-    if workload is None or case.victim["spec.replicas"]:
+    if workload is None or case.victim["spec.replicas"] or not _names_version(case):
         return False
     others = [other for other in case.state.controlled(case.victim.kind, workload) if other is not case.victim]
     return not is_updated(case.victim, workload) or any(is_updated(other, workload) for other in others)
@@ -203,12 +213,12 @@ def _is_old_revision(case: Case) -> object:
 
 def _is_unwanted_by_cronjob(case: Case) -> object:
     cronjob = case.state.owner(case.victim, case.victim.controller)
-    return cronjob and (jobs.has_ended(case.victim) or cronjob["spec.concurrencyPolicy"] == "Replace")
+    return cronjob and jobs.is_superseded(case.history, cronjob, case.change.before, case.change.at_s)
 
 
 def _has_expired(case: Case) -> bool:
     job, ttl_s = case.victim, case.change.before["spec.ttlSecondsAfterFinished"]
-    if ttl_s is None or not jobs.has_ended(job):
+    if ttl_s is None or not jobs.has_ended(job) or not _names_version(case):
         return False
     return seconds(job["status.conditions"][-1]["lastTransitionTime"]) + ttl_s <= case.change.at_s + _EARLY_S
 

@@ -66,6 +66,7 @@ def _workload(rng: Random, name: str, template: Document, **spec: Any) -> Docume
 
 
 def _deployment(rng: Random, name: str) -> Document:
+    """Draw a Deployment. Some templates fit no node, so that their rollout gets stuck halfway."""
     surge, unavailable = rng.choice(((1, 0), (1, 0), (0, 1), (1, 1)))
     rolling = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": surge, "maxUnavailable": unavailable}}
     spec = {
@@ -74,7 +75,8 @@ def _deployment(rng: Random, name: str) -> Document:
         "revisionHistoryLimit": rng.choice((0, 1)),
         "paused": rng.random() < 0.1,
     }
-    return _workload(rng, name, _template(rng, name), **spec)
+    spec |= _some(rng, 0.6, progressDeadlineSeconds=4)
+    return _workload(rng, name, _template(rng, name, **_some(rng, 0.15, nodeSelector={"pool": "none"})), **spec)
 
 
 def _replicaset(rng: Random, name: str) -> Document:
@@ -110,7 +112,7 @@ def _statefulset(rng: Random, name: str) -> Document:
 
 def _job(rng: Random, name: str) -> Document:
     template = _template(rng, name, cpus=[0], restartPolicy="Never")
-    ending = _behaviour(exit_after_seconds=rng.choice((1, 3, 8, 20)), exit_code=rng.choice((0, 0, 1)))
+    ending = _behaviour(exit_after_seconds=rng.choice((1, 1, 3, 8, 100, 100)), exit_code=rng.choice((0, 0, 1)))
     template["metadata"]["annotations"] |= ending
     spec = {
         "template": template,
@@ -128,10 +130,10 @@ def _job(rng: Random, name: str) -> Document:
 
 
 def _cronjob(rng: Random, name: str) -> Document:
-    """Draw a CronJob. Half of its Jobs outlast a minute."""
+    """Draw a CronJob. Its Jobs are small, and those that are suspended outlast a minute at no cost."""
     template = _job(rng, name)
-    template["spec"]["template"]["metadata"]["annotations"] |= rng.choice(({}, _behaviour(exit_after_seconds=70)))
-    policy = rng.choice(("Allow", "Forbid", "Forbid", "Replace"))
+    template["spec"] |= {"completions": 1, "suspend": rng.random() < 0.4}
+    policy = rng.choice(("Allow", "Forbid", "Forbid", "Replace", "Replace"))
     spec = {"schedule": "* * * * *", "concurrencyPolicy": policy, "successfulJobsHistoryLimit": rng.randint(0, 1)}
     return {"spec": spec | {"jobTemplate": template, "suspend": rng.random() < 0.1}}
 
@@ -202,9 +204,9 @@ def _pod_with_reservations(rng: Random, name: str) -> Document:
 def _node(rng: Random, name: str) -> Document:
     taint = {"key": "maintenance", "effect": "NoExecute"} | _some(rng, 0.5, timeAdded="2023-01-01T00:00:00Z")
     off = {"key": OUT_OF_SERVICE, "effect": "NoExecute"}
-    taints = rng.choice(([], [], [taint], [taint], [taint], [{"key": "reserved", "effect": "NoSchedule"}], [off]))
+    taints = rng.choice((*[[]] * 6, *[[taint]] * 3, [{"key": "reserved", "effect": "NoSchedule"}], [off]))
     labels = {HOSTNAME: name, "pool": rng.choice("aab")}
-    return {"metadata": {"labels": labels}, "spec": {"taints": taints, "unschedulable": rng.random() < 0.4}}
+    return {"metadata": {"labels": labels}, "spec": {"taints": taints, "unschedulable": rng.random() < 0.25}}
 
 
 def _service(rng: Random, name: str) -> Document:
@@ -231,7 +233,7 @@ def _budget(rng: Random, name: str) -> Document:
 
 
 def _quota(rng: Random, name: str) -> Document:
-    return {"spec": {"hard": {"configmaps": rng.choice("12")} if name == "q" else {"pods": rng.choice("459")}}}
+    return {"spec": {"hard": {"configmaps": rng.choice("12")} if name == "q" else {"pods": rng.choice("599")}}}
 
 
 def _local_volume(rng: Random, name: str) -> Document:
@@ -348,26 +350,35 @@ STATEFULSET_WITH_CLAIMS = Sample(
     apps_v1.STATEFULSETS, ["db"], _statefulset, (*_SIZE_AND_TEMPLATE[:3], _RETENTION, _RETENTION, _RETENTION)
 )
 JOB = Sample(batch_v1.JOBS, ["j0", "j1"], _job, ["spec.suspend", "spec.parallelism", "spec.ttlSecondsAfterFinished"])
-CRONJOB = Sample(batch_v1.CRONJOBS, ["tick"], _cronjob, ["spec.suspend", "spec.concurrencyPolicy"])
+CRONJOB = Sample(batch_v1.CRONJOBS, ["tick", "tock"], _cronjob, ["spec.suspend", "spec.concurrencyPolicy"])
 OWNED_POD = Sample(core_v1.PODS, actions=_POD_ACTIONS)
+JOB_POD = Sample(core_v1.PODS, actions=(*_POD_ACTIONS, "release", "release"))
 GUARDED_POD = Sample(core_v1.PODS, actions=(*_POD_ACTIONS, "drain"))
-POD = Sample(core_v1.PODS, ["p0", "p1", "p2", "p3"], _pod, actions=(*_POD_ACTIONS, "create", "replace"), share=0.6)
+POD = Sample(
+    core_v1.PODS,
+    ["p0", "p1", "p2", "p3"],
+    _pod,
+    actions=("evict", "delete slowly", "replace", *["apply"] * 3),
+    share=0.6,
+)
 BACKEND = Sample(core_v1.PODS, ["p0", "p1", "p2"], _backend, ["metadata.labels"], ["delete", "replace"])
 CHOOSY_POD = Sample(
     core_v1.PODS,
     [f"p{number}" for number in range(6)],
     _choosy_pod,
     ["metadata.labels", "spec.schedulingGates"],
-    ["create", "delete", "create again"],
+    ["apply", "apply", "delete", "force", "create again"],
     share=0.7,
 )
 POD_WITH_CLAIMS = Sample(core_v1.PODS, ["p0", "p1", "p2"], _pod_with_claims, actions=["create again"])
 POD_WITH_RESERVATIONS = Sample(
     core_v1.PODS, ["p0", "p1", "p2", "g0", "g1", "g2"], _pod_with_reservations, actions=["create again"], share=0.8
 )
-NODE = Sample(core_v1.NODES, (), _node, [*["spec.taints"] * 4, "spec.unschedulable", "metadata.labels"])
+NODE = Sample(core_v1.NODES, (), _node, [*["spec.taints"] * 4, "spec.unschedulable"], ["force"])
 PLAIN_NODE = Sample(core_v1.NODES, (), _node, ["spec.taints"], ["delete", "force"])
-LABELLED_NODE = Sample(core_v1.NODES, (), _node, ["spec.taints", "spec.unschedulable", *["metadata.labels"] * 2])
+LABELLED_NODE = Sample(
+    core_v1.NODES, (), _node, ["spec.taints", "spec.unschedulable", *["metadata.labels"] * 2], ["force"]
+)
 SERVICE = Sample(
     core_v1.SERVICES,
     ["s0", "s1"],

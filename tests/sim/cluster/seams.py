@@ -23,6 +23,7 @@ from minik8s.client.informer import Informer
 from minik8s.client.workqueue import WorkQueue
 from minik8s.control.apiserver.storage.store import _EtcdWatch
 from minik8s.control.apiserver.webhooks.webhook_client import WebhookClient, WebhookFailed
+from minik8s.control.scheduler.pod_writes import SchedulingDecisionWriter
 from minik8s.control.scheduler.queue import SchedulingQueue
 from minik8s.control.storage import manager as storage_manager
 from minik8s.kit.data import ids
@@ -38,6 +39,7 @@ from tests.sim.cluster.connections import IS_WORKER
 from tests.sim.cluster.driver import DriverConnection
 from tests.sim.cluster.hosts import current_process
 from tests.sim.cluster.nodes import RecordingEngine
+from tests.sim.cluster.schedulers import checking_failures
 from tests.sim.cluster.write_rules import HAS_ASKED
 from tests.sim.store import seams as store_seams
 from tests.sim.store.plan import Settings
@@ -60,6 +62,7 @@ def install() -> None:
     ids.system_random = lambda: random.Random(0)
     WorkQueue.get = _begins_work(WorkQueue.get)
     SchedulingQueue.pop = _begins_work(SchedulingQueue.pop)
+    SchedulingDecisionWriter.bind = checking_failures(SchedulingDecisionWriter.bind)
     Informer.run = library.checking_handlers(Informer.run)
     Informer.reach = library.checking_arrival(Informer.reach)
     Informer._announce_news = library.checking_content(Informer._announce_news)

@@ -119,7 +119,7 @@ async def _mislead(world: World, users: Users, step: Step, held: HeldWrite) -> N
 
 async def _becomes_calm(world: World) -> bool:
     for _ in range(_PATIENCE_S * 4):
-        if world.weather.is_calm:
+        if world.weather.is_calm(world.nodes):
             return True
         await asyncio.sleep(0.25)
     return False

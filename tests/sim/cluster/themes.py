@@ -33,6 +33,7 @@ class Theme(NamedTuple):
     nodes: int = 2
     derived: Sequence[str] = ()  # further resources, which components make
     faults: Sequence[str] = ()  # besides those of all worlds
+    blinds: Sequence[str] = ()  # further faults that last just as long as an episode of users
     fixtures: Sequence[Sample] = ()
     namespace: str = "default"
     has_host_kubelets: bool = False  # with the parts of a real node, which mount volumes
@@ -66,7 +67,8 @@ THEMES = {
         [samples.NODE, samples.POD, samples.POD],
         _NODE_CONTROLLERS,
         derived=["csinodes"],
-        faults=[*["reboot"] * 5, "lose node"],
+        faults=["reboot", *["lose node"] * 3],
+        blinds=["reboot"] * 5,
         episodes=16,
     ),
     "rollouts": Theme(
@@ -80,6 +82,7 @@ THEMES = {
         components=["controllers", "scheduler", "scheduler"],
         derived=["csinodes"],
         faults=["reboot"],
+        blinds=["stall writes"] * 4,
         fixtures=[samples.PRIORITY_CLASS],
         episodes=16,
     ),
@@ -115,7 +118,7 @@ THEMES = {
         episodes=18,
     ),
     "jobs": Theme(
-        [samples.JOB, samples.JOB, samples.CRONJOB, samples.OWNED_POD, samples.OWNED_POD],
+        [samples.JOB, samples.JOB, samples.CRONJOB, samples.JOB_POD, samples.JOB_POD],
         ["job", "cronjob", "ttlafterfinished", "nodeipam", "nodelifecycle", "podgc", "garbage"],
         nodes=1,
         faults=["reboot"],

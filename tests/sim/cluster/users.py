@@ -1,6 +1,7 @@
 """Users who do to any kind what kubectl can do to it. They choose by the store's state, and accept each refusal."""
 
 import asyncio
+import itertools
 import math
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
@@ -133,9 +134,10 @@ class User:
         if not self._sample.fields:
             await self.delete(obj)
             return
-        path = self._rng.choice(self._sample.fields)
-        values = [field(self._sample.draw(self._rng, obj.name), path) for _ in range(3)]
-        value = next((value for value in values if value != obj[path]), values[0])
+        draws = [self._sample.draw(self._rng, obj.name) for _ in range(3)]
+        paths = self._rng.sample(self._sample.fields, len(self._sample.fields))
+        settings = [(path, field(draw, path)) for path, draw in itertools.product(paths, draws)]
+        path, value = next(((path, value) for path, value in settings if _is_news(value, obj[path])), settings[0])
         if await self.set_field(obj, path, value):
             self._users.undos.append(partial(self.set_field, obj, path, obj[path]))
 
@@ -301,6 +303,11 @@ class User:
         world = self._world
         healthy = [host for host in SERVER_HOSTS if world.serves(host)]
         return self._rng.choice(healthy if healthy and self._rng.random() < 0.9 else SERVER_HOSTS)
+
+
+def _is_news(value: Any, stored: Any) -> bool:
+    """The store omits false values and empty lists."""
+    return value != stored and not (stored is None and (value is False or value == []))
 
 
 def _has_ended(obj: Object) -> bool:

@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import math
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from random import Random
 from typing import NamedTuple, TypeVar
 
@@ -42,17 +42,19 @@ class Mishaps:
         self._rng, self._outcomes = rng, outcomes
         self._spares_pods = spares_pods  # After an unknown outcome, the rules expect less for a pod's name.
         self._counts: Counter[object] = Counter()
-        self._just_failed: set[object] = set()
+        self._last_outcomes: dict[object, str] = {}  # of the kinds that have just failed
 
     def draw(self, kind_of_request: object, *, names_pod: bool) -> str:
         """Return the reason of a refusal, LOST for a lost response, or ""."""
-        share = 0.3 if kind_of_request in self._just_failed else 1 / (3 + 3 * self._counts[kind_of_request])
-        if self._rng.random() >= share:
-            self._just_failed.discard(kind_of_request)
+        last = self._last_outcomes.pop(kind_of_request, "")
+        if last == LOST and self._rng.random() < 0.6:  # A server that has timed out is often gone at the next try.
+            return "ServiceUnavailable"
+        if self._rng.random() >= (0.3 if last else 1 / (3 + 3 * self._counts[kind_of_request])):
             return ""
-        self._just_failed.add(kind_of_request)
+        outcome = "TooManyRequests" if names_pod and self._spares_pods else self._rng.choice(self._outcomes)
+        self._last_outcomes[kind_of_request] = outcome
         self._counts[kind_of_request] += 1
-        return "TooManyRequests" if names_pod and self._spares_pods else self._rng.choice(self._outcomes)
+        return outcome
 
 
 class Weather:
@@ -66,9 +68,9 @@ class Weather:
         self.outages: list[str] = []  # "webhook", or the name of a call of the driver
         self.disabled: list[str] = []  # the hosts, or "webhook", of which no work is expected
 
-    @property
-    def is_calm(self) -> bool:
-        return not (self.lags or self.losses or self.refusals or self.outages or self.disabled)
+    def is_calm(self, nodes: Iterable[str]) -> bool:
+        """Nodes may be down: the controllers then have work that they otherwise never get."""
+        return not (self.lags or self.losses or self.refusals or self.outages or set(self.disabled).difference(nodes))
 
     def loss_rate(self, host: str) -> float:
         return max((rate for name, rate in self.losses if name == host), default=0.0)

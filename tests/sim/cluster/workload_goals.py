@@ -17,6 +17,8 @@ from tests.sim.cluster.objects import (
 from tests.sim.cluster.world import World
 
 _REVISION = "deployment.kubernetes.io/revision"
+_ENDS_OF_ROLLOUTS = ("NewReplicaSetAvailable", "ProgressDeadlineExceeded")
+_SHORT_S = 60  # A longer deadline is not awaited.
 
 
 def members_are_claimed(world: World, state: State, workload: Object) -> str | None:
@@ -67,6 +69,14 @@ def rollout_ends(world: World, state: State, deployment: Object) -> str | None:
     if deployment.condition("Available") != "True":
         return "is not available"
     return _wrong_status(deployment, {"updatedReplicas": size})
+
+
+def stuck_rollout_is_reported(world: World, state: State, deployment: Object) -> str | None:
+    conditions = [entry for entry in deployment["status.conditions"] or () if entry["type"] == "Progressing"]
+    is_awaited = deployment["spec.progressDeadlineSeconds"] < _SHORT_S and not deployment["spec.paused"]
+    if not is_awaited or not conditions or conditions[0]["reason"] in _ENDS_OF_ROLLOUTS:
+        return None
+    return "neither ends its rollout nor reports that it is stuck"
 
 
 def members_exist(world: World, state: State, statefulset: Object) -> str | None:

@@ -9,6 +9,7 @@ from collections.abc import Coroutine, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
 from minik8s.control.apiserver.core import ApiServerCore
+from minik8s.control.scheduler.snapshot import Snapshot
 from tests.sim.cluster import programs
 from tests.sim.cluster.api.calls import Call
 from tests.sim.cluster.connections import SERVER_HOSTS, HeldWrite
@@ -51,6 +52,7 @@ class World:
         self.hosts: dict[str, Host] = {}
         self.nodes: dict[str, Node] = {}
         self.cores: dict[str, ApiServerCore] = {}
+        self.snapshots: dict[str, Snapshot] = {}  # of the schedulers
         self.involved: Sequence[Object] = ()  # in the violation
         self.forced: dict[str, str] = {}  # the kinds of the objects that users have removed by force, by uid
         self.read_names: set[tuple[str, str]] = set()  # each host with the names of the objects that it has read

@@ -1,0 +1,62 @@
+"""The rules for what a scheduler keeps in memory: it counts each pod on its node for just as long as it is there.
+
+A wrong count shows here at once. In a binding, it shows only when a pod happens to need exactly that room.
+"""
+
+from collections.abc import Awaitable, Callable, Iterator
+
+from minik8s.api.errors import StatusError
+from minik8s.control.scheduler.pod_info import CPU, PodInfo
+from minik8s.control.scheduler.pod_writes import SchedulingDecisionWriter
+from minik8s.control.scheduler.snapshot import Snapshot
+from tests.sim.cluster.hosts import current_process
+from tests.sim.cluster.objects import State, is_finished
+from tests.sim.cluster.world import World
+
+Bind = Callable[[SchedulingDecisionWriter, PodInfo, str], Awaitable[None]]
+
+
+def checking_failures(bind: Bind) -> Bind:
+    """The room of a pod whose binding has failed is given to others, so the binding must have had no effect."""
+
+    async def checked_bind(writer: SchedulingDecisionWriter, info: PodInfo, node: str) -> None:
+        process = current_process()
+        history = process.world.history
+        since = history.revision
+        try:
+            await bind(writer, info, node)
+        except StatusError:
+            for change in history.changes_between("pods", since, history.revision):
+                is_own = (change.writer.host, change.writer.subresource) == (process.name, "binding")
+                pod = history.now.version_of(change.obj)
+                if is_own and pod and (pod.uid, pod["spec.nodeName"]) == (info.uid, node):
+                    details = f"{process.name} takes its binding of {pod} for failed"
+                    process.world.fail("a node's room is given out once", details, pod)
+            raise
+
+    return checked_bind
+
+
+def wrong_counts(world: World) -> Iterator[str]:
+    """Compare the leader's snapshot with the store. A restore can unbind a pod, which no event does otherwise."""
+    leader = world.leader("scheduler")
+    if leader and world.serves(leader.name) and leader.name in world.snapshots and not world.is_restored:
+        for difference in _differences(world.snapshots[leader.name], world.history.now):
+            yield f"{leader.name} {difference}"
+
+
+def _differences(snapshot: Snapshot, state: State) -> Iterator[str]:
+    revisions = {node.name: str(node.revision) for node in state.all("Node")}
+    if {info.name: info.node.metadata.resourceVersion for info in snapshot.nodes()} != revisions:
+        yield "has other nodes than the store"
+    counted = {}
+    for info in snapshot._nodes.values():
+        counted |= dict.fromkeys(info.pods, info.name)
+        if info.requested.get(CPU, 0) != sum(pod.requests.get(CPU, 0) for pod in info.pods.values()):
+            yield f"has a wrong sum for {info.name}"
+    for pod in state.all("Pod"):
+        node, expected = counted.pop(pod.uid, None), None if is_finished(pod) else pod["spec.nodeName"]
+        if pod["spec.nodeName"] and node != expected:  # One without a node may be nominated or assumed anywhere.
+            yield f"counts {pod} on {node or 'no node'}"
+    for uid, node in counted.items():
+        yield f"counts the pod {uid[:4]} on {node}, which is gone"
