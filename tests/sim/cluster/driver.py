@@ -1,23 +1,33 @@
-"""A CSI driver that stores nothing. It records what is attached, mounted and deleted, and judges each call."""
+"""A CSI driver that stores nothing. It records what is made, attached and mounted; `driver_rules` judges its calls."""
 
 import asyncio
+import hashlib
 from collections import defaultdict
+from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from google.protobuf.message import Message
 
 from minik8s.client.csi_connection import CsiConnectionError
 from minik8s.wire.csi import csi_pb2 as csi
 from minik8s.wire.csi import registration_pb2 as registration
-from tests.sim.cluster.hosts import current_process
-from tests.sim.cluster.objects import Object, State, is_out_of_service
+from tests.sim.cluster.hosts import Process, current_process
 
 if TYPE_CHECKING:
     from tests.sim.cluster.world import World
 
 DRIVER = "disks.example.com"
-_ABILITIES = ("CREATE_DELETE_VOLUME", "PUBLISH_UNPUBLISH_VOLUME", "CREATE_DELETE_SNAPSHOT", "CLONE_VOLUME")
+CREATE, DELETE, EXPAND = "CreateVolume", "DeleteVolume", "ControllerExpandVolume"
+ATTACH, DETACH = "ControllerPublishVolume", "ControllerUnpublishVolume"
+STAGE, UNSTAGE = "NodeStageVolume", "NodeUnstageVolume"
+PUBLISH, UNPUBLISH = "NodePublishVolume", "NodeUnpublishVolume"
+CREATE_SNAPSHOT, DELETE_SNAPSHOT = "CreateSnapshot", "DeleteSnapshot"
+TIMEOUT = "DEADLINE_EXCEEDED"
+"""A call that fails with this code has had its effect."""
+_ABILITIES = (
+    *("CREATE_DELETE_VOLUME", "PUBLISH_UNPUBLISH_VOLUME", "CREATE_DELETE_SNAPSHOT", "CLONE_VOLUME", "EXPAND_VOLUME"),
+)
 _FACTS = {
     registration.InfoRequest: registration.PluginInfo(type="CSIPlugin", name=DRIVER, supported_versions=["1.0.0"]),
     registration.RegistrationStatus: registration.RegistrationStatusResponse(),
@@ -32,8 +42,32 @@ _FACTS = {
         capabilities=[{"rpc": {"type": "STAGE_UNSTAGE_VOLUME"}}]
     ),
 }
-_SOURCE_PROTECTION = "snapshot.storage.kubernetes.io/pvc-as-source-protection"
-_CONFIRMATION_S = 12.0  # Caches may take this long to catch up before a call.
+
+
+class Call(NamedTuple):
+    """What a call asks for. Its repetitions are equal to it."""
+
+    name: str
+    handle: str  # of a volume or a snapshot
+    node: str = ""
+
+    @property
+    def attachment(self) -> str:
+        """The name of a VolumeAttachment is a hash of handle, driver and node, as upstream."""
+        return "csi-" + hashlib.sha256(f"{self.handle}{DRIVER}{self.node}".encode()).hexdigest()
+
+    def __str__(self) -> str:
+        return f"{self.name} of {self.handle}" + f" on {self.node}" * bool(self.node)
+
+
+class Execution(NamedTuple):
+    """Who has made a call, and when it has had its effect."""
+
+    process: Process
+    at_s: float
+
+
+Observer = Callable[[Call, Any, Process], None]
 
 
 class Driver:
@@ -42,17 +76,26 @@ class Driver:
     def __init__(self, world: "World") -> None:
         self.attached: dict[str, set[str]] = defaultdict(set)  # handle → nodes
         self.mounts: dict[tuple[str, str], str] = {}  # node and path → handle
-        self.deleted: set[str] = set()  # handles
+        self.sizes_bytes: dict[str, int] = {}  # by handle
+        self.unfinished: dict[str, str] = {}  # the snapshots that were asked for → their volumes
+        self.finished: set[str] = set()  # the snapshots that were reported as ready
+        self.executed: dict[Call, Execution] = {}  # the latest of each
+        self.answered_s: dict[Call, float] = {}  # when each last succeeded
+        self.doubtful: set[str] = set()  # the handles for which a call came late: drivers know no preconditions
+        self.failures: dict[Call, str] = {}  # the codes with which calls fail for the time being
+        self.arrival_observers: list[Observer] = []
+        self.effect_observers: list[Observer] = []  # They run just before the effect.
         self._world = world
         self._ready_s: dict[str, float] = {}  # when each snapshot is done
-        self._unfinished: dict[str, str] = {}  # the names of snapshots and clones that were asked for → their source
-        self.doubtful: set[str] = set()  # the handles for which a call came late: drivers know no preconditions
-        self._awaited: list[asyncio.Future[str]] = []
+        self._awaited: list[tuple[str, asyncio.Future[tuple[Call, Process]]]] = []
 
-    def next_call(self) -> asyncio.Future[str]:
-        """Wait for the name of the next call, which is executed a moment later."""
-        self._awaited.append(future := self._world.loop.create_future())
+    def next_call(self, name: str = "") -> asyncio.Future[tuple[Call, Process]]:
+        """Wait for the next call with a name, or with any, and for its caller. It is executed a moment later."""
+        self._awaited.append((name, future := self._world.loop.create_future()))
         return future
+
+    def mounted_on(self, node: str) -> set[str]:
+        return {handle for (host, _), handle in self.mounts.items() if host == node}
 
     def unmount_all(self, node: str) -> None:
         self.mounts = {place: handle for place, handle in self.mounts.items() if place[0] != node}
@@ -60,126 +103,97 @@ class Driver:
     async def call(self, request: Any) -> Message:
         if fact := _FACTS.get(type(request)):
             return fact
-        process, name = current_process(), type(request).__name__.removesuffix("Request")
-        while self._awaited:
-            if not (future := self._awaited.pop()).done():
-                future.set_result(name)
+        process, scheduler = current_process(), self._world.scheduler
+        if isinstance(request, csi.NodeGetInfoRequest):
+            return csi.NodeGetInfoResponse(node_id=process.name)
+        call = _call_of(request, process.name)
+        self._receive(call, request, process)
         await asyncio.sleep(0.001 + process.rng.random() * 0.05)
-        if name == "CreateSnapshot":
-            self._begin_snapshot(request.name, request.source_volume_id, process.rng.choice((0, 1, 3)))
-        if name in self._world.weather.outages:
-            self._world.scheduler.reach("a call of the driver that fails")
-            raise CsiConnectionError("UNAVAILABLE", "the storage system is busy")
-        response = self._execute(request, process.name) or getattr(csi, f"{name}Response")()
-        await asyncio.sleep(process.rng.random() ** 4)
+        code = "UNAVAILABLE" if call.name in self._world.weather.outages else self.failures.get(call)
+        if code in (None, TIMEOUT):
+            response = self._execute(call, request, process)
+            await asyncio.sleep(process.rng.random() ** 4)
+        if code:
+            scheduler.reach(f"a {call.name} that fails")
+            raise CsiConnectionError(code, "the storage system is busy")
+        self.answered_s[call] = scheduler.now_s
         return response
 
-    def _execute(self, request: Message, host: str) -> Message | None:
+    def _receive(self, call: Call, request: Any, process: Process) -> None:
+        self._note_doubt(call, process)
+        for observer in self.arrival_observers:
+            observer(call, request, process)
+        if call.name == CREATE_SNAPSHOT and call.handle not in self._ready_s:
+            self.unfinished[call.handle] = request.source_volume_id
+            self._ready_s[call.handle] = self._world.scheduler.now_s + process.rng.choice((0, 0, 1, 3))
+        self._awaited = [(name, future) for name, future in self._awaited if not future.done()]
+        waiting = [future for name, future in self._awaited if name in ("", call.name)]
+        if waiting and call not in self.failures:
+            waiting[0].set_result((call, process))
+
+    def _note_doubt(self, call: Call, process: Process) -> None:
+        if process.lease and self._world.may_be_unaware(process.host):
+            self.doubtful.add(call.handle)
+
+    def _execute(self, call: Call, request: Any, process: Process) -> Message:
+        scheduler = self._world.scheduler
+        scheduler.tell(f"the driver does {call} for {process.name}")
+        scheduler.reach(f"a {call.name}")
+        self._note_doubt(call, process)
+        for observer in self.effect_observers:
+            observer(call, request, process)
+        response = self._apply(call, request) or getattr(csi, f"{call.name}Response")()
+        self.executed[call] = Execution(process, scheduler.now_s)
+        return response
+
+    def _apply(self, call: Call, request: Message) -> Message | None:
         match request:
-            case csi.NodeGetInfoRequest():
-                return csi.NodeGetInfoResponse(node_id=host)
             case csi.CreateVolumeRequest():
-                volume = csi.Volume(volume_id=request.name, capacity_bytes=request.capacity_range.required_bytes)
+                volume = csi.Volume(volume_id=call.handle, capacity_bytes=self._grow(call, request))
                 if request.HasField("volume_content_source"):
                     volume.content_source.CopyFrom(request.volume_content_source)
                 return csi.CreateVolumeResponse(volume=volume)
+            case csi.ControllerExpandVolumeRequest():
+                return csi.ControllerExpandVolumeResponse(capacity_bytes=self._grow(call, request))
             case csi.CreateSnapshotRequest():
-                is_ready = self._ready_s[request.name] <= self._world.scheduler.now_s
+                is_ready = self._ready_s[call.handle] <= self._world.scheduler.now_s
                 if is_ready:
-                    self._unfinished.pop(request.name, None)
-                return csi.CreateSnapshotResponse(snapshot={"snapshot_id": request.name, "ready_to_use": is_ready})
-            case csi.DeleteVolumeRequest():
-                self._delete(request.volume_id, host)
+                    self.unfinished.pop(call.handle, None)
+                    self.finished.add(call.handle)
+                return csi.CreateSnapshotResponse(snapshot={"snapshot_id": call.handle, "ready_to_use": is_ready})
             case csi.ControllerPublishVolumeRequest():
-                self._attach(request.volume_id, request.node_id, host)
+                self.attached[call.handle].add(call.node)
             case csi.ControllerUnpublishVolumeRequest():
-                self._detach(request.volume_id, request.node_id, host)
+                self.attached[call.handle].discard(call.node)
             case csi.NodeStageVolumeRequest():
-                self._mount(request.volume_id, host, request.staging_target_path)
+                self._mount(call, request.staging_target_path)
             case csi.NodePublishVolumeRequest():
-                self._mount(request.volume_id, host, request.target_path)
+                self._mount(call, request.target_path)
             case csi.NodeUnpublishVolumeRequest():
-                self.mounts.pop((host, request.target_path), None)
+                self.mounts.pop((call.node, request.target_path), None)
             case csi.NodeUnstageVolumeRequest():
-                self.mounts.pop((host, request.staging_target_path), None)
+                self.mounts.pop((call.node, request.staging_target_path), None)
         return None
 
-    def _begin_snapshot(self, name: str, handle: str, duration_s: float) -> None:
-        if name in self._ready_s:
-            return
-        self._unfinished[name], self._ready_s[name] = handle, self._world.scheduler.now_s + duration_s
-        claims = [change.obj for change in self._world.history.changes_of("PersistentVolumeClaim")]
-        if not any(_SOURCE_PROTECTION in claim.finalizers for claim in claims if handle == f"pvc-{claim.uid}"):
-            self._fail("a volume with data stays", handle, "is copied, although no finalizer keeps its claim")
+    def _grow(self, call: Call, request: Any) -> int:
+        size_bytes = max(self.sizes_bytes.get(call.handle, 0), request.capacity_range.required_bytes)
+        self.sizes_bytes[call.handle] = size_bytes
+        return size_bytes
 
-    def _mount(self, handle: str, node: str, path: str) -> None:
-        if node not in self.attached[handle]:
+    def _mount(self, call: Call, path: str) -> None:
+        if call.node not in self.attached[call.handle] and self.mounts.get((call.node, path)) != call.handle:
             raise CsiConnectionError("FAILED_PRECONDITION", "the volume is not attached")
-        self._world.scheduler.reach("a mounted volume")
-        self.mounts[node, path] = handle
+        self.mounts[call.node, path] = call.handle
         Path(path).mkdir(parents=True, exist_ok=True)
 
-    def _attach(self, handle: str, node: str, host: str) -> None:
-        self._note_call(handle, host, f"attaches {handle} to {node}")
-        self.attached[handle].add(node)
-        if len(self.attached[handle]) > 1:
-            self._fail("a volume is given out once", handle, f"is attached to {sorted(self.attached[handle])}")
 
-    def _detach(self, handle: str, node: str, host: str) -> None:
-        self._note_call(handle, host, f"detaches {handle} from {node}")
-        was_attached = node in self.attached[handle]
-        self.attached[handle].discard(node)
-        is_mounted = any(place[0] == node and mounted == handle for place, mounted in self.mounts.items())
-        if was_attached and is_mounted and not self._was_given_up(node):
-            self._fail("a mounted volume stays attached", handle, f"is detached from {node}")
-
-    def _was_given_up(self, node: str) -> bool:
-        """Whether a node was out of service or had no Node when the deletion of one of its attachments began."""
-        history = self._world.history
-        deletions_s = [
-            change.at_s
-            for change in history.changes_of("VolumeAttachment")
-            if change.obj["spec.nodeName"] == node and change.before and not change.before.is_deleting
-        ]
-        since_s = history.earliest_read_s("", _CONFIRMATION_S)
-        since_s = min(since_s, max(deletions_s, default=since_s) - _CONFIRMATION_S)
-        nodes = (state.get("Node", node) for state in history.states(since_s))
-        return any(version is None or is_out_of_service(version) for version in nodes)
-
-    def _delete(self, handle: str, host: str) -> None:
-        self._world.scheduler.tell(f"{host} deletes {handle} at the driver")
-        self._world.scheduler.reach("a deleted volume")
-        self.deleted.add(handle)
-        history = self._world.history
-        states = history.states(history.earliest_read_s(host, _CONFIRMATION_S))
-        if not any(_is_disposable(handle, state) for state in states):
-            self._fail("a volume with data stays", handle, "is deleted")
-        for snapshot in history.now.all("VolumeSnapshot"):
-            is_wanted = not snapshot.is_deleting and handle.removeprefix("pvc-") not in self._world.forced
-            if is_wanted and self._unfinished.get(f"snapshot-{snapshot.uid}") == handle:
-                self._fail("a volume with data stays", handle, f"is deleted while {snapshot} is taken", snapshot)
-
-    def _note_call(self, handle: str, host: str, action: str) -> None:
-        self._world.scheduler.tell(f"{host} {action}")
-        if self._world.may_be_unaware(self._world.hosts[host]):
-            self.doubtful.add(handle)
-
-    def _fail(self, rule: str, handle: str, details: str, *involved: Object) -> None:
-        if handle not in self.doubtful:
-            volumes = _volumes(handle, self._world.history.now)
-            self._world.fail(rule, f"the volume {handle} {details}", *volumes, *involved)
-
-
-def _volumes(handle: str, state: State) -> list[Object]:
-    return [volume for volume in state.all("PersistentVolume") if volume["spec.csi.volumeHandle"] == handle]
-
-
-def _is_disposable(handle: str, state: State) -> bool:
-    claims = {claim.uid for claim in state.all("PersistentVolumeClaim")}
-    return all(
-        volume["spec.persistentVolumeReclaimPolicy"] == "Delete" and volume["spec.claimRef.uid"] not in claims
-        for volume in _volumes(handle, state)
-    )
+def _call_of(request: Any, host: str) -> Call:
+    name = type(request).__name__.removesuffix("Request")
+    if name in (CREATE, CREATE_SNAPSHOT):
+        return Call(name, request.name)
+    if name == DELETE_SNAPSHOT:
+        return Call(name, request.snapshot_id)
+    return Call(name, request.volume_id, host if name.startswith("Node") else getattr(request, "node_id", ""))
 
 
 class DriverConnection:

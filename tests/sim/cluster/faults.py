@@ -228,10 +228,10 @@ class Fault:
     async def fail_driver(self) -> None:
         """Let one of the driver's next calls fail, and all others of its name."""
         for _ in range(self._rng.choice((1, 1, 2, 3))):
-            call = await self._world.driver.next_call()
+            call, _ = await self._world.driver.next_call()
         self._duration_s *= 3
-        with lasting(self._world.weather.outages, call):
-            await self._last(f"the driver fails {call}")
+        with lasting(self._world.weather.outages, call.name):
+            await self._last(f"the driver fails {call.name}")
 
     async def kill_member(self) -> None:
         store, name = self._world.store, self._choose_member()

@@ -177,7 +177,8 @@ _GOALS: dict[str, tuple[Goal, ...]] = {
     "Pod": (placement.pod_is_scheduled, _pod_runs, _toleration_ends, jobs.orphan_is_released, devices.claim_is_made),
     "IPAddress": (service_goals.address_is_used,),
     "Endpoints": (service_goals.endpoints_are_mirrored,),
-    "PersistentVolumeClaim": (storage_goals.claim_is_bound,),
+    "PersistentVolumeClaim": (storage_goals.claim_is_bound, storage_goals.claim_is_expanded),
+    "StorageClass": (storage_goals.volumes_are_known,),
     "PersistentVolume": (storage_goals.volume_is_reclaimed,),
     "VolumeAttachment": (storage_goals.attachment_is_needed,),
     "VolumeSnapshot": (storage_goals.snapshot_is_taken,),
@@ -210,6 +211,11 @@ _CAUSES: dict[str, Callable[[State, Object], object]] = {
         volume["status.phase"] == "Bound" or storage_goals.is_attached(state, volume)
     ),
     "snapshot.storage.kubernetes.io/pvc-as-source-protection": storage_goals.awaits_snapshot,
-    "provisioner.storage.kubernetes.io/cloning-protection": storage_goals.is_copied,
-    "snapshot.storage.kubernetes.io/volumesnapshot-bound-protection": storage_goals.is_copied,
+    "provisioner.storage.kubernetes.io/cloning-protection": storage_goals.awaits_copy,
+    "snapshot.storage.kubernetes.io/volumesnapshot-bound-protection": lambda state, snapshot: (
+        storage_goals.awaits_copy(state, snapshot) or storage_goals.awaits_deleted_content(state, snapshot)
+    ),
+    "snapshot.storage.kubernetes.io/volumesnapshotcontent-bound-protection": lambda state, content: (
+        (snapshot := storage_goals.snapshot_of(state, content)) and not snapshot.is_deleting
+    ),
 }

@@ -1,12 +1,12 @@
 """The rules that nothing is given out twice or beyond its limit. They are checked at each change of the store.
 
-The nodes check the room and the runs of their pods, and the driver checks its volumes.
+The nodes check the room and the runs of their pods, and `driver_rules` checks the calls for volumes.
 """
 
 import math
 from collections.abc import Callable, Iterable
 
-from tests.sim.cluster import devices, jobs, placement, rollouts
+from tests.sim.cluster import devices, driver_rules, jobs, placement, rollouts
 from tests.sim.cluster.history import Change
 from tests.sim.cluster.objects import Object, is_active, is_finished, is_ready
 from tests.sim.cluster.views import earliest_cached_s
@@ -157,6 +157,7 @@ _CHECKS = {
         placement.check_binding,
         placement.check_rejection,
         devices.check_binding,
+        driver_rules.check_start,
         rollouts.check_pod,
         jobs.check_release,
         _check_phase,
@@ -169,7 +170,10 @@ _CHECKS = {
     "Job": (jobs.check_status, jobs.check_schedule),
     "ResourceQuota": (_check_recount,),
     "ConfigMap": (_check_quota,),
-    "PersistentVolumeClaim": (_check_claim,),
-    "PersistentVolume": (_check_volume,),
+    "PersistentVolumeClaim": (_check_claim, driver_rules.check_capacity),
+    "PersistentVolume": (_check_volume, driver_rules.check_capacity),
+    "VolumeAttachment": (driver_rules.check_attachment,),
+    "VolumeSnapshot": (driver_rules.check_snapshot,),
+    "Node": (driver_rules.check_node,),
     "ResourceClaim": (devices.check_claim,),
 }

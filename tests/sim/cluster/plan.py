@@ -17,6 +17,8 @@ IDLE = "idle"
 MISLEAD = "mislead"
 """A component's write is refused, and a user takes its reason back. The component tries again with its old caches."""
 REUSE = "reuse name"
+ABANDON_CALL, KILL_CALLER = "abandon call", "kill caller"
+"""A call of the driver fails for a while. Meanwhile users change their minds, or the caller is killed."""
 _ACTIONS = (
     *("create", "delete", "delete", "delete slowly", "delete slowly", "create again", "create again", "replace"),
     *("hold", "let go", "add owner", "add owner", "remove owners", "force"),
@@ -84,6 +86,7 @@ def draw_plan(seed: int, theme_name: str | None = None) -> Plan:
         at_s = episode[-1].at_s + rng.choice((0.1, 0.3))
         if rng.random() < 0.7:
             steps.append(Step(WAIT, 0, at_s))
+    steps += _disturb_calls(rng, theme, at_s)
     if rng.random() < 0.35:
         lasting = [*_LASTING_FAULTS, *(fault for fault in _LASTING_FAULTS_OF_THEMES * 4 if fault in theme.faults)]
         steps.append(Step(rng.choice(lasting), rng.getrandbits(32), at_s * rng.uniform(0.7, 1), is_lasting=True))
@@ -100,6 +103,14 @@ def _apply_manifests(rng: random.Random, theme: Theme) -> Iterator[Step]:
         for choice in range(len(sample.names)):
             if rng.random() < sample.share:
                 yield Step("create", rng.getrandbits(32), 0.5 + 0.2 * place + 0.001 * choice, place, choice)
+
+
+def _disturb_calls(rng: random.Random, theme: Theme, end_s: float) -> Iterator[Step]:
+    """Yield the faults that wait for a call of the driver. Each call gets its turn, however rare it is."""
+    for choice in range(len(theme.calls)):
+        for action, share in ((ABANDON_CALL, 0.9), (KILL_CALLER, 0.7)):
+            if rng.random() < share:
+                yield Step(action, rng.getrandbits(32), end_s * rng.random() ** 2 / 2, choice=choice)
 
 
 def _use(rng: random.Random, theme: Theme, actions: list[str], at_s: float) -> Iterator[Step]:

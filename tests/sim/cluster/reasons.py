@@ -1,13 +1,12 @@
 """The reasons for which a component may destroy something. `destructions` requires that one of them has held."""
 
-import hashlib
 import ipaddress
 import math
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
-from tests.sim.cluster import devices, jobs
-from tests.sim.cluster.driver import DRIVER
+from tests.sim.cluster import devices, driver, driver_rules, jobs, storage_goals
+from tests.sim.cluster.driver import Call
 from tests.sim.cluster.history import Change, History
 from tests.sim.cluster.objects import (
     JOB_TRACKING,
@@ -266,7 +265,7 @@ def _done_pods(history: History) -> set[str]:
 
 def _is_deleted_at_driver(case: Case) -> bool:
     is_kept = case.victim["spec.persistentVolumeReclaimPolicy"] != "Delete"
-    return is_kept or case.victim["spec.csi.volumeHandle"] in case.world.driver.deleted
+    return is_kept or Call(driver.DELETE, case.victim["spec.csi.volumeHandle"]) in case.world.driver.answered_s
 
 
 def _is_service_gone(case: Case) -> bool:
@@ -285,14 +284,13 @@ def _is_address_unused(case: Case) -> bool:
 
 
 def _is_attachment_unneeded(case: Case) -> bool:
-    """The name of an attachment is a hash of handle, driver and node, as upstream."""
+    """A volume leaves volumesAttached first, so that no kubelet begins to mount it."""
     node = case.state.get("Node", case.victim["spec.nodeName"])
     if node is None:
         return True
-    for in_use in () if is_out_of_service(node) else node["status.volumesInUse"] or ():
-        digest = hashlib.sha256(f"{in_use.rpartition('^')[2]}{DRIVER}{node.name}".encode()).hexdigest()
-        if case.victim.name == f"csi-{digest}":
-            return False
+    in_use = set() if is_out_of_service(node) else driver_rules.handles_in_use(node)
+    if driver_rules.handle_of(case.world, case.victim) in in_use | driver_rules.handles_attached(node):
+        return False
     name = case.victim["spec.source.persistentVolumeName"]
     pods = [pod for pod in case.state.pods_on(node.name) if not pod.is_deleting]
     volumes = [volume for pod in pods for volume in case.state.volumes_of(pod) if volume and volume.name == name]
@@ -309,8 +307,33 @@ def _is_released(case: Case) -> bool:
 
 
 def _is_snapshot_deleted(case: Case) -> bool:
-    uid = case.victim["spec.volumeSnapshotRef.uid"]
-    return all(snapshot.is_deleting for snapshot in case.state.all("VolumeSnapshot") if snapshot.uid == uid)
+    snapshot = storage_goals.snapshot_of(case.state, case.victim)
+    return snapshot is None or (snapshot.is_deleting and not storage_goals.awaits_copy(case.state, snapshot))
+
+
+def _may_snapshot_go(case: Case) -> bool:
+    """No claim waits for a copy of it, and a content that is deleted with it is gone."""
+    if not case.victim.is_deleting or storage_goals.awaits_copy(case.state, case.victim):
+        return False
+    deleted = (other for other in cases(case.world, case.change, -math.inf) if other.victim.is_deleting)
+    return not all(storage_goals.awaits_content(other.state, other.victim) for other in deleted)
+
+
+def _may_content_go(case: Case) -> bool:
+    handle = f"snapshot-{case.victim['spec.volumeSnapshotRef.uid']}"
+    is_deleted = Call(driver.DELETE_SNAPSHOT, handle) in case.world.driver.answered_s
+    snapshot = storage_goals.snapshot_of(case.state, case.victim)
+    is_needed = snapshot is not None and not snapshot.is_deleting
+    return case.victim.is_deleting and not is_needed and (is_deleted or case.victim["spec.deletionPolicy"] == "Retain")
+
+
+def _is_not_cloned(case: Case) -> bool:
+    return case.victim.is_deleting and not storage_goals.awaits_copy(case.state, case.victim)
+
+
+def _is_not_being_taken(case: Case) -> bool:
+    is_protected = driver_rules.SNAPSHOT_SOURCE in case.victim.finalizers
+    return is_protected and not storage_goals.awaits_snapshot(case.state, case.victim)
 
 
 def is_blocked_by_dependents(state: State, owner: Object) -> bool:
@@ -352,16 +375,14 @@ def _is_counted_or_free(case: Case) -> object:
 
 
 def _is_detached(case: Case) -> bool:
+    if case.victim.kind == "VolumeAttachment":
+        return driver_rules.has_succeeded(case.world, driver.DETACH, case.victim)
     attachments = case.state.all("VolumeAttachment")
     return all(attachment["spec.source.persistentVolumeName"] != case.victim.name for attachment in attachments)
 
 
 def _is_being_deleted(case: Case) -> bool:
     return case.victim.is_deleting
-
-
-def _is_judged_by_driver(case: Case) -> bool:
-    return True
 
 
 _SURPLUS = {
@@ -408,13 +429,13 @@ FINALIZERS: dict[str, Reason] = {
     "networking.k8s.io/service-cidr-finalizer": lambda case: not is_range_in_use(case.state, case.victim),
     "kubernetes.io/pvc-protection": _is_claim_unused,
     "kubernetes.io/pv-protection": _is_unbound,
-    "external-attacher/disks-example-com": lambda case: _is_being_deleted(case) and _is_detached(case),
+    driver_rules.ATTACHER: lambda case: _is_being_deleted(case) and _is_detached(case),
     "external-provisioner.volume.kubernetes.io/finalizer": _is_deleted_at_driver,
     "resource.kubernetes.io/delete-protection": _has_no_consumer,
-    "provisioner.storage.kubernetes.io/cloning-protection": _is_judged_by_driver,
-    "snapshot.storage.kubernetes.io/pvc-as-source-protection": _is_judged_by_driver,
-    "snapshot.storage.kubernetes.io/volumesnapshot-bound-protection": _is_being_deleted,
-    "snapshot.storage.kubernetes.io/volumesnapshotcontent-bound-protection": _is_being_deleted,
+    driver_rules.CLONE_SOURCE: _is_not_cloned,
+    driver_rules.SNAPSHOT_SOURCE: _is_not_being_taken,
+    driver_rules.SNAPSHOT_PROTECTION: _may_snapshot_go,
+    driver_rules.CONTENT_PROTECTION: _may_content_go,
 }
 # These lie in the victim, whose version is a precondition, or they can never cease.
 CERTAIN = (

@@ -15,7 +15,7 @@ from minik8s.api.kind import Kind
 from minik8s.api.scheduling_v1 import PRIORITYCLASSES
 from minik8s.api.storage_v1 import STORAGECLASSES
 from minik8s.client.unstructured import PartialObject
-from minik8s.control.storage.snapshot_kinds import VOLUMESNAPSHOTCLASSES, VOLUMESNAPSHOTS
+from minik8s.control.storage.snapshot_kinds import VOLUMESNAPSHOTCLASSES, VOLUMESNAPSHOTCONTENTS, VOLUMESNAPSHOTS
 from tests.sim.cluster.driver import DRIVER
 from tests.sim.cluster.objects import DEVICES, HOLD, HOSTNAME, OUT_OF_SERVICE, REQUIRED, Document
 
@@ -186,8 +186,9 @@ def _claim_volumes(claims: Sequence[str]) -> list[Document]:
 
 
 def _pod_with_claims(rng: Random, name: str) -> Document:
-    volumes = _claim_volumes(rng.choice((["c0"], ["c0", "c1"], *[[f"c{name[-1]}"]] * 8)))
-    return _template(rng, "solo", cpus=[1], volumes=volumes, **_some(rng, 0.6, nodeName=f"n{int(name[-1]) % 2}"))
+    """Draw a pod on any node, so that its volume moves with its successors."""
+    volumes = _claim_volumes(rng.choice((["c0"], ["c0", "c1"], *[[f"c{name[-1]}"]] * 6)))
+    return _template(rng, "solo", cpus=[1], volumes=volumes, **_some(rng, 0.7, nodeName=rng.choice(("n0", "n1"))))
 
 
 def _pod_with_reservations(rng: Random, name: str) -> Document:
@@ -266,18 +267,24 @@ def _claim_spec(class_name: str) -> Document:
 
 
 def _claim_of_any_class(rng: Random, name: str) -> Document:
-    return {"spec": _claim_spec(rng.choice((*[""] * 12, "disks", "late")))}
+    return {"spec": _claim_spec(rng.choice(("disks", "disks", "disks", "late")) if name == "c2" else "")}
 
 
 def _claim_with_source(rng: Random, name: str) -> Document:
     snapshot = {"apiGroup": VOLUMESNAPSHOTS.group, "kind": "VolumeSnapshot", "name": "s0"}
     source = rng.choice((snapshot, {"kind": "PersistentVolumeClaim", "name": "c0"}))
-    return {"spec": _claim_spec("disks") | _some(rng, 0.0 if name == "c0" else 0.7, dataSource=source)}
+    size = {"resources": {"requests": {"storage": rng.choice(("1Gi", "1Gi", "2Gi")) if name == "c0" else "2Gi"}}}
+    return {"spec": _claim_spec("disks") | size | _some(rng, 0.0 if name == "c0" else 0.9, dataSource=source)}
+
+
+def _policies(rng: Random, name: str) -> Document:
+    policy = rng.choice(("Retain", "Delete"))
+    return {"spec": {"persistentVolumeReclaimPolicy": policy, "deletionPolicy": policy}}
 
 
 def _volume(rng: Random, name: str) -> Document:
     """Draw a volume that an administrator has made. Two can name the same disk, as after a restore."""
-    source = {"driver": DRIVER, "volumeHandle": rng.choice((*["disk-a"] * 4, "disk-b"))}
+    source = {"driver": DRIVER, "volumeHandle": rng.choice(("disk-a", "disk-a", "disk-b"))}
     spec = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "csi": source}
     return {"spec": spec | {"claimRef": None, "persistentVolumeReclaimPolicy": "Retain"}}
 
@@ -330,7 +337,8 @@ def _widget(rng: Random, name: str) -> Document:
 
 def _storage_class(rng: Random, name: str) -> Document:
     provisioner = "kubernetes.io/no-provisioner" if name == "local" else DRIVER
-    return {"provisioner": provisioner, "volumeBindingMode": "Immediate" if name == "disks" else "WaitForFirstConsumer"}
+    mode = "Immediate" if name == "disks" else "WaitForFirstConsumer"
+    return {"provisioner": provisioner, "volumeBindingMode": mode, "allowVolumeExpansion": True}
 
 
 _SIZE_AND_TEMPLATE = ("spec.replicas", "spec.replicas", "spec.template", "spec.template")
@@ -370,7 +378,7 @@ CHOOSY_POD = Sample(
     ["apply", "apply", "delete", "force", "create again"],
     share=0.7,
 )
-POD_WITH_CLAIMS = Sample(core_v1.PODS, ["p0", "p1", "p2"], _pod_with_claims, actions=["create again"])
+POD_WITH_CLAIMS = Sample(core_v1.PODS, ["p0", "p1", "p2"], _pod_with_claims, actions=["create again"] * 3)
 POD_WITH_RESERVATIONS = Sample(
     core_v1.PODS, ["p0", "p1", "p2", "g0", "g1", "g2"], _pod_with_reservations, actions=["create again"], share=0.8
 )
@@ -393,14 +401,18 @@ SERVICE_RANGE = Sample(networking_v1.SERVICECIDRS, ["more"], lambda rng, name: {
 BUDGET = Sample(policy_v1.PODDISRUPTIONBUDGETS, ["web"], _budget, ["spec"])
 OWNED_CLAIM = Sample(core_v1.PERSISTENTVOLUMECLAIMS)
 CLAIM = Sample(core_v1.PERSISTENTVOLUMECLAIMS, ["c0", "c1", "c2"], _claim_of_any_class)
-CLAIM_WITH_SOURCE = Sample(core_v1.PERSISTENTVOLUMECLAIMS, ["c0", "c1"], _claim_with_source)
+CLAIM_WITH_SOURCE = Sample(
+    core_v1.PERSISTENTVOLUMECLAIMS, ["c0", "c1"], _claim_with_source, ["spec.resources"], ["create again"]
+)
+PROVISIONED_VOLUME = Sample(core_v1.PERSISTENTVOLUMES, (), _policies, ["spec.persistentVolumeReclaimPolicy"])
+SNAPSHOT_CONTENT = Sample(VOLUMESNAPSHOTCONTENTS, (), _policies, ["spec.deletionPolicy"], ["delete"])
 VOLUME = Sample(
     core_v1.PERSISTENTVOLUMES, ["v0", "v1", "v2"], _volume, ["spec.claimRef"], ["replace", "force", "force"]
 )
 LOCAL_VOLUME = Sample(core_v1.PERSISTENTVOLUMES, ["v0", "v1", "v2"], _local_volume, ["spec.claimRef"], share=0.8)
 LOCAL_CLAIM = Sample(core_v1.PERSISTENTVOLUMECLAIMS, ["c0", "c1", "c2"], _local_claim)
 DEVICE_CLAIM = Sample(resource_v1.RESOURCECLAIMS, ["shared"], _device_claim)
-SNAPSHOT = Sample(VOLUMESNAPSHOTS, ["s0", "s1"], _snapshot)
+SNAPSHOT = Sample(VOLUMESNAPSHOTS, ["s0", "s1"], _snapshot, actions=["create again"])
 NAMESPACE = Sample(core_v1.NAMESPACES, ["shop"])
 CONFIGMAP = Sample(
     core_v1.CONFIGMAPS, ["m0", "m1", "m2"], lambda rng, name: {"data": {"key": rng.choice("ab")}}, ["data"]

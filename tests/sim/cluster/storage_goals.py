@@ -1,7 +1,12 @@
 """The goals of claims, volumes, attachments and snapshots, and the causes for which their finalizers may stay."""
 
+from tests.sim.cluster.driver import CREATE
+from tests.sim.cluster.driver_rules import handles_in_use, was_swapped
+from tests.sim.cluster.history import SERVERS
 from tests.sim.cluster.objects import Object, State, claim_names
 from tests.sim.cluster.world import World
+
+_LEASE_S = 20  # A leader may learn this much later that it has lost its Lease.
 
 
 def claim_is_bound(world: World, state: State, claim: Object) -> str | None:
@@ -9,7 +14,7 @@ def claim_is_bound(world: World, state: State, claim: Object) -> str | None:
         return None if claim["status.phase"] == volume["status.phase"] == "Bound" else "does not finish its binding"
     if claim["status.phase"] == "Bound":
         return "is bound to a volume that it has lost"
-    if claim["spec.dataSource"] or claim["spec.volumeName"] or claim["spec.storageClassName"] == "local":
+    if claim["spec.volumeName"] or claim["spec.storageClassName"] == "local" or _lacks_source(state, claim):
         return None
     free = [
         volume for volume in state.all("PersistentVolume") if not volume["spec.claimRef"] and not volume.is_deleting
@@ -17,6 +22,37 @@ def claim_is_bound(world: World, state: State, claim: Object) -> str | None:
     is_offered = any((volume["spec.storageClassName"] or "") == claim["spec.storageClassName"] for volume in free)
     was_deleted = any(volume.name == f"pvc-{claim.uid}" for volume in state.all("PersistentVolume"))
     return "is not bound" if is_offered or (claim["spec.storageClassName"] == "disks" and not was_deleted) else None
+
+
+def _lacks_source(state: State, claim: Object) -> bool:
+    if not claim["spec.dataSource"]:
+        return False
+    source = state.get(claim["spec.dataSource.kind"], claim["spec.dataSource.name"], claim.namespace)
+    if source is None or source.is_deleting:
+        return True
+    if source.kind == "VolumeSnapshot":
+        content = _content_of(state, source)
+        return not (source["status.readyToUse"] and content and content["status.readyToUse"])
+    return not state.volume_of(source)
+
+
+def claim_is_expanded(world: World, state: State, claim: Object) -> str | None:
+    is_small = (claim["status.capacity.storage"] or "") < claim["spec.resources.requests.storage"]
+    is_provisioned = claim["spec.volumeName"] == f"pvc-{claim.uid}"
+    return "is not expanded" if is_small and is_provisioned and state.volume_of(claim) else None
+
+
+def volumes_are_known(world: World, state: State, storage_class: Object) -> str | None:
+    """Each volume at the driver gets a PersistentVolume. As upstream, only the leader that has asked knows of it."""
+    claims = {f"pvc-{claim.uid}" for claim in state.all("PersistentVolumeClaim")}
+    for call, (caller, at_s) in world.driver.executed.items():
+        if call.name != CREATE or call.handle in claims or caller is not caller.host.process:
+            continue
+        delays = [delay for delay in world.history.delays if delay.reorders and delay.end_s > at_s - _LEASE_S]
+        may_be_deposed = any(delay.host in (caller.name, SERVERS) for delay in delays)
+        if not may_be_deposed and not world.history.changes_of("PersistentVolume", call.handle):
+            return f"leaves the volume {call.handle} at the driver"
+    return None
 
 
 def volume_is_reclaimed(world: World, state: State, volume: Object) -> str | None:
@@ -45,8 +81,29 @@ def attachment_is_needed(world: World, state: State, attachment: Object) -> str 
 
 def snapshot_is_taken(world: World, state: State, snapshot: Object) -> str | None:
     claim = state.get("PersistentVolumeClaim", snapshot["spec.source.persistentVolumeClaimName"], snapshot.namespace)
-    is_possible = claim and not claim.is_deleting and state.volume_of(claim)
-    return "is not taken" if is_possible and not snapshot["status.readyToUse"] else None
+    if snapshot["status.readyToUse"] or not (claim and not claim.is_deleting and state.volume_of(claim)):
+        return None
+    changes = world.history.changes_of("VolumeSnapshotContent", f"snapcontent-{snapshot.uid}")
+    return None if any(change.after is None or change.after.is_deleting for change in changes) else "is not taken"
+
+
+def snapshot_of(state: State, content: Object) -> Object | None:
+    uid = content["spec.volumeSnapshotRef.uid"]
+    return next((snapshot for snapshot in state.all("VolumeSnapshot") if snapshot.uid == uid), None)
+
+
+def _content_of(state: State, snapshot: Object) -> Object | None:
+    return state.get("VolumeSnapshotContent", f"snapcontent-{snapshot.uid}")
+
+
+def awaits_content(state: State, snapshot: Object) -> bool:
+    """Whether a snapshot has a content that is deleted with it."""
+    content = _content_of(state, snapshot)
+    return content is not None and content["spec.deletionPolicy"] == "Delete"
+
+
+def awaits_deleted_content(state: State, snapshot: Object) -> bool:
+    return awaits_content(state, snapshot) and _content_of(state, snapshot).is_deleting
 
 
 def is_attached(state: State, volume: Object) -> bool:
@@ -61,10 +118,10 @@ def waits_for_attacher(state: State, obj: Object) -> bool:
     return "persistentvolume" in message
 
 
-def is_copied(state: State, source: Object) -> bool:
-    """Whether a claim or a snapshot that is not ready names this one as its source."""
-    claims = [claim for claim in state.all("PersistentVolumeClaim") if claim["status.phase"] == "Pending"]
-    return any(claim["spec.dataSource.name"] == source.name for claim in claims)
+def awaits_copy(state: State, source: Object) -> bool:
+    """Whether a claim that waits for its volume names a claim or a snapshot as its source."""
+    claims = [claim for claim in state.all("PersistentVolumeClaim") if not claim["spec.volumeName"]]
+    return any(claim["spec.dataSource.name"] == source.name and not claim.is_deleting for claim in claims)
 
 
 def awaits_snapshot(state: State, claim: Object) -> bool:
@@ -86,11 +143,10 @@ def waits_for_volume(world: World, state: State, pod: Object) -> bool:
 
 
 def volumes_are_reported(world: World, state: State, node: Object) -> str | None:
-    mounted = {handle for (host, _), handle in world.driver.mounts.items() if host == node.name}
-    in_use = {name.rpartition("^")[2] for name in node["status.volumesInUse"] or ()}
+    in_use = handles_in_use(node)
     if not world.serves(node.name):
         return None
-    if mounted - in_use:
+    if not all(handle in in_use or was_swapped(world, handle) for handle in world.driver.mounted_on(node.name)):
         return "does not report a mounted volume as in use"
     if (in_use or node["status.volumesAttached"]) and not any(map(claim_names, state.pods_on(node.name))):
         is_stuck = any(attachment.is_deleting for attachment in state.all("VolumeAttachment"))

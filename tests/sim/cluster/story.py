@@ -13,11 +13,13 @@ from tests.sim.cluster.api.traffic import traffic_of
 from tests.sim.cluster.caches import damaged_informers, stale_informers, stale_servers
 from tests.sim.cluster.connections import HeldWrite
 from tests.sim.cluster.destructions import check_reasons
+from tests.sim.cluster.driver_faults import disturb_call
+from tests.sim.cluster.driver_rules import watch_driver
 from tests.sim.cluster.faults import FAULTS, Fault
 from tests.sim.cluster.goals import Complaint, complaints, missing_leaders
 from tests.sim.cluster.history import Change
 from tests.sim.cluster.limits import check_limits
-from tests.sim.cluster.plan import IDLE, MISLEAD, UNDO, WAIT, Plan, Step
+from tests.sim.cluster.plan import ABANDON_CALL, IDLE, KILL_CALLER, MISLEAD, UNDO, WAIT, Plan, Step
 from tests.sim.cluster.themes import Theme
 from tests.sim.cluster.users import User, Users
 from tests.sim.cluster.weather import Lag, Refusal, lasting
@@ -47,6 +49,7 @@ async def prepare(world: World, theme: Theme) -> None:
 async def tell(world: World, plan: Plan) -> None:
     rules = [check_lifecycle, check_lease, *([check_reasons, check_limits] if world.theme.controllers else ())]
     world.history.observers += [partial(rule, world) for rule in rules]
+    watch_driver(world)
     world.start_nodes(plan.seed)
     users, clients = Users(world), Clients(world, traffic_of(plan.theme))
     tasks, at_s = [], 0.0
@@ -83,6 +86,8 @@ async def _take_step(world: World, users: Users, step: Step) -> None:
         if step.action in FAULTS:
             world.scheduler.reach(f"the fault «{step.action}»" + " for long" * step.is_lasting)
             await FAULTS[step.action](Fault(world, step, held))
+        elif step.action in (ABANDON_CALL, KILL_CALLER):
+            await disturb_call(world, users, step)
         elif held and step.action == MISLEAD:
             await _mislead(world, users, step, held)
         elif held:

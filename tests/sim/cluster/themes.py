@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 import yaml
 
-from tests.sim.cluster import samples
+from tests.sim.cluster import driver, samples
 from tests.sim.cluster.api import samples as api_samples
 from tests.sim.cluster.samples import Sample
 
@@ -34,6 +34,7 @@ class Theme(NamedTuple):
     derived: Sequence[str] = ()  # further resources, which components make
     faults: Sequence[str] = ()  # besides those of all worlds
     blinds: Sequence[str] = ()  # further faults that last just as long as an episode of users
+    calls: Sequence[str] = ()  # of the driver, at which faults are aimed
     fixtures: Sequence[Sample] = ()
     namespace: str = "default"
     has_host_kubelets: bool = False  # with the parts of a real node, which mount volumes
@@ -87,7 +88,8 @@ THEMES = {
         episodes=16,
     ),
     "reservations": Theme(
-        [samples.LOCAL_VOLUME, samples.LOCAL_CLAIM, samples.DEVICE_CLAIM, *[samples.POD_WITH_RESERVATIONS] * 2],
+        # The pods come first, so that they race for each volume and device that appears.
+        [*[samples.POD_WITH_RESERVATIONS] * 2, samples.LOCAL_CLAIM, samples.DEVICE_CLAIM, samples.LOCAL_VOLUME],
         ["resourceclaim", "resourceclaim-release", *_CLAIM_CONTROLLERS, *_NODE_CONTROLLERS],
         components=["controllers", "scheduler", "scheduler"],
         fixtures=[samples.STORAGE_CLASS, samples.DEVICE_CLASS, samples.DEVICE_SLICE, samples.DEVICE_TEMPLATE],
@@ -101,13 +103,15 @@ THEMES = {
         episodes=24,
     ),
     "volumes": Theme(
-        [*[samples.VOLUME] * 2, samples.CLAIM, *[samples.POD_WITH_CLAIMS] * 2, samples.PLAIN_NODE],
+        [samples.VOLUME, samples.CLAIM, *[samples.POD_WITH_CLAIMS] * 2, samples.PLAIN_NODE],
         ["attachdetach", *_CLAIM_CONTROLLERS, *_NODE_CONTROLLERS],
         components=_WITH_STORAGE,
         derived=["volumeattachments", "csinodes"],
-        faults=["fail driver", "fail driver", "reboot", "lose node"],
+        faults=["fail driver", "reboot", "lose node"],
+        calls=[driver.ATTACH, driver.DETACH, driver.STAGE, driver.UNSTAGE, driver.PUBLISH, driver.UNPUBLISH],
         fixtures=[samples.STORAGE_CLASS],
         has_host_kubelets=True,
+        episodes=8,
     ),
     "services": Theme(
         [*[samples.SERVICE] * 3, *[samples.BACKEND] * 3, samples.SLICE, samples.SERVICE_RANGE, *_EXTERNAL],
@@ -126,12 +130,18 @@ THEMES = {
         episodes=16,
     ),
     "snapshots": Theme(
-        [samples.CLAIM_WITH_SOURCE, samples.SNAPSHOT],
+        [
+            *[samples.CLAIM_WITH_SOURCE] * 2,
+            *[samples.SNAPSHOT] * 2,
+            samples.PROVISIONED_VOLUME,
+            samples.SNAPSHOT_CONTENT,
+        ],
         [*_CLAIM_CONTROLLERS, "garbage"],
         components=["controllers", "storage", "storage"],
         nodes=0,
-        derived=["persistentvolumes", "customresourcedefinitions"],
-        faults=["fail driver", "fail driver", "fail driver"],
+        derived=["customresourcedefinitions"],
+        faults=["fail driver"],
+        calls=[*[driver.CREATE] * 2, driver.DELETE, driver.EXPAND, driver.CREATE_SNAPSHOT, driver.DELETE_SNAPSHOT],
         fixtures=[samples.STORAGE_CLASS, _SNAPSHOT_DEFINITION, samples.SNAPSHOT_CLASS],
         episodes=16,
     ),

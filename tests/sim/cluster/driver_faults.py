@@ -1,0 +1,84 @@
+"""Faults that wait for a call of the CSI driver, and let it and its repetitions fail for a while.
+
+A call that makes something mostly has its effect all the same, and one that removes something has none. Either way,
+there is something at the driver that the caller must not forget, although it ends, or users change their minds.
+"""
+
+import asyncio
+import contextlib
+from collections.abc import Iterator
+from random import Random
+
+from tests.sim.cluster import driver
+from tests.sim.cluster.driver import TIMEOUT, Call
+from tests.sim.cluster.objects import Object, State
+from tests.sim.cluster.plan import ABANDON_CALL, APPLY, Step
+from tests.sim.cluster.users import User, Users
+from tests.sim.cluster.world import World
+
+_REMOVALS = (driver.DELETE, driver.DETACH, driver.UNSTAGE, driver.UNPUBLISH, driver.DELETE_SNAPSHOT)
+_REACTION_S = 0.8  # of components, to a step of a user
+
+
+async def disturb_call(world: World, users: Users, step: Step) -> None:
+    rng = Random(step.seed)
+    call, caller = await world.driver.next_call(world.theme.calls[step.choice])
+    world.scheduler.reach(f"«{step.action}» at {call.name}")
+    with _failing(world, call, rng):
+        if step.action == ABANDON_CALL:
+            await _change_mind(world, users, call, rng)
+            await asyncio.sleep(_REACTION_S)
+            return
+        await asyncio.sleep(rng.choice((0.06, 1.1)))
+        if caller is not caller.host.process:
+            return
+        world.scheduler.tell(f"{caller.name} is killed")
+        with world.delaying(caller.name, reorders=False):
+            caller.host.kill()
+            try:
+                if rng.random() < 0.5:
+                    await asyncio.wait([world.loop.spawn(_change_mind(world, users, call, rng))], timeout=2)
+                await asyncio.sleep(0.1)
+            finally:
+                caller.host.revive()
+
+
+@contextlib.contextmanager
+def _failing(world: World, call: Call, rng: Random) -> Iterator[None]:
+    """A final error says that the call has never had an effect, and that a snapshot is not being taken."""
+    may_be_final = call not in world.driver.executed and call.name != driver.CREATE_SNAPSHOT
+    if call.name in _REMOVALS:
+        code = rng.choice(("UNAVAILABLE", "UNAVAILABLE", "INTERNAL"))
+    else:
+        code = "INTERNAL" if may_be_final and rng.random() < 0.1 else TIMEOUT
+    world.scheduler.tell(f"{call} fails with {code} for a while")
+    world.driver.failures[call] = code
+    try:
+        yield
+    finally:
+        world.driver.failures.pop(call, None)
+
+
+async def _change_mind(world: World, users: Users, call: Call, rng: Random) -> None:
+    """Delete what the call copies, and what it is for. Then, or after a removal, apply the manifests again."""
+    for obj in [] if call.name in _REMOVALS else _reasons(world.history.now, call):
+        sample = next(sample for sample in world.theme.samples if sample.kind.name == obj.kind)
+        await User(users, sample, rng).let_go(obj)
+        await User(users, sample, rng).delete(obj)
+        await asyncio.sleep(_REACTION_S)
+    await users.take(Step(APPLY, rng.getrandbits(32), 0))
+
+
+def _reasons(state: State, call: Call) -> list[Object]:
+    claims = state.all("PersistentVolumeClaim")
+    if call.node:
+        volumes = [volume for volume in state.all("PersistentVolume") if volume["spec.csi.volumeHandle"] == call.handle]
+        claims = [claim for claim in claims if state.volume_of(claim) in volumes]
+        return [pod for claim in claims for pod in state.pods_using(claim) if pod["spec.nodeName"] == call.node]
+    uid = call.handle.partition("-")[2]
+    for obj in (*claims, *state.all("VolumeSnapshot")):
+        if obj.uid == uid:
+            name = obj["spec.dataSource.name"] or obj["spec.source.persistentVolumeClaimName"]
+            source = state.get(obj["spec.dataSource.kind"] or "PersistentVolumeClaim", name, obj.namespace)
+            return [*filter(None, [source]), *state.pods_using(obj), obj]
+    return []
