@@ -89,3 +89,10 @@ def test_pvc_status_reports_controller_resize_errors_of_the_driver(code, states)
     reported = [change["status"] for _, change in writes.written]
     assert [one.get("allocatedResourceStatuses", {}).get("storage") for one in reported] == states
     assert [one["conditions"][0]["type"] for one in reported] == ["ControllerResizeError"] * len(states)
+
+
+def test_claim_is_reconciled_when_its_volume_reaches_the_cache_after_it():
+    config = SimpleNamespace(driver=CsiDriverInfo("a", None, grows_on_nodes=True))
+    watches = [watch for watch in VolumeResizer(context(config)).watches() if watch.kind.plural == "persistentvolumes"]
+    late = volume(phase="Bound", claimRef=held())
+    assert [list(watch.keys(late)) for watch in watches] == [["d/c"]]

@@ -6,7 +6,7 @@ from typing import Any
 import msgspec
 from google.protobuf.message import Message
 
-from minik8s.api.core_v1 import PERSISTENTVOLUMECLAIMS, PersistentVolumeClaim
+from minik8s.api.core_v1 import PERSISTENTVOLUMECLAIMS, PersistentVolume, PersistentVolumeClaim
 from minik8s.api.volumes import volume_matching
 from minik8s.client import context
 from minik8s.client.context import Watch
@@ -15,7 +15,7 @@ from minik8s.client.csi_connection import CsiConnection, CsiConnectionError
 from minik8s.client.leader import LeaderElectionTiming
 from minik8s.wire.csi import csi_pb2 as csi
 
-__all__ = ["Config", "Context", "CsiDriverInfo", "Watch", "write_claim_status"]
+__all__ = ["Config", "Context", "CsiDriverInfo", "Watch", "claim_ref_keys", "write_claim_status"]
 
 Can = csi.ControllerServiceCapability.RPC.Type
 
@@ -46,6 +46,12 @@ class Config(msgspec.Struct, frozen=True):
 
 Context = context.Context[Config]
 """The configuration, API client and informers that every storage controller receives."""
+
+
+def claim_ref_keys(volume: PersistentVolume) -> list[str]:
+    """Returns the key of the claim that a volume is reserved for, if there is one."""
+    held = volume.spec.claimRef if volume.spec else None
+    return [f"{held.namespace}/{held.name}"] if held else []
 
 
 async def write_claim_status(claim: PersistentVolumeClaim, status: dict[str, Any], writes: Writes) -> None:

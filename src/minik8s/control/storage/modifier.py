@@ -15,7 +15,7 @@ from minik8s.api.volumes import volume_matching
 from minik8s.client.controller import Writes
 from minik8s.client.csi_connection import CsiConnectionError
 from minik8s.client.events import NORMAL, WARNING
-from minik8s.control.storage.context import Can, Context, Watch, write_claim_status
+from minik8s.control.storage.context import Can, Context, Watch, claim_ref_keys, write_claim_status
 from minik8s.wire.csi import csi_pb2 as csi
 
 _INFEASIBLE = ("INVALID_ARGUMENT", "OUT_OF_RANGE", "NOT_FOUND")
@@ -38,7 +38,7 @@ class VolumeModifier:
             return ()
         return (
             Watch(PERSISTENTVOLUMECLAIMS, lambda claim: [key_of(claim)]),
-            Watch(PERSISTENTVOLUMES, _claim_ref_keys),
+            Watch(PERSISTENTVOLUMES, claim_ref_keys),
             Watch(VOLUMEATTRIBUTESCLASSES, lambda _: list(self._claims.items)),
         )
 
@@ -99,8 +99,3 @@ class VolumeModifier:
 
     def _emit_event(self, claim: PersistentVolumeClaim, type_: str, reason: str, message: str) -> None:
         self._events.event(claim, type_, reason, message, component=f"external-resizer {self._driver.name}")
-
-
-def _claim_ref_keys(volume: PersistentVolume) -> list[str]:
-    held = volume.spec.claimRef if volume.spec else None
-    return [f"{held.namespace}/{held.name}"] if held else []

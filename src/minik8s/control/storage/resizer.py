@@ -24,7 +24,7 @@ from minik8s.client.csi_capability import persistent_volume_capability
 from minik8s.client.csi_connection import CsiConnectionError
 from minik8s.client.csi_secrets import read_secret
 from minik8s.client.events import NORMAL, WARNING
-from minik8s.control.storage.context import Can, Context, Watch, write_claim_status
+from minik8s.control.storage.context import Can, Context, Watch, claim_ref_keys, write_claim_status
 from minik8s.kit.time.clock import timestamp
 from minik8s.wire.csi import csi_pb2 as csi
 
@@ -48,8 +48,9 @@ class VolumeResizer:
         self._volumes = context.informer(PERSISTENTVOLUMES)
 
     def watches(self) -> Iterable[Watch]:
-        can_grow = Can.EXPAND_VOLUME in self._driver.abilities or self._driver.grows_on_nodes
-        return (Watch(PERSISTENTVOLUMECLAIMS, lambda claim: [key_of(claim)]),) if can_grow else ()
+        if Can.EXPAND_VOLUME not in self._driver.abilities and not self._driver.grows_on_nodes:
+            return ()
+        return (Watch(PERSISTENTVOLUMECLAIMS, lambda claim: [key_of(claim)]), Watch(PERSISTENTVOLUMES, claim_ref_keys))
 
     async def reconcile(self, key: str, writes: Writes) -> float | None:
         claim = self._claims.get(key)
