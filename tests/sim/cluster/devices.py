@@ -5,13 +5,23 @@ from tests.sim.cluster.objects import DEVICES, Object, State, is_finished
 from tests.sim.cluster.views import may_be_reordered
 from tests.sim.cluster.world import World
 
+PROTECTION = "resource.kubernetes.io/delete-protection"
+
 
 def check_claim(world: World, change: Change) -> None:
     claim, state = change.after, world.history.now
-    if change.before is None or not change.writer.is_component:
+    if not change.writer.is_component:
         return
+    if change.before is None:
+        _check_creation(world, change)
+        return
+    is_left = consumers(change.before) and not consumers(claim) and change.writer.component == "controllers"
+    if is_left and _device(claim) and PROTECTION in claim.finalizers:
+        world.fail("a device is free after its pods", f"{change.writer.host} leaves {claim} its device", claim)
     if _device(claim) and not _device(change.before):
         world.scheduler.reach("an allocated device")
+        if not any(PROTECTION in other.obj.finalizers for other in _changes(world, claim)):
+            world.fail("a device stays with its pod", f"{claim} gets a device before its finalizer", claim)
         rivals = [other for other in state.all(claim.kind) if _device(other) == _device(claim)]
         if len(rivals) > 1 and not may_be_reordered(world.history, "scheduler", change.at_s):
             world.fail("a device is given out once", f"{claim} gets {_device(claim)}", *rivals)
@@ -20,6 +30,19 @@ def check_claim(world: World, change: Change) -> None:
         is_running = pod.uid in dropped and pod["spec.nodeName"] and not is_finished(pod)
         if is_running and not may_be_reordered(world.history, "scheduler", change.at_s):
             world.fail("a device stays with its pod", f"{change.writer.host} takes {claim} from {pod}", claim, pod)
+
+
+def _check_creation(world: World, change: Change) -> None:
+    pod = world.history.now.owner(change.after, change.after.controller)
+    claims = world.history.now.controlled("ResourceClaim", pod) if pod else []
+    untouched = [claim for claim in claims if all(other.writer.is_component for other in _changes(world, claim))]
+    if sum(not claim.is_deleting for claim in untouched) > 1:
+        if not may_be_reordered(world.history, "controllers", change.at_s):
+            world.fail("a device is given out once", f"{pod} gets a second claim from its template", pod, *claims)
+
+
+def _changes(world: World, claim: Object) -> list[Change]:
+    return [change for change in world.history.changes_of(claim.kind, claim.name) if change.obj.uid == claim.uid]
 
 
 def check_binding(world: World, change: Change) -> None:

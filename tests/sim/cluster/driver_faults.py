@@ -11,8 +11,8 @@ from random import Random
 
 from tests.sim.cluster import driver
 from tests.sim.cluster.driver import TIMEOUT, Call
-from tests.sim.cluster.objects import Object, State
-from tests.sim.cluster.plan import ABANDON_CALL, APPLY, Step
+from tests.sim.cluster.objects import Object, State, claim_names, is_active
+from tests.sim.cluster.plan import ABANDON_CALL, APPLY, KILL_CALLER, REPLACE_IN_USE, Step
 from tests.sim.cluster.users import User, Users
 from tests.sim.cluster.world import World
 
@@ -20,18 +20,19 @@ _REMOVALS = (driver.DELETE, driver.DETACH, driver.UNSTAGE, driver.UNPUBLISH, dri
 _REACTION_S = 0.8  # of components, to a step of a user
 
 
-async def disturb_call(world: World, users: Users, step: Step) -> None:
+async def abandon_call(world: World, users: Users, step: Step) -> None:
+    call, _ = await world.driver.next_call(world.theme.calls[step.choice])
     rng = Random(step.seed)
-    call, caller = await world.driver.next_call(world.theme.calls[step.choice])
-    world.scheduler.reach(f"«{step.action}» at {call.name}")
     with _failing(world, call, rng):
-        if step.action == ABANDON_CALL:
-            await _change_mind(world, users, call, rng)
-            await asyncio.sleep(_REACTION_S)
-            return
+        await _change_mind(world, users, call, rng)
+        await asyncio.sleep(_REACTION_S)
+
+
+async def kill_caller(world: World, users: Users, step: Step) -> None:
+    call, caller = await world.driver.next_call(world.theme.calls[step.choice])
+    rng = Random(step.seed)
+    with _failing(world, call, rng):
         await asyncio.sleep(rng.choice((0.06, 1.1)))
-        if caller is not caller.host.process:
-            return
         world.scheduler.tell(f"{caller.name} is killed")
         with world.delaying(caller.name, reorders=False):
             caller.host.kill()
@@ -41,6 +42,31 @@ async def disturb_call(world: World, users: Users, step: Step) -> None:
                 await asyncio.sleep(0.1)
             finally:
                 caller.host.revive()
+
+
+async def replace_in_use(world: World, users: Users, step: Step) -> None:
+    rng = Random(step.seed)
+    while not (mounted := _mounted(world)):
+        await world.driver.next_call(driver.PUBLISH)
+        await asyncio.sleep(0.1)
+    obj = rng.choice(mounted)[step.choice]
+    await _user_of(world, users, obj, rng).replace(obj)
+
+
+def _mounted(world: World) -> list[tuple[Object, Object, Object]]:
+    """Return the PersistentVolume, the claim and the Node of each volume of a pod that is to stay."""
+    state, mounted = world.history.now, []
+    for pod in filter(is_active, state.all("Pod")):
+        node = state.get("Node", pod["spec.nodeName"])
+        claim = state.get("PersistentVolumeClaim", claim_names(pod)[0], pod.namespace)
+        volume = state.volume_of(claim)
+        if node and volume and volume["spec.csi.volumeHandle"] in world.driver.mounted_on(node.name):
+            mounted.append((volume, claim, node))
+    return mounted
+
+
+def _user_of(world: World, users: Users, obj: Object, rng: Random) -> User:
+    return User(users, next(sample for sample in world.theme.samples if sample.kind.name == obj.kind), rng)
 
 
 @contextlib.contextmanager
@@ -62,9 +88,9 @@ def _failing(world: World, call: Call, rng: Random) -> Iterator[None]:
 async def _change_mind(world: World, users: Users, call: Call, rng: Random) -> None:
     """Delete what the call copies, and what it is for. Then, or after a removal, apply the manifests again."""
     for obj in [] if call.name in _REMOVALS else _reasons(world.history.now, call):
-        sample = next(sample for sample in world.theme.samples if sample.kind.name == obj.kind)
-        await User(users, sample, rng).let_go(obj)
-        await User(users, sample, rng).delete(obj)
+        user = _user_of(world, users, obj, rng)
+        await user.let_go(obj)
+        await user.delete(obj)
         await asyncio.sleep(_REACTION_S)
     await users.take(Step(APPLY, rng.getrandbits(32), 0))
 
@@ -82,3 +108,6 @@ def _reasons(state: State, call: Call) -> list[Object]:
             source = state.get(obj["spec.dataSource.kind"] or "PersistentVolumeClaim", name, obj.namespace)
             return [*filter(None, [source]), *state.pods_using(obj), obj]
     return []
+
+
+DRIVER_FAULTS = {ABANDON_CALL: abandon_call, KILL_CALLER: kill_caller, REPLACE_IN_USE: replace_in_use}

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 
 from tests.sim.cluster import devices, driver_rules, jobs, placement, rollouts
 from tests.sim.cluster.history import Change
-from tests.sim.cluster.objects import Object, is_active, is_finished, is_ready
+from tests.sim.cluster.objects import Object, claim_names, is_active, is_finished, is_ready
 from tests.sim.cluster.views import earliest_cached_s
 from tests.sim.cluster.world import World
 
@@ -123,8 +123,15 @@ def _check_claim(world: World, change: Change) -> None:
     claim = change.after
     if claim["status.phase"] != "Bound" or not change.before or change.before["status.phase"] != "Pending":
         return
-    if not any(state.volume_of(state.version_of(claim)) for state in world.history.states()):
-        world.fail("a volume is given out once", f"{claim} is bound to a volume that was never reserved for it", claim)
+    volumes = [other.obj for other in world.history.changes_of("PersistentVolume", claim["spec.volumeName"])]
+    if not any(volume["spec.claimRef.uid"] == claim.uid and volume["status.phase"] == "Bound" for volume in volumes):
+        world.fail("a volume is given out once", f"{claim} is bound to a volume that was never bound to it", claim)
+
+
+def _check_claims_of_pod(world: World, change: Change) -> None:
+    for name in claim_names(change.obj) if change.writer.subresource == "binding" else ():
+        if not any(other.obj["spec.volumeName"] for other in world.history.changes_of("PersistentVolumeClaim", name)):
+            world.fail("a pod gets a node that fits", f"{change.obj} is bound before its claim {name}", change.obj)
 
 
 def _check_volume(world: World, change: Change) -> None:
@@ -138,7 +145,8 @@ def _check_volume(world: World, change: Change) -> None:
         and not claim["spec.volumeName"]
     ):
         is_small = volume["spec.capacity.storage"] < claim["spec.resources.requests.storage"]
-        if is_small or (volume["spec.storageClassName"] or "") != claim["spec.storageClassName"]:
+        is_foreign = (volume["spec.storageClassName"] or "") != claim["spec.storageClassName"]
+        if is_small or is_foreign or volume.is_deleting:
             world.fail("a claim gets a volume that fits", f"{change.writer.host} gives {volume} to {claim}", volume)
     if not uid or uid == change.after["spec.claimRef.uid"] or not change.writer.is_component:
         return
@@ -158,6 +166,7 @@ _CHECKS = {
         placement.check_rejection,
         devices.check_binding,
         driver_rules.check_start,
+        _check_claims_of_pod,
         rollouts.check_pod,
         jobs.check_release,
         _check_phase,

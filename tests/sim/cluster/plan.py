@@ -19,6 +19,8 @@ MISLEAD = "mislead"
 REUSE = "reuse name"
 ABANDON_CALL, KILL_CALLER = "abandon call", "kill caller"
 """A call of the driver fails for a while. Meanwhile users change their minds, or the caller is killed."""
+REPLACE_IN_USE = "replace in use"
+"""A user replaces the PersistentVolume, the claim or the Node of a volume that is mounted."""
 _ACTIONS = (
     *("create", "delete", "delete", "delete slowly", "delete slowly", "create again", "create again", "replace"),
     *("hold", "let go", "add owner", "add owner", "remove owners", "force"),
@@ -108,9 +110,12 @@ def _apply_manifests(rng: random.Random, theme: Theme) -> Iterator[Step]:
 def _disturb_calls(rng: random.Random, theme: Theme, end_s: float) -> Iterator[Step]:
     """Yield the faults that wait for a call of the driver. Each call gets its turn, however rare it is."""
     for choice in range(len(theme.calls)):
-        for action, share in ((ABANDON_CALL, 0.9), (KILL_CALLER, 0.7)):
-            if rng.random() < share:
-                yield Step(action, rng.getrandbits(32), end_s * rng.random() ** 2 / 2, choice=choice)
+        yield Step(ABANDON_CALL, rng.getrandbits(32), end_s * rng.random() ** 3 / 3, choice=choice)
+        if rng.random() < 0.7:  # It comes later, as a caller that is killed may forget an abandoned call.
+            yield Step(KILL_CALLER, rng.getrandbits(32), end_s * rng.uniform(0.2, 0.5), choice=choice)
+    for choice in range(3 * bool(theme.calls and theme.nodes)):
+        if rng.random() < 0.8:  # Little is expected of a volume afterwards.
+            yield Step(REPLACE_IN_USE, rng.getrandbits(32), end_s * rng.uniform(0.5, 0.9), choice=choice)
 
 
 def _use(rng: random.Random, theme: Theme, actions: list[str], at_s: float) -> Iterator[Step]:

@@ -13,13 +13,13 @@ from tests.sim.cluster.api.traffic import traffic_of
 from tests.sim.cluster.caches import damaged_informers, stale_informers, stale_servers
 from tests.sim.cluster.connections import HeldWrite
 from tests.sim.cluster.destructions import check_reasons
-from tests.sim.cluster.driver_faults import disturb_call
+from tests.sim.cluster.driver_faults import DRIVER_FAULTS
 from tests.sim.cluster.driver_rules import watch_driver
 from tests.sim.cluster.faults import FAULTS, Fault
 from tests.sim.cluster.goals import Complaint, complaints, missing_leaders
 from tests.sim.cluster.history import Change
 from tests.sim.cluster.limits import check_limits
-from tests.sim.cluster.plan import ABANDON_CALL, IDLE, KILL_CALLER, MISLEAD, UNDO, WAIT, Plan, Step
+from tests.sim.cluster.plan import IDLE, MISLEAD, UNDO, WAIT, Plan, Step
 from tests.sim.cluster.themes import Theme
 from tests.sim.cluster.users import User, Users
 from tests.sim.cluster.weather import Lag, Refusal, lasting
@@ -86,8 +86,8 @@ async def _take_step(world: World, users: Users, step: Step) -> None:
         if step.action in FAULTS:
             world.scheduler.reach(f"the fault «{step.action}»" + " for long" * step.is_lasting)
             await FAULTS[step.action](Fault(world, step, held))
-        elif step.action in (ABANDON_CALL, KILL_CALLER):
-            await disturb_call(world, users, step)
+        elif step.action in DRIVER_FAULTS:
+            await DRIVER_FAULTS[step.action](world, users, step)
         elif held and step.action == MISLEAD:
             await _mislead(world, users, step, held)
         elif held:
