@@ -36,9 +36,9 @@ def _check_creation(world: World, change: Change) -> None:
     pod = world.history.now.owner(change.after, change.after.controller)
     claims = world.history.now.controlled("ResourceClaim", pod) if pod else []
     untouched = [claim for claim in claims if all(other.writer.is_component for other in _changes(world, claim))]
-    if sum(not claim.is_deleting for claim in untouched) > 1:
-        if not may_be_reordered(world.history, "controllers", change.at_s):
-            world.fail("a device is given out once", f"{pod} gets a second claim from its template", pod, *claims)
+    is_late = may_be_reordered(world.history, "controllers", change.at_s)
+    if sum(not claim.is_deleting for claim in untouched) > 1 and not is_late:
+        world.fail("a device is given out once", f"{pod} gets a second claim from its template", pod, *claims)
 
 
 def _changes(world: World, claim: Object) -> list[Change]:

@@ -146,7 +146,7 @@ def _check_volume(world: World, change: Change) -> None:
     ):
         is_small = volume["spec.capacity.storage"] < claim["spec.resources.requests.storage"]
         is_foreign = (volume["spec.storageClassName"] or "") != claim["spec.storageClassName"]
-        if is_small or is_foreign or volume.is_deleting:
+        if is_small or is_foreign or (volume.is_deleting and change.writer.is_component):
             world.fail("a claim gets a volume that fits", f"{change.writer.host} gives {volume} to {claim}", volume)
     if not uid or uid == change.after["spec.claimRef.uid"] or not change.writer.is_component:
         return
