@@ -4,6 +4,8 @@ Each watch lags by itself, and a write can be held or lose its response. Faults 
 after the component has read and decided.
 """
 
+import asyncio
+import math
 from collections import Counter
 from collections.abc import AsyncIterator, Sequence
 from contextvars import ContextVar
@@ -22,6 +24,7 @@ SERVER_HOSTS = ("apiserver-0", "apiserver-1")
 WRITES, CREATES, DESTROYS, DELETES = "writes", "creates", "destroys", "deletes"
 IS_WORKER: ContextVar[bool] = ContextVar("is_worker", default=False)
 """Whether a task works on the keys of a queue."""
+_DOUBT_S = 0.45
 _ROUTINE = ("leases", "events")
 _TAKEN = (b"finalizers", b"ownerReferences", b"claimRef", b"volumesAttached", b"DisruptionTarget")
 
@@ -110,9 +113,16 @@ class FaultyConnection:
         outcome = self._world.weather.mishaps[0].draw((host.component, *_kind_of_write(request)), names_pod=names_pod)
         if outcome:
             self._world.scheduler.tell(f"{write_rules.describe(host.name, request)}, with the outcome: {outcome}")
-        if outcome and outcome != LOST:
+        if outcome == LOST and request.verb not in ("get", "list"):
+            self._world.loop.spawn(self._delay_event(request.resource))
+        elif outcome and outcome != LOST:
             raise errors.StatusError(outcome, "the request is refused")
         return outcome == LOST
+
+    async def _delay_event(self, resource: str) -> None:
+        """Keep the sender of a write in doubt."""
+        with self._world.lagging(Lag(self._process.name, resource, math.inf)):
+            await asyncio.sleep(_DOUBT_S)
 
     def _refuse_some(self, *, is_write: bool) -> None:
         for refusal in self._world.weather.refusals:

@@ -20,6 +20,7 @@ from tests.sim.cluster.world import World
 
 _DURATIONS_S = (0.3, 1, 1, 1, 2, 2, 2, 2, 3, 3, 6, 12, 20)  # The last one outlasts a Lease.
 _BRIEF_DURATIONS_S = (0.1, 0.5, 1, 1, 2, 4)
+_OUTWAIT_S = 11.5  # Components wait ten seconds for a cache.
 _OUTCOMES = ("TooManyRequests", "InternalError", "ServiceUnavailable", "ServiceUnavailable", LOST, LOST)
 
 
@@ -33,18 +34,28 @@ class Fault:
         self._duration_s = math.inf if step.is_lasting else step.span_s or self._rng.choice(durations_s)
 
     async def lag(self) -> None:
-        """Let watches stand still, mostly those of what a user is about to change, at one component or at all."""
+        """Let some watches stand still, at one component or at all."""
         theme, rng = self._world.theme, self._rng
         changed = theme.samples[self._step.sample].kind.plural
         others = [other for other in theme.resources if other != changed] or [changed]
-        resources = rng.choice((*[[changed]] * 3, [rng.choice(others)], [rng.choice(others)], others))
+        resources = rng.choice(([changed], [rng.choice(others)], [rng.choice(others)], others, others))
         present = [*theme.components, *["kubelet"] * bool(theme.nodes)]
         components = rng.choice((dict.fromkeys(present), ["controllers"], [rng.choice(present)]))
-        hosts = [host.name for host in self._world.hosts.values() if host.component in components]
-        await self._hold_back(hosts, resources, passes=rng.choice((0, 0, 0, 1, 1, 2)))
+        await self._hold_back(self._instances(*components), resources, passes=rng.choice((0, 0, 0, 1)))
+
+    async def hide_step(self) -> None:
+        """Keep a user's next step from all components, or all of it but its beginning."""
+        theme = self._world.theme
+        resources = [theme.samples[self._step.sample].kind.plural]
+        passes = self._rng.choice((0, 0, 1, 1, 2))
+        await self._hold_back(self._instances(*theme.components, "kubelet"), resources, passes=passes)
+
+    async def outwait(self) -> None:
+        self._duration_s = _OUTWAIT_S
+        await self._hold_back(self._instances(*self._world.theme.components), self._world.theme.resources, passes=1)
 
     async def hide_write(self) -> None:
-        """Let a write succeed, and keep it from its sender's cache. A long fault outlasts the sender's patience."""
+        """Let a write succeed, and keep it from its sender's cache."""
         self._held.release()
         await self._hold_back([self._held.host.name], [self._held.request.resource])
 
@@ -66,7 +77,7 @@ class Fault:
         theme, rng = self._world.theme, self._rng
         component = rng.choice(("controllers", *theme.components))
         delays_s = {resource: rng.choice((0, 0.4, 0.8, 1.5)) for resource in theme.resources}
-        hosts = [host.name for host in self._world.hosts.values() if host.component == component]
+        hosts = self._instances(component)
         with self._world.lagging(*(Lag(host, *lag) for host, lag in itertools.product(hosts, delays_s.items()))):
             await self._last(f"the watches at {component} are late by the seconds {delays_s}")
 
@@ -120,7 +131,8 @@ class Fault:
     async def restart(self) -> None:
         """Keep a leader or a kubelet down while a user acts. It then finds a state without its events."""
         world = self._world
-        component = self._rng.choice(("controllers", "controllers", *world.theme.components, *world.nodes))
+        components = [*dict.fromkeys(world.theme.components), *world.nodes]
+        component = components[self._step.choice % len(components)]
         self._target = world.hosts.get(component) or world.leader(component)
         await self.kill()
 
@@ -258,6 +270,9 @@ class Fault:
         name = self._choose_member()
         with self._world.delaying(SERVERS), self._cutting([name], list(self._world.store.members.machines)):
             await self._last(f"the store's member {name} is cut off from its peers")
+
+    def _instances(self, *components: str) -> list[str]:
+        return [host.name for host in self._world.hosts.values() if host.component in components]
 
     async def _hold_back(self, hosts: Sequence[str], resources: Sequence[str], *, passes: int = 0) -> None:
         now_s = self._world.scheduler.now_s

@@ -73,7 +73,7 @@ class Delay:
     start_s: float
     end_s: float = math.inf
     reorders: bool = False  # A write may take effect after its sender, or a successor, has gone on without it.
-    breaks_watches: bool = True  # Then they may wait long for their next attempt.
+    breaks_watches: bool = True  # Then they, and requests, may wait for their next attempt.
 
 
 class History:
@@ -161,7 +161,8 @@ class History:
         """Return when a host may have read what it acts on now, if that takes `work_s` without faults."""
         earliest_s = self._scheduler.now_s - work_s
         for delay in reversed(self.delays):
-            if delay.host in (host, SERVERS) and delay.end_s + max(0, _RECONNECT_S - work_s) >= earliest_s:
+            reconnect_s = max(0, _RECONNECT_S - work_s) if delay.breaks_watches else 0
+            if delay.host in (host, SERVERS) and delay.end_s + reconnect_s >= earliest_s:
                 earliest_s = min(earliest_s, delay.start_s - work_s)
         return earliest_s
 

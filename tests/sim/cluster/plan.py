@@ -21,18 +21,21 @@ ABANDON_CALL, KILL_CALLER = "abandon call", "kill caller"
 """A call of the driver fails for a while. Meanwhile users change their minds, or the caller is killed."""
 REPLACE_IN_USE = "replace in use"
 """A user replaces the PersistentVolume, the claim or the Node of a volume that is mounted."""
+OUTWAIT = "outwait"
+"""Watches stand still for longer than components wait for a cache. The run waits for its end."""
 _ACTIONS = (
     *("create", "delete", "delete", "delete slowly", "delete slowly", "create again", "create again", "replace"),
     *("hold", "let go", "add owner", "add owner", "remove owners", "force"),
 )
+_REUSES = (REUSE, "replace", "create again")
+_DELETIONS = ("delete", "delete slowly", "force")
 _FAULTS = (
     *("kill", "freeze", "cut", "lose responses", "fail requests", "fail requests", "break connections"),
     *("lag store", "cut store", "compact"),
 )
 # What happens while a write is held: a step of a user, or a fault of its component.
-_INTERFERENCES = (*[MISLEAD] * 5, UNDO, UNDO, "replace", REUSE, "change", "change", "delete", "remove owners")
-_INTERRUPTIONS = (*["kill"] * 3, *["lose responses"] * 3, "hide write", "hide write", "freeze", "fail requests")
-_PATIENCE_S = 11.5  # Components wait ten seconds for a cache.
+_INTERFERENCES = (MISLEAD, UNDO, UNDO, "replace", REUSE, "change", "change", "delete", "remove owners")
+_INTERRUPTIONS = (*["kill"] * 3, *["lose responses"] * 2, "hide write", "freeze", "fail requests")
 _LASTING_FAULTS = ("cut store", "cut store", "lag store", "kill", "freeze", "cut")
 _LASTING_FAULTS_OF_THEMES = ("fail webhooks", "lose node", "kill member")
 _SETUP_S = 2.0
@@ -77,18 +80,24 @@ def draw_plan(seed: int, theme_name: str | None = None) -> Plan:
     if rng.random() < 0.85:
         steps.append(Step("mishaps", rng.getrandbits(32), rng.choice((0.45, _SETUP_S))))
     at_s = _SETUP_S
-    for _ in range(theme.episodes):
+    upheaval = rng.randrange(theme.episodes)
+    for number in range(theme.episodes):
         if rng.random() < theme.idleness:
             steps += [Step(IDLE, 0, at_s), Step(APPLY, rng.getrandbits(32), at_s)]
+        if number == upheaval:
+            steps += [*_upheave(rng, theme, at_s + 0.1), Step(WAIT, 0, at_s := at_s + 0.8)]
+            continue
         episode = list(_use(rng, theme, actions, at_s + 0.1))
-        if rng.random() < 0.55:
-            episode[0] = _maybe_reuse_name(rng, theme, episode[0])
-            steps.append(_blind(rng, theme, episode))
+        steps += _blind(rng, theme, episode)
         steps += [*_disturb(rng, rng.choice((episode[0], episode[0], episode[-1])), faults), *episode]
         at_s = episode[-1].at_s + rng.choice((0.1, 0.3))
         if rng.random() < 0.7:
             steps.append(Step(WAIT, 0, at_s))
     steps += _disturb_calls(rng, theme, at_s)
+    if rng.random() < 0.6:
+        steps += [Step(APPLY, rng.getrandbits(32), at_s + 0.1), Step(OUTWAIT, rng.getrandbits(32), at_s + 0.05)]
+        steps += _change_some(rng, theme, at_s + 0.1)
+        at_s += 0.4
     if rng.random() < 0.35:
         lasting = [*_LASTING_FAULTS, *(fault for fault in _LASTING_FAULTS_OF_THEMES * 4 if fault in theme.faults)]
         steps.append(Step(rng.choice(lasting), rng.getrandbits(32), at_s * rng.uniform(0.7, 1), is_lasting=True))
@@ -127,7 +136,9 @@ def _use(rng: random.Random, theme: Theme, actions: list[str], at_s: float) -> I
         sample = theme.samples[place]
         changes = ["change"] * min(3 * len(sample.fields), 12)
         action = rng.choice([*actions, *sample.actions, *sample.actions, *changes])
-        if rng.random() < 0.17:
+        if sample.names and not number and rng.random() < 0.25:
+            action = rng.choice((REUSE, REUSE, REUSE, "replace", "delete", "delete"))
+        elif rng.random() < 0.17:
             action = UNDO if number and rng.random() < 0.6 else APPLY
         yield Step(action, rng.getrandbits(32), at_s, place, choice)
         at_s += rng.choice((0.002, 0.05, 0.2, 0.6))
@@ -136,18 +147,33 @@ def _use(rng: random.Random, theme: Theme, actions: list[str], at_s: float) -> I
             return
 
 
-def _maybe_reuse_name(rng: random.Random, theme: Theme, step: Step) -> Step:
-    if theme.samples[step.sample].names and rng.random() < 0.4:
-        return step._replace(action=rng.choice((REUSE, REUSE, REUSE, "replace", "delete")))
-    return step
+def _upheave(rng: random.Random, theme: Theme, at_s: float) -> Iterator[Step]:
+    """Yield steps on most kinds at once, while components are down. These then find a state without its events."""
+    for choice in range(len(set(theme.components)) + theme.nodes):
+        if choice == 0 or rng.random() < 0.35:
+            yield Step("restart", rng.getrandbits(32), at_s - 0.02, choice=choice, span_s=0.5)
+    for place, sample in enumerate(theme.samples):
+        if theme.samples.index(sample) == place and rng.random() < 0.6:
+            action = rng.choice((REUSE, REUSE, "delete", "delete", "change") if sample.names else ("change", "delete"))
+            yield Step(action, rng.getrandbits(32), at_s + 0.01 * place, place, rng.randrange(12))
 
 
-def _blind(rng: random.Random, theme: Theme, episode: list[Step]) -> Step:
-    """Return a fault that lasts as long as an episode: watches or writes stand still, or a component is down."""
+def _blind(rng: random.Random, theme: Theme, episode: list[Step]) -> Iterator[Step]:
+    """Yield the fault that hides an episode: watches or writes stand still, or a component is down or misled."""
     first = episode[0]
-    fault = rng.choice(("lag", "lag", "lag", "lag", "restart", "stall writes", *theme.blinds))
-    span_s = episode[-1].at_s - first.at_s + rng.choice((0.5, 1.2, 1.2, 2) if fault == "lag" else (0.3, 0.6))
-    return first._replace(action=fault, seed=rng.getrandbits(32), at_s=first.at_s - 0.02, span_s=round(span_s, 2))
+    if first.action in _REUSES:
+        actions = (*["hide step"] * 7, "lag", "restart")
+    elif first.action in _DELETIONS:
+        actions = (*[MISLEAD] * 4, "hide step", "lag", "restart", "")
+    else:
+        actions = (MISLEAD, MISLEAD, "hide step", "lag", "lag", "", "", "")
+    action = rng.choice((*actions, "stall writes", *theme.blinds))
+    fault = first._replace(action=action, seed=rng.getrandbits(32), at_s=first.at_s - 0.02)
+    span_s = episode[-1].at_s - first.at_s + rng.choice((0.7, 1.2, 2) if action in ("lag", "hide step") else (0.3, 0.6))
+    if action == MISLEAD:
+        yield fault._replace(moment=rng.choice((DESTROYS, DELETES)))
+    elif action:
+        yield fault._replace(span_s=round(span_s, 2), choice=rng.choice((0, first.choice)))
 
 
 def _change_some(rng: random.Random, theme: Theme, at_s: float) -> Iterator[Step]:
@@ -163,12 +189,11 @@ def _disturb(rng: random.Random, step: Step, faults: list[str]) -> Iterator[Step
         yield step._replace(action=rng.choice(faults), seed=rng.getrandbits(32), at_s=step.at_s - lead_s)
         if rng.random() < 0.5:  # Work piles up during the fault.
             yield Step(APPLY, rng.getrandbits(32), step.at_s + 0.15)
-    if rng.random() < 0.45:
+    if rng.random() < 0.3:
         action = rng.choice(_INTERFERENCES)
         moment = rng.choice((DESTROYS, DELETES) if action == MISLEAD else (DESTROYS, DELETES, CREATES, WRITES))
         yield step._replace(action=action, seed=rng.getrandbits(32), moment=moment)
-    if rng.random() < 0.35:
+    if rng.random() < 0.25:
         action, moment = rng.choice(_INTERRUPTIONS), rng.choice((DESTROYS, CREATES, WRITES, WRITES))
-        span_s = rng.choice((0.1, 0.5, 1.2, _PATIENCE_S if action == "hide write" else 2))
-        span_s = 0 if action == "freeze" else span_s
+        span_s = 0 if action == "freeze" else rng.choice((0.1, 0.5, 1.2, 2))
         yield step._replace(action=action, seed=rng.getrandbits(32), moment=moment, span_s=span_s)

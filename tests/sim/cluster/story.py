@@ -19,7 +19,7 @@ from tests.sim.cluster.faults import FAULTS, Fault
 from tests.sim.cluster.goals import Complaint, complaints, missing_leaders
 from tests.sim.cluster.history import Change
 from tests.sim.cluster.limits import check_limits
-from tests.sim.cluster.plan import IDLE, MISLEAD, UNDO, WAIT, Plan, Step
+from tests.sim.cluster.plan import IDLE, MISLEAD, OUTWAIT, UNDO, WAIT, Plan, Step
 from tests.sim.cluster.themes import Theme
 from tests.sim.cluster.users import User, Users
 from tests.sim.cluster.weather import Lag, Refusal, lasting
@@ -28,7 +28,7 @@ from tests.sim.cluster.world import World
 _BOUND_S = 200  # The longest back-offs are two minutes.
 _QUIET_S = 5
 _HOLD_MAX_S = 4  # of a write, while a user acts
-_REACTION_S = 7  # An aimed fault waits this long for its write.
+_REACTION_S = 4  # An aimed fault waits this long for its write.
 _MISLED_S = 1.0  # A read that is this old confirms nothing.
 _PATIENCE_S = 3  # of users, for the end of faults
 
@@ -65,6 +65,7 @@ async def tell(world: World, plan: Plan) -> None:
         elif await _becomes_calm(world):
             await _expect_work(world)
     await asyncio.sleep(max(0.1, plan.duration_s - at_s))
+    await asyncio.gather(*(task for step, task in tasks if step.action == OUTWAIT))
     await _cancel([task for step, task in tasks if not step.is_lasting])
     world.scheduler.tell("the users stop, and so do the faults that do not last")
     await _expect_work(world)
@@ -103,14 +104,14 @@ async def _take_step(world: World, users: Users, step: Step) -> None:
 async def _interfere(world: World, users: Users, step: Step, held: HeldWrite) -> None:
     action = world.loop.spawn(users.take(step, held.request))
     await asyncio.wait([action], timeout=_HOLD_MAX_S)
-    await asyncio.sleep(0.1)
+    await asyncio.sleep(2.5 if step.action == "delete" else 0.1)  # Pods take their time to end.
 
 
 async def _mislead(world: World, users: Users, step: Step, held: HeldWrite) -> None:
     """Only a component that asks the server again can know that its reason has ceased."""
     host, start_s = held.host.name, world.scheduler.now_s
     rng = Random(step.seed)
-    action = rng.choice((UNDO, UNDO, UNDO, "replace", "change"))
+    action = rng.choice((*[UNDO] * 4, "replace", "change"))
     spared = rng.choice((held.request.resource, ""))  # A component may wait until it has seen its own writes.
     resources = [resource for resource in world.theme.resources if resource != spared]
     world.scheduler.tell(f"its writes are refused for a while, and its watches of {', '.join(resources)} are held back")

@@ -171,5 +171,9 @@ THEMES = {
         (), (), components=(), nodes=0, fixtures=[api_samples.NAMESPACES, api_samples.POLICY_BINDING], namespace="shop"
     ),
 }
-ROTATION = [*THEMES, "requests", "definitions", "admission", "allocations", "requests"]
-"""The themes of successive seeds. Few themes have the dense traffic that tests API servers, so they get more turns."""
+ROTATION = [
+    *THEMES,
+    *("replicas", "requests", "volumes", "definitions", "placement", "admission", "jobs", "allocations"),
+    *("namespaces", "nodes"),
+]
+"""The themes of successive seeds. One round takes about a minute. Those with the most code get a second turn."""

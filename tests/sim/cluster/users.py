@@ -62,7 +62,7 @@ class Users:
 
     def _concerned(self, request: Request, rng: Random) -> list[tuple["User", Object]]:
         """Return the object of a write, and those whose name or uid is in the write or in that object."""
-        texts = [f'"{request.name}"'.encode(), request.body]
+        texts = [f'"{request.name}" "{request.namespace}"'.encode(), request.body]
         for obj in self.world.history.versions_of(request.resource, request.namespace, request.name, math.inf):
             texts += [msgspec.json.encode([obj.owners, obj["spec"]])] if obj else []
         text, concerned = b"".join(texts), []
@@ -157,7 +157,8 @@ class User:
         """Delete an object so that it goes at once, and create another one. Only what lingers is forced to go."""
         await self.let_go(obj)
         await self._delete(obj.name, propagationPolicy="Background")
-        if self._world.history.now.version_of(obj) and self._rng.random() < 0.5:
+        await asyncio.sleep(self._rng.choice((0, 0, 0.1)))
+        if self._world.history.now.version_of(obj) and self._rng.random() < 0.6:
             await self.force(obj)
         await self._create_successor(obj)
 
@@ -236,11 +237,13 @@ class User:
         """Draw a reference to an object of any kind. The owner of a cluster-wide object must be cluster-wide, too."""
         samples = [sample for sample in self._world.theme.samples if self._namespace or not sample.kind.namespaced]
         sample = self._rng.choice(samples)
-        owner = User(self._users, sample, self._rng).choose(self._rng.randrange(12))
-        if owner is None:
-            return None
-        reference = {"apiVersion": sample.kind.api_version, "kind": owner.kind, "name": owner.name, "uid": owner.uid}
-        return reference | {"blockOwnerDeletion": self._rng.random() < 0.7}
+        user = User(self._users, sample, self._rng)
+        owner = user.choose(self._rng.randrange(12))
+        return owner and user._reference_to(owner)
+
+    def _reference_to(self, owner: Object) -> Document:
+        kind = {"apiVersion": self._sample.kind.api_version, "kind": owner.kind}
+        return kind | {"name": owner.name, "uid": owner.uid, "blockOwnerDeletion": self._rng.random() < 0.7}
 
     async def _undo_deletion(self, obj: Object) -> None:
         left = self._world.history.now.version_of(obj)
@@ -258,6 +261,19 @@ class User:
         if await self._create(obj.name, document):
             await asyncio.sleep(0.05)
             await self._create_contents()
+            if self._rng.random() < max(0.15, self._world.theme.ownership) and (successor := self.find(obj.name)):
+                await self._give_dependent(successor)
+
+    async def _give_dependent(self, owner: Object) -> None:
+        """Make an object the only owner of one of another kind."""
+        samples = [sample for sample in self._world.theme.samples if sample.names and sample.kind != self._sample.kind]
+        samples = [sample for sample in samples if sample.kind.namespaced or not self._namespace]
+        if not samples:
+            return
+        user = User(self._users, self._rng.choice(samples), self._rng)
+        await user.create(0)
+        if dependent := user.choose(self._rng.randrange(12)):
+            await user.set_field(dependent, "metadata.ownerReferences", [self._reference_to(owner)], shown=str(owner))
 
     async def _create_contents(self) -> None:
         """Apply the rest of the manifests again: the samples that come later in the theme, each with some chance."""
