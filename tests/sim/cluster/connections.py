@@ -67,7 +67,8 @@ class FaultyConnection:
         is_write = request.verb not in ("get", "list")
         loses_response = is_write and self._process.rng.random() < self._world.weather.loss_rate(self._process.name)
         if not is_write:
-            return await self._read(request)
+            with write_rules.noting(self._process, request):
+                return await self._read(request)
         if request.resource in _ROUTINE:
             return await self._send(request, loses_response=loses_response)
         with write_rules.judging(self._process, request):
@@ -91,11 +92,7 @@ class FaultyConnection:
             self._refuse_some(is_write=False)
             if IS_WORKER.get() and self._meet_mishap(request):
                 raise errors.timeout("the response is lost")
-        try:
-            return await self._inner.call(request)
-        finally:
-            self._world.read_names.add((self._process.name, request.name))
-            write_rules.HAS_ASKED.set(True)
+        return await self._inner.call(request)
 
     async def _send(self, request: Request, *, loses_response: bool) -> Response:
         response = await self._inner.call(request)

@@ -10,8 +10,18 @@ from functools import partial
 
 from tests.sim.cluster import devices
 from tests.sim.cluster.history import Change
-from tests.sim.cluster.objects import begins_deletion
-from tests.sim.cluster.reasons import ACTIONS, CERTAIN, DELETIONS, FINALIZERS, Reason, cases
+from tests.sim.cluster.objects import Object, begins_deletion
+from tests.sim.cluster.reasons import (
+    ACCOUNT_UID,
+    ACTIONS,
+    CERTAIN,
+    DELETIONS,
+    FINALIZERS,
+    SOURCES,
+    Reason,
+    cases,
+    dropped_owners,
+)
 from tests.sim.cluster.views import earliest_cached_s
 from tests.sim.cluster.world import World
 
@@ -47,6 +57,10 @@ def _preparations(change: Change) -> Iterator[str]:
     before, after = change.before, change.after
     if before.kind in _MEMBERS and before.controller and not after.controller:
         yield "takes the controller from"
+    elif dropped_owners(change) and change.writer.component == "controllers" and before.kind != "PersistentVolumeClaim":
+        yield "takes an owner from"
+    if before.kind == "Secret" and _account_uid(after) not in (None, _account_uid(before)):
+        yield "gives an account to"
     if after.controller and after.controller["uid"] not in [owner["uid"] for owner in before.owners]:
         if before.kind in _MEMBERS:
             yield "adopts"
@@ -74,8 +88,26 @@ def _require_reason(world: World, change: Change, action: str, work_s: float, *f
     reasons, write = (*ACTIONS.get(action, ()), *further), f"{host} {action} {victim}"
     if not _has_held(world, change, since_s, reasons):
         world.fail("nothing is destroyed without a reason", write, victim)
-    if not has_asked and not _has_held(world, change, since_s, [reason for reason in reasons if reason in CERTAIN]):
+    known = [reason for reason in reasons if reason in CERTAIN or (has_asked and _is_confirmed(world, change, reason))]
+    if len(known) < len(reasons) and not _has_held(world, change, since_s, known):
         world.fail("nothing is destroyed on the word of a cache", f"{write}, and has not asked", victim)
+
+
+def _is_confirmed(world: World, change: Change, reason: Reason) -> bool:
+    """Whether a reconcile has read where a reason lies. A victim from a later list may be newer than that read."""
+    call = change.writer.call
+    if reason not in SOURCES or not call or not call.inquiry:
+        return True
+    asked = set()
+    for request in call.earlier_reads:
+        if (request.verb, request.resource) == ("list", call.request.resource) and call.request.verb == "delete":
+            asked.clear()
+        asked.add(request.resource)
+    return asked.issuperset(SOURCES[reason](world))
+
+
+def _account_uid(secret: Object) -> str | None:
+    return (secret["metadata.annotations"] or {}).get(ACCOUNT_UID)
 
 
 def _has_held(world: World, change: Change, since_s: float, reasons: Sequence[Reason]) -> bool:

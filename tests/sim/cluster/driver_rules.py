@@ -151,7 +151,7 @@ class _Judge:
         return self._history.states(self._history.earliest_read_s(self._host, work_s))
 
     def _require_read(self, name: str) -> None:
-        if not HAS_ASKED.get() or (self._host, name) not in self._world.read_names:
+        if not HAS_ASKED.get() or (self._host, name) not in self._world.last_reads:
             self._fail("nothing is destroyed on the word of a cache", "and has not asked")
 
     def _require_finalizer(self, kind: str, name: str, finalizer: str) -> list[Object]:

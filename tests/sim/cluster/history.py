@@ -141,7 +141,7 @@ class History:
             yield state
 
     def changes_of(self, kind: str, name: str | None = None) -> list[Change]:
-        return [change for change in self._by_resource[_plural(kind)] if name is None or change.obj.name == name]
+        return [change for change in self._by_resource[plural(kind)] if name is None or change.obj.name == name]
 
     def changes_between(self, resource: str, after: int, until: int) -> list[Change]:
         changes = self._by_resource[resource]
@@ -187,7 +187,7 @@ class History:
 
     def _apply(self, key: bytes, change: Change) -> None:
         self.changes.append(change)
-        resource = _plural(change.obj.kind)
+        resource = plural(change.obj.kind)
         self._by_resource[resource].append(change)
         self._by_name[resource].setdefault((change.obj.namespace, change.obj.name), []).append(change)
         self.now.replace(change.before, change.after)
@@ -202,7 +202,7 @@ def _count_until(changes: list[Change], revision: float) -> int:
 
 
 @cache
-def _plural(kind: str) -> str:
+def plural(kind: str) -> str:
     name = kind.lower()
     if name.endswith("s"):
         return name if name == "endpoints" else f"{name}es"

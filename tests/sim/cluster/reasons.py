@@ -7,9 +7,10 @@ from typing import NamedTuple
 
 from tests.sim.cluster import devices, driver, driver_rules, jobs, storage_goals
 from tests.sim.cluster.driver import Call
-from tests.sim.cluster.history import Change, History
+from tests.sim.cluster.history import Change, History, plural
 from tests.sim.cluster.objects import (
     JOB_TRACKING,
+    Document,
     Object,
     State,
     field,
@@ -27,6 +28,7 @@ from tests.sim.cluster.objects import (
 from tests.sim.cluster.views import earliest_cached_s
 from tests.sim.cluster.world import World
 
+ACCOUNT_UID = "kubernetes.io/service-account.uid"
 _GRACE_S = 40.0  # for the heartbeats of a node
 _QUARANTINE_S = 40.0  # for the pods of a Node that is gone
 _EARLY_S = 0.1  # Timers are not exact.
@@ -64,6 +66,14 @@ def _is_in_deleted_namespace(case: Case) -> object:
     return namespace and namespace.is_deleting
 
 
+def _is_empty(case: Case) -> bool:
+    return not case.state.content(case.victim)
+
+
+def _namespaced_resources(world: World) -> list[str]:
+    return [sample.kind.plural for sample in world.theme.samples if sample.kind.namespaced]
+
+
 def _has_lost_its_owners(case: Case) -> object:
     owners = [case.state.owner(case.victim, reference) for reference in case.change.before.owners]
     is_waiting = [owner.is_deleting and "foregroundDeletion" in owner.finalizers for owner in owners if owner]
@@ -72,9 +82,25 @@ def _has_lost_its_owners(case: Case) -> object:
 
 def _has_lost_known_owners(case: Case) -> object:
     """A writer may remember that an owner is gone, once it has asked, or has seen that its kind is not served."""
-    names = [owner["name"] for owner in case.change.before.owners if owner["kind"] != "Widget"]
-    is_known = all((case.change.writer.host, name) in case.world.read_names for name in names)
-    return is_known and _has_lost_its_owners(case)
+    return _has_lost_its_owners(case) and all(_knows_of_deletion(case, owner) for owner in case.change.before.owners)
+
+
+def _knows_of_deletion(case: Case, reference: Document) -> bool:
+    changes = case.history.changes_of(reference["kind"], reference["name"])
+    own = [change for change in changes if change.obj.uid == reference["uid"]]
+    deleted = next((change.revision for change in own if not change.after or change.after.is_deleting), 0)
+    read = case.world.last_reads.get((case.change.writer.host, reference["name"]), -1)
+    return reference["kind"] == "Widget" or read >= deleted
+
+
+def _are_dropped_owners_deleted(case: Case) -> bool:
+    owners = [case.state.owner(case.victim, reference) for reference in dropped_owners(case.change)]
+    return all(owner is None or owner.is_deleting or owner.kind == "Widget" for owner in owners)
+
+
+def dropped_owners(change: Change) -> list[Document]:
+    kept = [reference["uid"] for reference in change.after.owners]
+    return [reference for reference in change.before.owners if reference["uid"] not in kept]
 
 
 def _is_released_by_controller(case: Case) -> bool:
@@ -106,6 +132,11 @@ def _is_account_gone(case: Case) -> object:
     name, uid = (annotations.get(f"kubernetes.io/service-account.{key}") for key in ("name", "uid"))
     account = case.state.get("ServiceAccount", name, case.victim.namespace)
     return name and (account is None or uid not in (None, account.uid))
+
+
+def _has_named_account(case: Case) -> bool:
+    uid = case.change.after["metadata.annotations"][ACCOUNT_UID]
+    return any(account.uid == uid for account in case.state.all("ServiceAccount"))
 
 
 def _is_unwanted_by_workload(case: Case) -> bool:
@@ -272,6 +303,15 @@ def _is_service_gone(case: Case) -> bool:
     return case.state.get("Service", case.victim.name, case.victim.namespace) is None
 
 
+def _is_managed_slice(case: Case) -> bool:
+    """Slices are made again, and the goals check their content."""
+    return "endpointslice.kubernetes.io/managed-by" in case.victim.labels
+
+
+def _is_range_unused(case: Case) -> bool:
+    return not is_range_in_use(case.state, case.victim)
+
+
 def _is_not_of_node(case: Case) -> bool:
     node = case.state.get("Node", case.victim.name)
     return node is None or all(reference["uid"] != node.uid for reference in case.victim.owners)
@@ -344,14 +384,20 @@ def _visible_references(state: State, owner: Object) -> list[tuple[Object, dict]
     return [(obj, reference) for obj, reference in state.references_to(owner) if state.is_served(obj.kind)]
 
 
-def _may_end_foreground_deletion(case: Case) -> bool:
+def _listable_references(case: Case) -> list[Document]:
     """As upstream, the collector does not wait for a kind that it cannot list, as while a webhook fails."""
+    call = case.change.writer.call
+    skipped = {"widgets", *(call.inquiry.unlistable if call and call.inquiry else ())}
     references = _visible_references(case.state, case.victim)
-    return not any(reference.get("blockOwnerDeletion") and obj.kind != "Widget" for obj, reference in references)
+    return [reference for obj, reference in references if plural(obj.kind) not in skipped]
+
+
+def _may_end_foreground_deletion(case: Case) -> bool:
+    return not any(reference.get("blockOwnerDeletion") for reference in _listable_references(case))
 
 
 def _may_end_orphaning(case: Case) -> bool:
-    return all(obj.kind == "Widget" for obj, _ in _visible_references(case.state, case.victim))
+    return not _listable_references(case)
 
 
 def is_claim_in_use(state: State, claim: Object) -> bool:
@@ -395,8 +441,10 @@ _SURPLUS = {
 ACTIONS: dict[str, tuple[Reason, ...]] = {
     "deletes": (_was_being_deleted, _is_in_deleted_namespace, _has_lost_its_owners, _has_lost_known_owners),
     "removes at once": (_is_node_off,),
-    "finalizes": (lambda case: not case.state.content(case.victim),),
+    "finalizes": (_is_empty,),
     "takes the controller from": (_is_released_by_controller,),
+    "takes an owner from": (_are_dropped_owners_deleted,),
+    "gives an account to": (_has_named_account,),
     "adopts": (_may_be_adopted,),
     "gives an owner to": (_is_policy_to_delete,),
     "takes a reservation from": (_have_consumers_ended, _are_consumers_gone),
@@ -411,7 +459,7 @@ DELETIONS: dict[str, tuple[Reason, ...]] = {
     "ResourceClaim": (_is_pod_done,),
     "Secret": (_is_account_gone,),
     "Endpoints": (_is_service_gone,),
-    "EndpointSlice": (lambda case: True,),  # Slices are made again; the goals check their content.
+    "EndpointSlice": (_is_managed_slice,),
     "CSINode": (_is_not_of_node,),
     "IPAddress": (_is_address_unused,),
     "VolumeAttachment": (_is_attachment_unneeded,),
@@ -426,7 +474,7 @@ FINALIZERS: dict[str, Reason] = {
         not (case.victim.name.startswith("widgets.") and case.state.is_served("Widget") and case.state.all("Widget"))
     ),
     JOB_TRACKING: _is_counted_or_free,
-    "networking.k8s.io/service-cidr-finalizer": lambda case: not is_range_in_use(case.state, case.victim),
+    "networking.k8s.io/service-cidr-finalizer": _is_range_unused,
     "kubernetes.io/pvc-protection": _is_claim_unused,
     "kubernetes.io/pv-protection": _is_unbound,
     driver_rules.ATTACHER: lambda case: _is_being_deleted(case) and _is_detached(case),
@@ -437,8 +485,19 @@ FINALIZERS: dict[str, Reason] = {
     driver_rules.SNAPSHOT_PROTECTION: _may_snapshot_go,
     driver_rules.CONTENT_PROTECTION: _may_content_go,
 }
+# The resources in which these lie. A read of anything else does not confirm them.
+SOURCES: dict[Reason, Callable[[World], list[str]]] = {
+    _is_in_deleted_namespace: lambda world: ["namespaces"],
+    _is_empty: lambda world: ["pods", "customresourcedefinitions", *_namespaced_resources(world)],
+    _is_account_gone: lambda world: ["serviceaccounts"],
+    _has_named_account: lambda world: ["serviceaccounts"],
+    _is_service_gone: lambda world: ["services"],
+    _is_managed_slice: lambda world: ["services"],
+    _is_range_unused: lambda world: ["servicecidrs", "ipaddresses"],
+}
 # These lie in the victim, whose version is a precondition, or they can never cease.
 CERTAIN = (
+    _are_dropped_owners_deleted,
     *(_was_being_deleted, _has_lost_known_owners, _is_released_by_controller, _has_expired, _is_counted_or_free),
     *(_is_address_unused, _is_unbound, _is_claim_elsewhere, _is_pod_done, _has_no_consumer, _have_consumers_ended),
 )

@@ -234,7 +234,7 @@ def _budget(rng: Random, name: str) -> Document:
 
 
 def _quota(rng: Random, name: str) -> Document:
-    return {"spec": {"hard": {"configmaps": rng.choice("12")} if name == "q" else {"pods": rng.choice("599")}}}
+    return {"spec": {"hard": {"configmaps": rng.choice("1233")} if name == "q" else {"pods": rng.choice("599")}}}
 
 
 def _local_volume(rng: Random, name: str) -> Document:

@@ -17,9 +17,10 @@ from typing import Any
 
 import msgspec
 
-from minik8s.client.controller import Controller, Writes
+from minik8s.client.controller import Writes
 from minik8s.client.events import EventRecorder
 from minik8s.client.informer import Informer
+from minik8s.client.manager import Manager
 from minik8s.client.workqueue import WorkQueue
 from minik8s.control.apiserver.storage.store import _EtcdWatch
 from minik8s.control.apiserver.webhooks.webhook_client import WebhookClient, WebhookFailed
@@ -34,7 +35,7 @@ from minik8s.node.kubelet.volumes.csi import registry
 from minik8s.node.runtime import server as runtime_server
 from minik8s.store.services.watch_stream import WatchStream
 from tests.large_clusters import SIZES
-from tests.sim.cluster.api import admission, library
+from tests.sim.cluster.api import admission, library, workers
 from tests.sim.cluster.connections import IS_WORKER
 from tests.sim.cluster.driver import DriverConnection
 from tests.sim.cluster.hosts import current_process
@@ -66,7 +67,7 @@ def install() -> None:
     Informer.run = library.checking_handlers(Informer.run)
     Informer.reach = library.checking_arrival(Informer.reach)
     Informer._announce_news = library.checking_content(Informer._announce_news)
-    Controller.__init__ = library.checking_reconciles(Controller.__init__)
+    Manager._build_controller = workers.checking_controllers(Manager._build_controller)
     for method in ("create", "patch", "delete"):
         setattr(Writes, method, library.recording_commits(getattr(Writes, method)))
     WebhookClient._post = _answer_as_webhook

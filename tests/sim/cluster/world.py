@@ -55,7 +55,7 @@ class World:
         self.snapshots: dict[str, Snapshot] = {}  # of the schedulers
         self.involved: Sequence[Object] = ()  # in the violation
         self.forced: dict[str, str] = {}  # the kinds of the objects that users have removed by force, by uid
-        self.read_names: set[tuple[str, str]] = set()  # each host with the names of the objects that it has read
+        self.last_reads: dict[tuple[str, str], int] = {}  # host and name of an object → revision at the response
         # The writes that may be on their way, and whose sender has asked a server first; by host, verb and name.
         self.confirmed: Counter[tuple[str, str, str]] = Counter()
         self.doubted: set[str] = set()  # the names of pods for which a write has had an unknown outcome

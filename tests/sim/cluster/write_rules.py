@@ -8,6 +8,7 @@ import msgspec
 
 from minik8s.api.errors import StatusError
 from minik8s.api.request import MERGE_PATCH, Request
+from tests.sim.cluster.api.calls import INQUIRY, Inquiry
 from tests.sim.cluster.hosts import Process
 from tests.sim.cluster.objects import Document, field
 
@@ -56,6 +57,27 @@ def judging(process: Process, request: Request) -> Iterator[None]:
         if error.code >= 500 and request.resource == "pods" and request.name and process.name not in world.nodes:
             world.doubted.add(request.name)
         raise
+
+
+@contextlib.contextmanager
+def noting(process: Process, request: Request) -> Iterator[None]:
+    """Note what a component learns from a read, which the block sends. A failure or a cached response says nothing."""
+    try:
+        yield
+    except StatusError as error:
+        if error.code in (404, 405):
+            _note_answer(process, request)
+        elif request.verb == "list" and error.reason == "InternalError":
+            (INQUIRY.get() or Inquiry()).unlistable.add(request.resource)
+        raise
+    _note_answer(process, request)
+
+
+def _note_answer(process: Process, request: Request) -> None:
+    if not request.query.get("resourceVersion"):
+        process.world.last_reads[process.name, request.name] = process.world.history.revision
+        (INQUIRY.get() or Inquiry()).answered.append(request)
+        HAS_ASKED.set(True)
 
 
 def _check_leader(process: Process, request: Request) -> None:

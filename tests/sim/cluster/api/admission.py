@@ -133,7 +133,10 @@ def _grants(call: Call) -> list[bool]:
 
 
 def _check_charges(call: Call, obj: Object) -> None:
-    """A new object is counted by each quota that limits the number of its kind, in the same transaction."""
+    """A new object is counted by each quota that limits the number of its kind, in the same transaction.
+
+    A cache may lack a quota, but it must not say what a quota limits.
+    """
     resource = call.request.resource
     used, hard = f"status.used.{resource}", f"status.hard.{resource}"
     charges = {change.obj.name: change for change in call.changes if change.obj.kind == "ResourceQuota"}
@@ -144,6 +147,7 @@ def _check_charges(call: Call, obj: Object) -> None:
             is_counted = int(charge.before[used]) + 1 == int(quota[used]) <= int(charge.before[hard])
             call.expect(is_counted, _QUOTAS, f"takes {quota} from {charge.before[used]} to {quota[used]}")
         else:
-            versions = call.known_versions("resourcequotas", obj.namespace, quota.name)
-            applies = all(version and version[hard] for version in versions)
+            place = ("resourcequotas", obj.namespace, quota.name)
+            is_limiting = all(version and version[hard] for version in call.history.versions_of(*place, call.since))
+            applies = is_limiting and all(call.known_versions(*place))
             call.expect(not applies, _QUOTAS, f"is not charged to {quota}")

@@ -1,6 +1,7 @@
 """One request as the rules see it: what was asked, what the store had meanwhile, and what it has committed for it."""
 
 import math
+from contextvars import ContextVar
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
@@ -17,6 +18,17 @@ NUMBER = "simulatedCall"
 """The query parameter by which an API server finds the Call of a request."""
 
 
+class Inquiry:
+    """What one reconcile has asked the API servers."""
+
+    def __init__(self) -> None:
+        self.answered: list[Request] = []  # the consistent reads that have shown objects, or that there are none
+        self.unlistable: set[str] = set()  # the resources whose lists have failed, and not for overload
+
+
+INQUIRY: ContextVar[Inquiry | None] = ContextVar("inquiry", default=None)
+
+
 class Call:
     """A request from its start. `since` is the revision that the store had then."""
 
@@ -28,6 +40,8 @@ class Call:
         """The revision of the server's cache when the request arrived. What is decided by a cache may be this old."""
         self.commits: list[int] = []  # the revisions of its transactions
         self.is_refused = False
+        self.inquiry = INQUIRY.get()
+        self.earlier_reads = list(self.inquiry.answered) if self.inquiry else []  # of its reconcile
 
     def __str__(self) -> str:
         request = self.request

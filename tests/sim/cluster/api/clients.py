@@ -123,20 +123,12 @@ class Visit:
     async def watch(self) -> None:
         """Watch for a while, and resume at either server. Each watch ends with a bookmark, which reveals any gap."""
         rng, (namespace, query) = self._rng, self._draw_selection()
-        query |= {"allowWatchBookmarks": "true"} | ({"timeoutSeconds": "1"} if rng.random() < 0.2 else {})
+        query |= {"timeoutSeconds": "1"} if rng.random() < 0.2 else {}
         start = {"resourceVersion": self._recent_revision()}
         if rng.random() < 0.3:
             start = rng.choice((start, {}, {"resourceVersion": "0"}))
             start |= {"sendInitialEvents": "true", "resourceVersionMatch": "NotOlderThan"}
-        for _ in range(2):
-            server, request = self._choose_server(), self._request("watch", "", namespace, query=query | start)
-            self._world.scheduler.tell(f"a client watches {request.resource} at {server} {query | start}")
-            try:
-                stream = await self._clients.transport(USER, server).watch(request)
-                revision = await self._follow(stream, is_initial=len(start) > 1)
-            except StatusError:
-                return
-            start = {"resourceVersion": str(revision)} if revision else start
+        await self._watch(namespace, query, start)
 
     async def create(self) -> None:
         document = self._draw()
@@ -201,7 +193,27 @@ class Visit:
         await self.replace()
         await asyncio.sleep(self._rng.uniform(0.05, 0.2))
         for choice in range(2):
-            await Visit(self._clients, self._step._replace(sample=0, choice=choice), self._rng).create()
+            await self._dependent(choice).create()
+
+    async def redefine(self) -> None:
+        """Change the object. At once, read and watch those that depend on it at both servers, and then write them."""
+        await self._renew_field()
+        start = {"resourceVersion": str(self._world.history.revision)}
+        async with asyncio.TaskGroup() as tasks:
+            for choice, server in enumerate(SERVER_HOSTS):
+                reader = self._dependent(choice, server)
+                tasks.create_task(reader._send("list", name=""))
+                tasks.create_task(reader._watch("", {}, start))
+            await asyncio.sleep(self._rng.uniform(0.05, 0.2))
+            for choice in range(2):
+                writer = self._dependent(choice)
+                await (writer._patch("spec") if writer._current() else writer.create())
+
+    async def change_rule(self) -> None:
+        """Change the object. At once, create at both servers what it may apply to."""
+        await self._renew_field()
+        visits = [self._dependent(self._step.choice + number, server) for number, server in enumerate(SERVER_HOSTS)]
+        await asyncio.gather(*(visit.replace() for visit in visits))
 
     async def scale(self) -> None:
         patch = {"metadata": self._preconditions(), "spec": {"replicas": self._rng.randrange(9)}}
@@ -225,6 +237,30 @@ class Visit:
         for token in tokens[-1:] + self._rng.sample(tokens, len(tokens) > 1):
             body = msgspec.json.encode({"spec": {"token": token}})
             await self._call(Request("create", "authentication.k8s.io", "v1", "tokenreviews", body=body))
+
+    def _dependent(self, choice: int, server: str = "") -> "Visit":
+        """Return a visit to an object of the theme's first kind."""
+        visit = Visit(self._clients, self._step._replace(sample=0, choice=choice), Random(self._rng.random()))
+        visit._server = server
+        return visit
+
+    async def _renew_field(self) -> None:
+        """Give the first field another value as a whole."""
+        path = self._sample.fields[0]
+        patch = [{"op": "add", "path": f"/{path.replace('.', '/')}", "value": field(self._draw(), path)}]
+        await self._send("patch", patch, content_type=JSON_PATCH, subresource=self._subresource(path))
+
+    async def _watch(self, namespace: str, query: dict[str, str], start: dict[str, str]) -> None:
+        query = query | {"allowWatchBookmarks": "true"}
+        for _ in range(2):
+            server, request = self._choose_server(), self._request("watch", "", namespace, query=query | start)
+            self._world.scheduler.tell(f"a client watches {request.resource} at {server} {query | start}")
+            try:
+                stream = await self._clients.transport(USER, server).watch(request)
+                revision = await self._follow(stream, is_initial=len(start) > 1)
+            except StatusError:
+                return
+            start = {"resourceVersion": str(revision)} if revision else start
 
     async def _renew(self) -> None:
         """Make sure that the object exists, and is not being deleted."""
@@ -365,5 +401,5 @@ STEPS = {
 }
 _ACTIONS = {
     name: getattr(Visit, name.replace(" ", "_"))
-    for name in (*_WRITES, *_DELETIONS, "reinstall", "scale", "bind", "evict", "use token")
+    for name in (*_WRITES, *_DELETIONS, "reinstall", "redefine", "change rule", "scale", "bind", "evict", "use token")
 }

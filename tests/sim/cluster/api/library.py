@@ -1,10 +1,11 @@
-"""The rules for the client library in every component: informers, the workers of controllers, and elections.
+"""The rules for the client library in every component: informers and elections.
 
 `seams` puts the wrappers in place. The operator is a small program that makes more use of the library than components.
 """
 
 import asyncio
 import contextlib
+import math
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
@@ -13,7 +14,7 @@ from minik8s.api.core_v1 import CONFIGMAPS
 from minik8s.api.errors import StatusError
 from minik8s.api.meta_v1 import key_of
 from minik8s.client.client import Client
-from minik8s.client.controller import Controller, Writes
+from minik8s.client.controller import Writes
 from minik8s.client.informer import Informer
 from minik8s.client.leader import LeaderElection, LeaderElectionTiming
 from minik8s.client.victims import catch_up
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
 
 _OPERATOR_TIMING = LeaderElectionTiming(lease_duration_s=2, renew_deadline_s=1.5, retry_period_s=0.6)
 _LOOK_S = 0.1
+_SHORT_PATIENCE_S = 0.3
 _HAS_REVISION = "an informer has the revision that it claims"
 _RESTORE_S = 4.0  # for operators to learn of a Lease that a restore has changed
 _ONE_LEADER = "only a leader writes"
@@ -66,14 +68,21 @@ def checking_handlers(run: Callable[[Informer[Any]], Awaitable[None]]) -> Callab
 
 
 def checking_arrival(reach: Callable[..., Awaitable[None]]) -> Callable[..., Awaitable[None]]:
-    """Wrap `Informer.reach`. An event does not prove that the others of its revision have arrived."""
+    """Wrap `Informer.reach`. An event does not prove that the others of its revision have arrived.
+
+    Some controllers soon give up on a watch that stands still, so that short faults take the paths of long ones.
+    """
 
     async def reach_checked(
         informer: Informer[Any], revision: int, *, expects_event: bool = True, **options: Any
     ) -> None:
+        process = current_process()
+        lags = [lag for lag in process.world.weather.lags if lag[:3] == (process.name, informer.kind.plural, math.inf)]
+        if lags and process.host.component == "controllers" and process.rng.random() < 0.5:
+            options["timeout_s"] = _SHORT_PATIENCE_S
         await reach(informer, revision, expects_event=expects_event, **options)
         if revision:
-            _expect_changes(informer, revision - expects_event, _HAS_REVISION)
+            expect_changes(informer, revision - expects_event, _HAS_REVISION)
 
     return reach_checked
 
@@ -96,13 +105,11 @@ def checking_content(announce: Callable[[Informer[Any]], None]) -> Callable[[Inf
     return announce_checked
 
 
-def _expect_changes(informer: Informer[Any], revision: int, rule: str) -> None:
+def expect_changes(informer: Informer[Any], revision: int, rule: str) -> None:
     """An informer has no object that was changed or removed up to a revision, and lacks none that has stayed since."""
     process = current_process()
     history, is_selected = process.world.history, selection_of(informer)
-    if process.world.is_restored:
-        return
-    for change in history.changes_between(informer.kind.plural, 0, revision)[-3:]:
+    for change in history.changes_between(informer.kind.plural, history.restored_revision, revision)[-3:]:
         obj = change.obj
         cached = informer.get(reads.key_of(obj))
         if cached is None:
@@ -112,32 +119,6 @@ def _expect_changes(informer: Informer[Any], revision: int, rule: str) -> None:
             is_behind = int(cached.metadata.resourceVersion) < change.revision
         if is_behind and obj.kind != "Widget":
             process.world.fail(rule, f"{process.name} lacks the change of {obj} at {change.revision}", obj)
-
-
-def checking_reconciles(init: Callable[..., None]) -> Callable[..., None]:
-    """Wrap `Controller.__init__`. A key has one worker at a time, whose informers show its earlier writes."""
-
-    def init_checked(controller: Controller, name: str, reconcile: Any, **parts: Any) -> None:
-        running: set[str] = set()
-        written: dict[str, list[tuple[str, int]]] = {}  # the resources and revisions of the last writes, by key
-
-        async def reconcile_checked(key: str, writes: Writes) -> Any:
-            world = current_process().world
-            if key in running:
-                world.fail("a key has one worker at a time", f"the controller {name} reconciles {key} twice")
-            for resource, revision in written.pop(key, ()):
-                if informer := parts["informers"].get(resource):
-                    _expect_changes(informer, revision, "a reconcile sees the writes of the one before")
-            running.add(key)
-            writes.commits = written[key] = []
-            try:
-                return await reconcile(key, writes)
-            finally:
-                running.discard(key)
-
-        init(controller, name, reconcile_checked, **parts)
-
-    return init_checked
 
 
 def recording_commits(write: Callable[..., Awaitable[Any]]) -> Callable[..., Awaitable[Any]]:

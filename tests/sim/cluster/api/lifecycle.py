@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from tests.sim.cluster.history import SERVERS, Change
-from tests.sim.cluster.objects import Document, Object
+from tests.sim.cluster.objects import Document, Object, begins_deletion
 
 if TYPE_CHECKING:
     from tests.sim.cluster.world import World
@@ -21,6 +21,9 @@ def check_lifecycle(world: "World", change: Change) -> None:
         mistakes = [*_mistakes_in_creation(world, change)]
     else:
         mistakes = [*_mistakes_in_removal(change)]
+    if before and before.kind == "Widget" and change.writer.host == SERVERS and begins_deletion(before, after):
+        definition = world.history.now.get("CustomResourceDefinition", "widgets.example.com")
+        mistakes += [] if definition and definition.is_deleting else ["cleans up after a definition that is gone"]
     if mistakes:
         world.fail("an object keeps to its life cycle", f"{change.writer.host} {mistakes[0]}: {change.obj}", change.obj)
     if change.obj.kind == "Service":

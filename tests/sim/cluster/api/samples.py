@@ -9,6 +9,7 @@ from tests.sim.cluster.objects import Document
 from tests.sim.cluster.samples import DEFINITION, WIDGET, Sample
 
 COLORS = ("red", "red", "blue", "green")
+_RULE_ACTIONS = ("change rule",) * 2
 _RULE = {"apiGroups": [""], "apiVersions": ["v1"], "resources": ["configmaps"], "operations": ["CREATE", "UPDATE"]}
 
 
@@ -51,8 +52,9 @@ def _replicaset(rng: Random, name: str) -> Document:
 
 
 def _quota(rng: Random, name: str) -> Document:
-    hard = {"configmaps": rng.choice("2344")}
-    return {"spec": {"hard": hard}, "status": {"hard": hard, "used": {"configmaps": rng.choice("012")}}}
+    counted = rng.choice(("configmaps", "configmaps", "configmaps", "secrets", "secrets"))
+    hard = {counted: rng.choice("2344")}
+    return {"spec": {"hard": hard}, "status": {"hard": hard, "used": {counted: rng.choice("012")}}}
 
 
 def _webhooks(path: str) -> Document:
@@ -90,14 +92,14 @@ BUDGET = Sample(
     ["delete", "change", "change"],
 )
 REPLICASET = Sample(apps_v1.REPLICASETS, ["r"], _replicaset, ["spec.replicas", "status"], ["scale"])
-REPLACED_DEFINITION = DEFINITION._replace(actions=["reinstall"] * 4)
+REPLACED_DEFINITION = DEFINITION._replace(actions=["reinstall", "redefine", "redefine"] * 4)
 SCALED_WIDGET = WIDGET._replace(fields=["spec", "spec", "status"], actions=["scale"])
 GUARDED_POD = POD._replace(names=["p0"], actions=["replace"] * 6)
-QUOTA = Sample(core_v1.RESOURCEQUOTAS, ["a", "b"], _quota, ["status"], ["change"] * 8)
+QUOTA = Sample(core_v1.RESOURCEQUOTAS, ["a", "b"], _quota, ["status"], ["change rule"] * 10)
 ACCOUNT = Sample(core_v1.SERVICEACCOUNTS, ["robot"], actions=[*["use token"] * 14, *["replace"] * 8])
 LIMITS = Sample(core_v1.LIMITRANGES, [GUARD], _limits, ["spec"])
-ROLE_BINDING = Sample(rbac_v1.ROLEBINDINGS, [GUARD], _role_binding, ["subjects"])
-POLICY = Sample(admission.VALIDATINGADMISSIONPOLICIES, [GUARD], _policy, ["spec.validations"])
+ROLE_BINDING = Sample(rbac_v1.ROLEBINDINGS, [GUARD], _role_binding, ["subjects"], _RULE_ACTIONS)
+POLICY = Sample(admission.VALIDATINGADMISSIONPOLICIES, [GUARD], _policy, ["spec.validations"], _RULE_ACTIONS)
 POLICY_BINDING = Sample(
     admission.VALIDATINGADMISSIONPOLICYBINDINGS,
     [GUARD],
@@ -108,10 +110,12 @@ VALIDATING_WEBHOOK = Sample(
     [GUARD],
     lambda rng, name: _webhooks(f"deny/{rng.choice(('blue', 'green'))}"),
     ["webhooks"],
+    _RULE_ACTIONS,
 )
 MUTATING_WEBHOOK = Sample(
     admission.MUTATINGWEBHOOKCONFIGURATIONS,
     [GUARD],
     lambda rng, name: _webhooks(f"stamp/{rng.choice('abcd')}"),
     ["webhooks"],
+    _RULE_ACTIONS,
 )
