@@ -23,6 +23,8 @@ ATTACH, DETACH = "ControllerPublishVolume", "ControllerUnpublishVolume"
 STAGE, UNSTAGE = "NodeStageVolume", "NodeUnstageVolume"
 PUBLISH, UNPUBLISH = "NodePublishVolume", "NodeUnpublishVolume"
 CREATE_SNAPSHOT, DELETE_SNAPSHOT = "CreateSnapshot", "DeleteSnapshot"
+CLONE, RESTORE = f"{CREATE} from a volume", f"{CREATE} from a snapshot"
+"""Faults can wait for these as for calls of their own."""
 TIMEOUT = "DEADLINE_EXCEEDED"
 """A call that fails with this code has had its effect."""
 _ABILITIES = (
@@ -127,7 +129,9 @@ class Driver:
             self.unfinished[call.handle] = request.source_volume_id
             self._ready_s[call.handle] = self._world.scheduler.now_s + process.rng.choice((0, 0, 1, 3))
         self._awaited = [(name, future) for name, future in self._awaited if not future.done()]
-        waiting = [future for name, future in self._awaited if name in ("", call.name)]
+        source = call.name == CREATE and request.volume_content_source.WhichOneof("type")
+        names = ("", f"{CREATE} from a {source}" if source else call.name)
+        waiting = [future for name, future in self._awaited if name in names]
         if waiting and call not in self.failures:
             waiting[0].set_result((call, process))
 

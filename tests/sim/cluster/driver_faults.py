@@ -46,11 +46,16 @@ async def kill_caller(world: World, users: Users, step: Step) -> None:
 
 async def replace_in_use(world: World, users: Users, step: Step) -> None:
     rng = Random(step.seed)
+    if not _mounted(world):
+        await users.take(Step(APPLY, rng.getrandbits(32), 0))
     while not (mounted := _mounted(world)):
-        await world.driver.next_call(driver.PUBLISH)
-        await asyncio.sleep(0.1)
+        await asyncio.sleep(0.5)
     obj = rng.choice(mounted)[step.choice]
-    await _user_of(world, users, obj, rng).replace(obj)
+    user = _user_of(world, users, obj, rng)
+    await user.force(obj)
+    if obj.kind != "Node":  # Its kubelet creates the next one.
+        await asyncio.sleep(_REACTION_S)
+        await user.finish_deletion(obj)
 
 
 def _mounted(world: World) -> list[tuple[Object, Object, Object]]:

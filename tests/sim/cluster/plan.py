@@ -123,8 +123,8 @@ def _disturb_calls(rng: random.Random, theme: Theme, end_s: float) -> Iterator[S
         if rng.random() < 0.7:  # It comes later, as a caller that is killed may forget an abandoned call.
             yield Step(KILL_CALLER, rng.getrandbits(32), end_s * rng.uniform(0.2, 0.5), choice=choice)
     for choice in range(3 * bool(theme.calls and theme.nodes)):
-        if rng.random() < 0.8:  # Little is expected of a volume afterwards.
-            yield Step(REPLACE_IN_USE, rng.getrandbits(32), end_s * rng.uniform(0.5, 0.9), choice=choice)
+        # These come late, as little is expected of a volume afterwards.
+        yield Step(REPLACE_IN_USE, rng.getrandbits(32), end_s * rng.uniform(0.5, 0.9), choice=choice)
 
 
 def _use(rng: random.Random, theme: Theme, actions: list[str], at_s: float) -> Iterator[Step]:

@@ -271,10 +271,14 @@ def _claim_of_any_class(rng: Random, name: str) -> Document:
 
 
 def _claim_with_source(rng: Random, name: str) -> Document:
-    snapshot = {"apiGroup": VOLUMESNAPSHOTS.group, "kind": "VolumeSnapshot", "name": "s0"}
-    source = rng.choice((snapshot, {"kind": "PersistentVolumeClaim", "name": "c0"}))
-    size = {"resources": {"requests": {"storage": rng.choice(("1Gi", "1Gi", "2Gi")) if name == "c0" else "2Gi"}}}
-    return {"spec": _claim_spec("disks") | size | _some(rng, 0.0 if name == "c0" else 0.9, dataSource=source)}
+    """Draw a claim. That with the name `clone` or `restored` is a copy, and as large as its source can grow."""
+    sources = {
+        "clone": {"kind": "PersistentVolumeClaim", "name": "c1"},
+        "restored": {"apiGroup": VOLUMESNAPSHOTS.group, "kind": "VolumeSnapshot", "name": "s0"},
+    }
+    size = "2Gi" if name in sources else rng.choice(("1Gi", "1Gi", "2Gi"))
+    spec = _claim_spec("disks") | {"resources": {"requests": {"storage": size}}}
+    return {"spec": spec | {"dataSource": sources.get(name)}}
 
 
 def _policies(rng: Random, name: str) -> Document:
@@ -402,7 +406,11 @@ BUDGET = Sample(policy_v1.PODDISRUPTIONBUDGETS, ["web"], _budget, ["spec"])
 OWNED_CLAIM = Sample(core_v1.PERSISTENTVOLUMECLAIMS)
 CLAIM = Sample(core_v1.PERSISTENTVOLUMECLAIMS, ["c0", "c1", "c2"], _claim_of_any_class)
 CLAIM_WITH_SOURCE = Sample(
-    core_v1.PERSISTENTVOLUMECLAIMS, ["c0", "c1"], _claim_with_source, ["spec.resources"], ["create again"]
+    core_v1.PERSISTENTVOLUMECLAIMS,
+    ["c0", "c1", "clone", "restored"],
+    _claim_with_source,
+    ["spec.resources"],
+    ["create again"],
 )
 PROVISIONED_VOLUME = Sample(core_v1.PERSISTENTVOLUMES, (), _policies, ["spec.persistentVolumeReclaimPolicy"])
 SNAPSHOT_CONTENT = Sample(VOLUMESNAPSHOTCONTENTS, (), _policies, ["spec.deletionPolicy"], ["delete"])

@@ -141,9 +141,12 @@ THEMES = {
         nodes=0,
         derived=["customresourcedefinitions"],
         faults=["fail driver"],
-        calls=[*[driver.CREATE] * 2, driver.DELETE, driver.EXPAND, driver.CREATE_SNAPSHOT, driver.DELETE_SNAPSHOT],
+        calls=[
+            *(driver.CREATE, driver.CLONE, driver.RESTORE, driver.EXPAND, driver.DELETE),
+            *(driver.CREATE_SNAPSHOT, driver.DELETE_SNAPSHOT),
+        ],
         fixtures=[samples.STORAGE_CLASS, _SNAPSHOT_DEFINITION, samples.SNAPSHOT_CLASS],
-        episodes=16,
+        episodes=12,
     ),
     "statefulsets": Theme(
         [*[samples.STATEFULSET_WITH_CLAIMS] * 3, samples.OWNED_POD, samples.OWNED_POD, samples.OWNED_CLAIM],
