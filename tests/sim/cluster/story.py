@@ -102,6 +102,7 @@ async def _take_step(world: World, users: Users, step: Step) -> None:
 
 
 async def _interfere(world: World, users: Users, step: Step, held: HeldWrite) -> None:
+    await asyncio.sleep(0.03)  # A component can react to a step before its user has the response, and can undo it.
     action = world.loop.spawn(users.take(step, held.request))
     await asyncio.wait([action], timeout=_HOLD_MAX_S)
     await asyncio.sleep(2.5 if step.action == "delete" else 0.1)  # Pods take their time to end.
