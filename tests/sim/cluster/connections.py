@@ -103,14 +103,14 @@ class FaultyConnection:
 
     def _meet_mishap(self, request: Request) -> bool:
         """Refuse a request, or return whether its response gets lost."""
-        host = self._process.host
-        if not self._world.weather.mishaps:
+        host, is_read = self._process.host, request.verb in ("get", "list")
+        if not (mishaps := self._world.weather.present_mishaps()):
             return False
         names_pod = request.resource == "pods" and bool(request.name) and host.component != "kubelet"
-        outcome = self._world.weather.mishaps[0].draw((host.component, *_kind_of_write(request)), names_pod=names_pod)
+        outcome = mishaps.draw((host.component, *_kind_of_write(request)), is_read=is_read, names_pod=names_pod)
         if outcome:
             self._world.scheduler.tell(f"{write_rules.describe(host.name, request)}, with the outcome: {outcome}")
-        if outcome == LOST and request.verb not in ("get", "list"):
+        if outcome == LOST and not is_read:
             self._world.loop.spawn(self._delay_event(request.resource))
         elif outcome and outcome != LOST:
             raise errors.StatusError(outcome, "the request is refused")

@@ -77,9 +77,14 @@ class Fault:
         theme, rng = self._world.theme, self._rng
         component = rng.choice(("controllers", *theme.components))
         delays_s = {resource: rng.choice((0, 0.4, 0.8, 1.5)) for resource in theme.resources}
-        hosts = self._instances(component)
-        with self._world.lagging(*(Lag(host, *lag) for host, lag in itertools.product(hosts, delays_s.items()))):
-            await self._last(f"the watches at {component} are late by the seconds {delays_s}")
+        await self._delay(self._instances(component), delays_s)
+
+    async def reverse(self) -> None:
+        """Let all components see objects before those that they depend on, which come earlier in the theme."""
+        theme = self._world.theme
+        places = {sample.kind.plural: place for place, sample in reversed(list(enumerate(theme.samples)))}
+        delays_s = {resource: round(0.3 * (max(places.values()) - place), 1) for resource, place in places.items()}
+        await self._delay(self._instances(*theme.components, "kubelet"), delays_s)
 
     async def lag_store(self) -> None:
         server = self._choose_server()
@@ -273,6 +278,10 @@ class Fault:
 
     def _instances(self, *components: str) -> list[str]:
         return [host.name for host in self._world.hosts.values() if host.component in components]
+
+    async def _delay(self, hosts: Sequence[str], delays_s: dict[str, float]) -> None:
+        with self._world.lagging(*(Lag(host, *lag) for host, lag in itertools.product(hosts, delays_s.items()))):
+            await self._last(f"the watches at {', '.join(hosts)} are late by the seconds {delays_s}")
 
     async def _hold_back(self, hosts: Sequence[str], resources: Sequence[str], *, passes: int = 0) -> None:
         now_s = self._world.scheduler.now_s

@@ -73,10 +73,10 @@ def draw_plan(seed: int, theme_name: str | None = None) -> Plan:
     if not theme.samples:
         return Plan(seed, name, _TRAFFIC_S, ())
     actions = [*rng.sample(_ACTIONS, 4), "create"]
-    faults = ["skew", *rng.sample(_FAULTS, rng.choice((0, 1, 2, 3))), *theme.faults]
+    faults = ["skew", "reverse", *rng.sample(_FAULTS, rng.choice((0, 1, 2, 3))), *theme.faults]
     steps = [*_apply_manifests(rng, theme), Step(WAIT, 0, _SETUP_S)]
-    if rng.random() < 0.7:
-        steps.append(Step("skew", rng.getrandbits(32), 0.45))
+    if rng.random() < 0.85:
+        steps.append(Step(rng.choice(("skew", "reverse", "reverse")), rng.getrandbits(32), 0.45, span_s=2.5))
     if rng.random() < 0.85:
         steps.append(Step("mishaps", rng.getrandbits(32), rng.choice((0.45, _SETUP_S))))
     at_s = _SETUP_S

@@ -287,7 +287,9 @@ def _has_no_consumer(case: Case) -> bool:
 
 
 def _is_pod_done(case: Case) -> bool:
-    return case.victim.controller is not None and case.victim.controller["uid"] in _done_pods(case.history)
+    """As upstream, the claim of a pod that was replaced goes although it has further owners."""
+    gone = {change.obj.uid for change in case.history.changes_of("Pod") if change.after is None}
+    return case.victim.controller is not None and case.victim.controller["uid"] in _done_pods(case.history) | gone
 
 
 def _done_pods(history: History) -> set[str]:

@@ -30,7 +30,7 @@ _QUIET_S = 5
 _HOLD_MAX_S = 4  # of a write, while a user acts
 _REACTION_S = 4  # An aimed fault waits this long for its write.
 _MISLED_S = 1.0  # A read that is this old confirms nothing.
-_PATIENCE_S = 3  # of users, for the end of faults
+_PATIENCE_S = 5  # of users, for the end of faults
 
 
 async def prepare(world: World, theme: Theme) -> None:
@@ -56,6 +56,7 @@ async def tell(world: World, plan: Plan) -> None:
     for step in plan.steps:
         await asyncio.sleep(step.at_s - at_s)
         at_s = step.at_s
+        world.weather.last_step_s = world.scheduler.now_s
         if step.action == IDLE:
             await asyncio.sleep(-(LoopClock().now_s() + 0.2) % 60)
         elif step.action in STEPS:

@@ -10,6 +10,8 @@ from typing import NamedTuple, TypeVar
 
 T = TypeVar("T")
 _LOOK_S = 0.25  # for the end of a lag
+_AFTERMATH_S = 6.0  # Mishaps follow a step for so long. More of them could add up to back-offs of minutes.
+_READ_SHARE, _READ_REST_S = 0.12, 1.0  # A reconcile may need twenty reads, which must be able to succeed together.
 LOST = "lost"
 
 
@@ -43,14 +45,20 @@ class Mishaps:
         self._spares_pods = spares_pods  # After an unknown outcome, the rules expect less for a pod's name.
         self._counts: Counter[object] = Counter()
         self._last_outcomes: dict[object, str] = {}  # of the kinds that have just failed
+        self._failed_read_s = -math.inf
 
-    def draw(self, kind_of_request: object, *, names_pod: bool) -> str:
+    def draw(self, kind_of_request: object, *, is_read: bool, names_pod: bool) -> str:
         """Return the reason of a refusal, LOST for a lost response, or ""."""
-        last = self._last_outcomes.pop(kind_of_request, "")
+        last, now_s = self._last_outcomes.pop(kind_of_request, ""), asyncio.get_running_loop().time()
+        share = 0.3 if last else 1 / (3 + 3 * self._counts[kind_of_request])
+        if is_read and now_s < self._failed_read_s + _READ_REST_S:
+            return ""
         if last == LOST and self._rng.random() < 0.6:  # A server that has timed out is often gone at the next try.
             return "ServiceUnavailable"
-        if self._rng.random() >= (0.3 if last else 1 / (3 + 3 * self._counts[kind_of_request])):
+        if self._rng.random() >= (min(share, _READ_SHARE) if is_read else share):
             return ""
+        if is_read:
+            self._failed_read_s = now_s
         outcome = "TooManyRequests" if names_pod and self._spares_pods else self._rng.choice(self._outcomes)
         self._last_outcomes[kind_of_request] = outcome
         self._counts[kind_of_request] += 1
@@ -65,12 +73,17 @@ class Weather:
         self.losses: list[tuple[str, float]] = []  # a host, and the share of its writes that fail
         self.refusals: list[Refusal] = []
         self.mishaps: list[Mishaps] = []  # They leave the weather calm: work has to be done in spite of them.
+        self.last_step_s = 0.0  # of the plan
         self.outages: list[str] = []  # "webhook", or the name of a call of the driver
         self.disabled: list[str] = []  # the hosts, or "webhook", of which no work is expected
 
     def is_calm(self, nodes: Iterable[str]) -> bool:
         """Nodes may be down: the controllers then have work that they otherwise never get."""
         return not (self.lags or self.losses or self.refusals or self.outages or set(self.disabled).difference(nodes))
+
+    def present_mishaps(self) -> Mishaps | None:
+        is_due = asyncio.get_running_loop().time() < self.last_step_s + _AFTERMATH_S
+        return self.mishaps[0] if self.mishaps and is_due else None
 
     def loss_rate(self, host: str) -> float:
         return max((rate for name, rate in self.losses if name == host), default=0.0)
