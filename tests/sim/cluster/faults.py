@@ -21,6 +21,7 @@ from tests.sim.cluster.world import World
 _DURATIONS_S = (0.3, 1, 1, 1, 2, 2, 2, 2, 3, 3, 6, 12, 20)  # The last one outlasts a Lease.
 _BRIEF_DURATIONS_S = (0.1, 0.5, 1, 1, 2, 4)
 _OUTWAIT_S = 11.5  # Components wait ten seconds for a cache.
+_TAKEOVER_S = 19  # A Lease expires, and a candidate tries again.
 _OUTCOMES = ("TooManyRequests", "InternalError", "ServiceUnavailable", "ServiceUnavailable", LOST, LOST)
 
 
@@ -141,6 +142,19 @@ class Fault:
         self._target = world.hosts.get(component) or world.leader(component)
         await self.kill()
 
+    async def fail_over(self) -> None:
+        """Kill a leader while the watches of its standby stand still until after the takeover."""
+        world, components = self._world, self._world.theme.components
+        doubled = [component for component in components if components.count(component) > 1]
+        if leader := doubled and world.leader(self._rng.choice(doubled)):
+            self._target = leader
+            standbys = [host.name for host in world.hosts.values() if host.component == leader.component]
+            lags = [Lag(*watch, math.inf) for watch in itertools.product(standbys, world.theme.resources)]
+            async with asyncio.TaskGroup() as tasks:
+                tasks.create_task(self.kill())
+                with world.lagging(*lags):
+                    await asyncio.sleep(_TAKEOVER_S)
+
     async def restart_server(self) -> None:
         self._duration_s /= 4
         with self._world.delaying(SERVERS):
@@ -224,14 +238,14 @@ class Fault:
     async def reboot(self) -> None:
         """Stop a kubelet, or all of them, as for an upgrade. A runtime may lose all pods meanwhile."""
         nodes = list(self._world.nodes.values())
-        loses_pods = self._rng.random() < 0.5
+        loses_pods = self._rng.random() < 0.35
         async with asyncio.TaskGroup() as tasks:
             for node in self._rng.choice((nodes, nodes, [self._rng.choice(nodes)])):
                 tasks.create_task(self._stop_kubelet(node, loses_pods=loses_pods))
 
     async def lose_node(self) -> None:
         """Cut a node off, or all of them, for longer than the controllers wait. The containers run on."""
-        self._duration_s = max(self._duration_s, 60)
+        self._duration_s = max(self._duration_s, self._rng.choice((60, 100)))
         names = self._rng.choice((["n0"], ["n0"], list(self._world.nodes)))
         with contextlib.ExitStack() as stack, self._cutting(names, SERVER_HOSTS):
             for name in names:

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
-from tests.sim.cluster import devices, jobs, placement, programs, service_goals, storage_goals, workload_goals
+from tests.sim.cluster import devices, jobs, nodes, placement, programs, service_goals, storage_goals, workload_goals
 from tests.sim.cluster.objects import HOLD, JOB_TRACKING, Object, State, is_finished, is_ready, taints, tolerated_s
 from tests.sim.cluster.reasons import is_blocked_by_dependents, is_claim_in_use, is_range_in_use
 from tests.sim.cluster.schedulers import wrong_counts
@@ -173,6 +173,7 @@ _GOALS: dict[str, tuple[Goal, ...]] = {
     "DaemonSet": (workload_goals.members_are_claimed, workload_goals.daemons_exist, workload_goals.history_is_short),
     "PodDisruptionBudget": (workload_goals.budget_status_is_true,),
     "Job": (jobs.job_goes_on, jobs.results_are_counted),
+    "Node": (nodes.lease_is_renewed,),
     "CronJob": (jobs.schedule_is_kept,),
     "Pod": (placement.pod_is_scheduled, _pod_runs, _toleration_ends, jobs.orphan_is_released, devices.claim_is_made),
     "IPAddress": (service_goals.address_is_used,),

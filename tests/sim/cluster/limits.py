@@ -6,7 +6,7 @@ The nodes check the room and the runs of their pods, and `driver_rules` checks t
 import math
 from collections.abc import Callable, Iterable
 
-from tests.sim.cluster import devices, driver_rules, jobs, placement, rollouts
+from tests.sim.cluster import devices, driver_rules, jobs, nodes, placement, rollouts
 from tests.sim.cluster.history import Change
 from tests.sim.cluster.objects import Object, claim_names, is_active, is_finished, is_ready
 from tests.sim.cluster.views import earliest_cached_s
@@ -169,6 +169,7 @@ _CHECKS = {
         _check_claims_of_pod,
         rollouts.check_pod,
         jobs.check_release,
+        nodes.check_removal,
         _check_phase,
         _check_eviction,
         _check_quota,

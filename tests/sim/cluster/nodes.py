@@ -1,6 +1,7 @@
 """Nodes: a real kubelet above a real runtime with the engine `fake`, and the record of the containers that run."""
 
 import asyncio
+import math
 from collections.abc import AsyncGenerator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -16,13 +17,15 @@ from minik8s.node.kubelet.runtime.cri import CriClient
 from minik8s.node.runtime import server as runtime
 from minik8s.node.runtime.engines.fake.engine import FakeEngine
 from tests.sim.cluster.connections import connect
+from tests.sim.cluster.history import Change
 from tests.sim.cluster.hosts import Host, Process, current_process, run_in
-from tests.sim.cluster.objects import CPUS, Object, cpus, host_ports, is_active, is_finished
+from tests.sim.cluster.objects import CPUS, Object, State, cpus, host_ports, is_active, is_finished
 
 if TYPE_CHECKING:
     from tests.sim.cluster.world import World
 
 _CRITICAL = 1_000_000_000  # Pods with a higher priority are critical.
+_RENEWAL_S = 20  # A kubelet renews its Lease every ten seconds.
 _HOME = Path("/proc/self/cwd")  # Each run has its own directory, and the same paths.
 
 
@@ -63,7 +66,7 @@ class Node:
         if pod and not world.is_restored and (why := self._objection_to_start(pod, name)):
             world.fail("a pod runs once", f"{self.name} starts the container {name} of {pod}, {why}", pod)
         self.running[container], self._results[uid, name] = uid, None
-        pods = [pod for pod in world.history.now.all("Pod") if pod.uid in self.running.values() and not pod.is_deleting]
+        pods = [pod for pod in world.history.now.all("Pod") if pod.uid in self.running.values() and self._has_room(pod)]
         is_overfull = sum(map(cpus, pods)) > CPUS or sum(bool(host_ports(pod)) for pod in pods) > 1
         if is_overfull and pod in pods and not world.is_restored:
             world.fail("a node's room is given out once", f"{self.name} runs {_with_cpus(pods)}", *pods)
@@ -84,6 +87,10 @@ class Node:
         uid = self.running.pop(container, "")
         if (uid, name) in self._results:
             self._results[uid, name] = exit_code
+
+    def _has_room(self, pod: Object) -> bool:
+        """A deleted pod keeps its room until it has ended, unless the kubelet may have preempted it."""
+        return not pod.is_deleting or not (is_finished(pod) or self.has_had_critical_pod())
 
     def _find_pod(self, uid: str) -> Object | None:
         return next((pod for pod in self.world.history.now.all("Pod") if pod.uid == uid), None)
@@ -131,6 +138,20 @@ class Node:
         )
         client = connect(process, f"system:node:{self.name}", "system:nodes")
         await Kubelet(config, client, clock=LoopClock(), rng=process.rng, connection=self).run()
+
+
+def check_removal(world: "World", change: Change) -> None:
+    """Nobody can learn the result of a pod once its kubelet has removed it."""
+    if change.writer.host in world.nodes and change.writer.verb == "delete" and not is_finished(change.before):
+        details = f"{change.writer.host} removes {change.before} before it reports its end"
+        world.fail("a pod ends after its containers", details, change.before)
+
+
+def lease_is_renewed(world: "World", state: State, node: Object) -> str | None:
+    """The heartbeats in a Node's status are too rare to keep it ready."""
+    lease = state.get("Lease", node.name, "kube-node-lease")
+    renewed_s = world.history.times_s.get(lease.revision, 0) if lease else -math.inf
+    return "has no fresh Lease" if world.serves(node.name) and renewed_s < world.scheduler.now_s - _RENEWAL_S else None
 
 
 class RecordingEngine(FakeEngine):

@@ -17,6 +17,7 @@ IDLE = "idle"
 MISLEAD = "mislead"
 """A component's write is refused, and a user takes its reason back. The component tries again with its old caches."""
 REUSE = "reuse name"
+GIVE_UP = "give up"
 ABANDON_CALL, KILL_CALLER = "abandon call", "kill caller"
 """A call of the driver fails for a while. Meanwhile users change their minds, or the caller is killed."""
 REPLACE_IN_USE = "replace in use"
@@ -36,7 +37,7 @@ _FAULTS = (
 # What happens while a write is held: a step of a user, or a fault of its component.
 _INTERFERENCES = (MISLEAD, UNDO, UNDO, "replace", REUSE, "change", "change", "delete", "remove owners")
 _INTERRUPTIONS = (*["kill"] * 3, *["lose responses"] * 2, "hide write", "freeze", "fail requests")
-_LASTING_FAULTS = ("cut store", "cut store", "lag store", "kill", "freeze", "cut")
+_LASTING_FAULTS = ("cut store", "cut store", "lag store", "kill", "freeze", "cut", *["fail over"] * 4)
 _LASTING_FAULTS_OF_THEMES = ("fail webhooks", "lose node", "kill member")
 _SETUP_S = 2.0
 _TRAFFIC_S = 12.0  # of a theme that has only the clients of `api`
@@ -165,6 +166,8 @@ def _blind(rng: random.Random, theme: Theme, episode: list[Step]) -> Iterator[St
         actions = (*["hide step"] * 7, "lag", "restart")
     elif first.action in _DELETIONS:
         actions = (*[MISLEAD] * 4, "hide step", "lag", "restart", "")
+    elif first.action == GIVE_UP:
+        actions = ("lose node",) * 12
     else:
         actions = (MISLEAD, MISLEAD, "hide step", "lag", "lag", "", "", "")
     action = rng.choice((*actions, "stall writes", *theme.blinds))
@@ -174,6 +177,8 @@ def _blind(rng: random.Random, theme: Theme, episode: list[Step]) -> Iterator[St
         yield fault._replace(moment=rng.choice((DESTROYS, DELETES)))
     elif action:
         yield fault._replace(span_s=round(span_s, 2), choice=rng.choice((0, first.choice)))
+    if action in theme.blinds:  # Work piles up meanwhile.
+        yield Step(APPLY, rng.getrandbits(32), first.at_s - 0.01)
 
 
 def _change_some(rng: random.Random, theme: Theme, at_s: float) -> Iterator[Step]:

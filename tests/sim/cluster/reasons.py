@@ -5,7 +5,7 @@ import math
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
-from tests.sim.cluster import devices, driver, driver_rules, jobs, storage_goals
+from tests.sim.cluster import devices, driver, driver_rules, jobs, rollouts, storage_goals
 from tests.sim.cluster.driver import Call
 from tests.sim.cluster.history import Change, History, plural
 from tests.sim.cluster.objects import (
@@ -25,7 +25,7 @@ from tests.sim.cluster.objects import (
     target_node,
     tolerated_s,
 )
-from tests.sim.cluster.views import earliest_cached_s
+from tests.sim.cluster.views import Views, earliest_cached_s
 from tests.sim.cluster.world import World
 
 ACCOUNT_UID = "kubernetes.io/service-account.uid"
@@ -236,6 +236,10 @@ def _names_version(case: Case) -> bool:
 def _is_old_revision(case: Case) -> object:
     workload = case.state.owner(case.victim, case.victim.controller)
     if workload is None or case.victim["spec.replicas"] or not _names_version(case):
+        return False
+    if not case.change.before.controller or not rollouts.is_unused(
+        Views(case.history, case.change), case.change.before
+    ):
         return False
     others = [other for other in case.state.controlled(case.victim.kind, workload) if other is not case.victim]
     return not is_updated(case.victim, workload) or any(is_updated(other, workload) for other in others)

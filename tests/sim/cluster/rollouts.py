@@ -79,6 +79,20 @@ def check_availability(world: World, change: Change) -> None:
     world.fail(_RULE, f"{workload} reports {count} available pods", workload, *world.history.now.all("Pod"))
 
 
+def is_unused(views: Views, revision: Object) -> bool:
+    """Whether a ReplicaSet has seen its last pod go, or no pod may be made of a ControllerRevision any more."""
+    if revision.kind == "ReplicaSet":
+        is_current = revision["status.observedGeneration"] == revision["metadata.generation"]
+        return is_current and not revision["status.replicas"]
+    if all(workload["status.currentRevision"] == revision.name for workload in views.controllers(revision)):
+        return False
+    for pods in views.lists("Pod"):
+        members = [pod for pod in pods if pod.controller == revision.controller]
+        if not any(revision.name.endswith(pod.labels.get("controller-revision-hash", "/")) for pod in members):
+            return True
+    return False
+
+
 def _is_by_workload(change: Change) -> bool:
     pod = change.before or change.after
     if change.writer.component != "controllers" or not pod.controller:

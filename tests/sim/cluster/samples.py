@@ -361,7 +361,9 @@ STATEFULSET = Sample(apps_v1.STATEFULSETS, ["ring"], _statefulset, (*_SIZE_AND_T
 STATEFULSET_WITH_CLAIMS = Sample(
     apps_v1.STATEFULSETS, ["db"], _statefulset, (*_SIZE_AND_TEMPLATE[:3], _RETENTION, _RETENTION, _RETENTION)
 )
-JOB = Sample(batch_v1.JOBS, ["j0", "j1"], _job, ["spec.suspend", "spec.parallelism", "spec.ttlSecondsAfterFinished"])
+JOB = Sample(
+    batch_v1.JOBS, ["j0", "j1"], _job, [*["spec.suspend"] * 2, "spec.parallelism", "spec.ttlSecondsAfterFinished"]
+)
 CRONJOB = Sample(batch_v1.CRONJOBS, ["tick", "tock"], _cronjob, ["spec.suspend", "spec.concurrencyPolicy"])
 OWNED_POD = Sample(core_v1.PODS, actions=_POD_ACTIONS)
 JOB_POD = Sample(core_v1.PODS, actions=(*_POD_ACTIONS, "release", "release"))
@@ -386,7 +388,7 @@ POD_WITH_CLAIMS = Sample(core_v1.PODS, ["p0", "p1", "p2"], _pod_with_claims, act
 POD_WITH_RESERVATIONS = Sample(
     core_v1.PODS, ["p0", "p1", "p2", "g0", "g1", "g2"], _pod_with_reservations, actions=["create again"], share=0.8
 )
-NODE = Sample(core_v1.NODES, (), _node, [*["spec.taints"] * 4, "spec.unschedulable"], ["force"])
+NODE = Sample(core_v1.NODES, (), _node, [*["spec.taints"] * 4, "spec.unschedulable"], ["give up"] * 4)
 PLAIN_NODE = Sample(core_v1.NODES, (), _node, ["spec.taints"], ["delete", "force"])
 LABELLED_NODE = Sample(
     core_v1.NODES, (), _node, ["spec.taints", "spec.unschedulable", *["metadata.labels"] * 2], ["force"]

@@ -17,7 +17,7 @@ from typing import Any
 
 import msgspec
 
-from minik8s.client.controller import Writes
+from minik8s.client.controller import Controller, Writes
 from minik8s.client.events import EventRecorder
 from minik8s.client.informer import Informer
 from minik8s.client.manager import Manager
@@ -26,6 +26,7 @@ from minik8s.control.apiserver.storage.store import _EtcdWatch
 from minik8s.control.apiserver.webhooks.webhook_client import WebhookClient, WebhookFailed
 from minik8s.control.scheduler.pod_writes import SchedulingDecisionWriter
 from minik8s.control.scheduler.queue import SchedulingQueue
+from minik8s.control.scheduler.scheduling_attempts import SchedulingAttemptRunner
 from minik8s.control.storage import manager as storage_manager
 from minik8s.kit.data import ids
 from minik8s.kit.rpc import keepalive
@@ -64,6 +65,8 @@ def install() -> None:
     WorkQueue.get = _begins_work(WorkQueue.get)
     SchedulingQueue.pop = _begins_work(SchedulingQueue.pop)
     SchedulingDecisionWriter.bind = checking_failures(SchedulingDecisionWriter.bind)
+    Controller.run = library.checking_terms(Controller.run, lambda controller: controller._informers.values())
+    SchedulingAttemptRunner.__init__ = library.checking_terms(SchedulingAttemptRunner.__init__, _scheduled_informers)
     Informer.run = library.checking_handlers(Informer.run)
     Informer.reach = library.checking_arrival(Informer.reach)
     Informer._announce_news = library.checking_content(Informer._announce_news)
@@ -123,6 +126,10 @@ def _begins_work(take: Callable[[Any], Awaitable[str]]) -> Callable[[Any], Await
         return await take(queue)
 
     return take_key
+
+
+def _scheduled_informers(attempts: SchedulingAttemptRunner) -> list[Informer[Any]]:
+    return [informer for informer in current_process().informers if informer.kind.plural in ("pods", "nodes")]
 
 
 async def _do_nothing(*arguments: Any) -> None:

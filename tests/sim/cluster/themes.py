@@ -68,8 +68,8 @@ THEMES = {
         [samples.NODE, samples.POD, samples.POD],
         _NODE_CONTROLLERS,
         derived=["csinodes"],
-        faults=["reboot", *["lose node"] * 3],
-        blinds=["reboot"] * 5,
+        faults=["reboot", "lose node"],
+        blinds=["reboot"] * 8,
         episodes=16,
     ),
     "rollouts": Theme(

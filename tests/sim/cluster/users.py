@@ -15,8 +15,8 @@ from minik8s.api.request import JSON, JSON_PATCH, MERGE_PATCH, Request
 from tests.sim.cluster import jobs
 from tests.sim.cluster.connections import SERVER_HOSTS, grpc_transport
 from tests.sim.cluster.history import USER
-from tests.sim.cluster.objects import HOLD, Document, Object, field, is_active, is_finished, taints
-from tests.sim.cluster.plan import APPLY, REUSE, UNDO, Step
+from tests.sim.cluster.objects import HOLD, OUT_OF_SERVICE, Document, Object, field, is_active, is_finished, taints
+from tests.sim.cluster.plan import APPLY, GIVE_UP, REUSE, UNDO, Step
 from tests.sim.cluster.samples import Sample
 from tests.sim.cluster.world import World
 from tests.waiting import until
@@ -112,7 +112,7 @@ class User:
         """Choose an object. Mostly it is one that has not ended."""
         objects = sorted(self.objects(), key=lambda obj: obj.name)
         if choice % 5:
-            objects = [obj for obj in objects if not is_finished(obj)] or objects
+            objects = [obj for obj in objects if not _has_ended(obj)] or objects
         return objects[choice % len(objects)] if objects else None
 
     async def create(self, choice: int) -> None:
@@ -213,6 +213,14 @@ class User:
         taken = {"labels": None} | ({"ownerReferences": None} if self._rng.random() < 0.6 else {})
         if await self._send(f"removes the {' and '.join(taken)} of {obj}", "patch", obj.name, {"metadata": taken}):
             self._users.undos.append(partial(self.set_field, obj, "metadata.labels", obj.labels))
+
+    async def give_up(self, obj: Object) -> None:
+        """Delete a Node or mark it as switched off, preferably one that is silent."""
+        node = next((node for node in self.objects() if not self._world.serves(node.name)), obj)
+        if self._rng.random() < 0.6:
+            await self.force(node)
+        elif await self.set_field(node, "spec.taints", [{"key": OUT_OF_SERVICE, "effect": "NoExecute"}]):
+            self._users.undos.append(partial(self.set_field, node, "spec.taints", []))
 
     async def drain(self, obj: Object) -> None:
         """Evict all pods at once."""
@@ -358,5 +366,6 @@ ACTIONS: dict[str, Callable[[User, Object], Awaitable[None]]] = {
     "remove owners": User.remove_owners,
     "release": User.release,
     "evict": User.evict,
+    GIVE_UP: User.give_up,
     "drain": User.drain,
 }

@@ -6,7 +6,7 @@
 import asyncio
 import contextlib
 import math
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from typing import TYPE_CHECKING, Any
 
 from minik8s.api.apps_v1 import REPLICASETS
@@ -135,6 +135,21 @@ def recording_commits(write: Callable[..., Awaitable[Any]]) -> Callable[..., Awa
                 vars(writes).get("commits", []).extend((call.request.resource, revision) for revision in call.commits)
 
     return write_recorded
+
+
+def checking_terms(start: Callable[..., Any], informers_of: Callable[[Any], Iterable[Informer[Any]]]) -> Any:
+    """Wrap the method with which a leader begins its work. Its informers have all from before it took its Lease."""
+
+    def start_checked(worker: Any, **parts: Any) -> Any:
+        process = current_process()
+        changes = process.world.history.changes_of("Lease", process.lease)
+        own = [change for change in changes if change.before and change.writer.host == process.name]
+        takeovers = [change for change in own if change.before["spec.holderIdentity"] != process.identity]
+        for informer in informers_of(worker) if takeovers else ():
+            expect_changes(informer, takeovers[-1].revision, "a leader sees the writes of the one before")
+        return start(worker, **parts)
+
+    return start_checked
 
 
 def check_lease(world: "World", change: Change) -> None:
