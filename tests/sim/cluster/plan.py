@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from tests.sim.cluster.connections import CREATES, DELETES, DESTROYS, WRITES
+from tests.sim.cluster.samples import Sample
 from tests.sim.cluster.themes import ROTATION, THEMES, Theme
 
 UNDO = "undo"
@@ -81,12 +82,15 @@ def draw_plan(seed: int, theme_name: str | None = None) -> Plan:
     if rng.random() < 0.85:
         steps.append(Step("mishaps", rng.getrandbits(32), rng.choice((0.45, _SETUP_S))))
     at_s = _SETUP_S
-    upheaval = rng.randrange(theme.episodes)
+    upheaval, *lingerings = rng.sample(range(theme.episodes), 3)
     for number in range(theme.episodes):
         if rng.random() < theme.idleness:
             steps += [Step(IDLE, 0, at_s), Step(APPLY, rng.getrandbits(32), at_s)]
         if number == upheaval:
             steps += [*_upheave(rng, theme, at_s + 0.1), Step(WAIT, 0, at_s := at_s + 0.8)]
+            continue
+        if number in lingerings:
+            steps += [*_linger(rng, theme, at_s + 0.1), Step(WAIT, 0, at_s := at_s + 0.6)]
             continue
         episode = list(_use(rng, theme, actions, at_s + 0.1))
         steps += _blind(rng, theme, episode)
@@ -137,15 +141,22 @@ def _use(rng: random.Random, theme: Theme, actions: list[str], at_s: float) -> I
         sample = theme.samples[place]
         changes = ["change"] * min(3 * len(sample.fields), 12)
         action = rng.choice([*actions, *sample.actions, *sample.actions, *changes])
-        if sample.names and not number and rng.random() < 0.25:
+        # A workload that is replaced too often never gets far in its rollouts.
+        if sample.names and not number and rng.random() < (0.1 if len(sample.fields) > 3 else 0.25):
             action = rng.choice((REUSE, REUSE, REUSE, "replace", "delete", "delete"))
         elif rng.random() < 0.17:
             action = UNDO if number and rng.random() < 0.6 else APPLY
         yield Step(action, rng.getrandbits(32), at_s, place, choice)
         at_s += rng.choice((0.002, 0.05, 0.2, 0.6))
-        if action == "delete slowly":  # Components must not overlook an object while a finalizer keeps it.
-            yield from _change_some(rng, theme, at_s)
-            return
+
+
+def _linger(rng: random.Random, theme: Theme, at_s: float) -> Iterator[Step]:
+    """Yield a deletion that a finalizer delays, and changes of other kinds. Components must not overlook the object."""
+    weights = [3 if "delete slowly" in sample.actions else 1 for sample in theme.samples]
+    [place] = rng.choices(range(len(theme.samples)), weights)
+    yield Step("delete slowly", rng.getrandbits(32), at_s, place, rng.randrange(12))
+    yield Step(WAIT, 0, at_s + 0.1)
+    yield from _change_some(rng, theme, at_s + 0.2, theme.samples[place])
 
 
 def _upheave(rng: random.Random, theme: Theme, at_s: float) -> Iterator[Step]:
@@ -181,9 +192,9 @@ def _blind(rng: random.Random, theme: Theme, episode: list[Step]) -> Iterator[St
         yield Step(APPLY, rng.getrandbits(32), first.at_s - 0.01)
 
 
-def _change_some(rng: random.Random, theme: Theme, at_s: float) -> Iterator[Step]:
-    places = [place for place, sample in enumerate(theme.samples) if sample.fields]
-    for number, place in enumerate(rng.sample(places, min(2, len(places)))):
+def _change_some(rng: random.Random, theme: Theme, at_s: float, spared: Sample | None = None) -> Iterator[Step]:
+    places = [place for place, sample in enumerate(theme.samples) if sample.fields and sample is not spared]
+    for number, place in enumerate(rng.sample(places, min(3, len(places)))):
         yield Step("change", rng.getrandbits(32), at_s + 0.1 * number, place, rng.randrange(12))
 
 
