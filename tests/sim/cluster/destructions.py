@@ -8,7 +8,9 @@ import math
 from collections.abc import Iterator, Sequence
 from functools import partial
 
+from minik8s.control.controllers.shared.builtin_kinds import KINDS
 from tests.sim.cluster import devices
+from tests.sim.cluster.api.calls import Inquiry
 from tests.sim.cluster.history import Change
 from tests.sim.cluster.objects import Object, begins_deletion
 from tests.sim.cluster.reasons import (
@@ -28,7 +30,9 @@ from tests.sim.cluster.world import World
 _READ_S = 0.7  # from a read at the server to its write
 _CATCH_UP_S = 12.0  # the same if the component waits for its caches
 _CONFIRMED_BY_CACHES = ("VolumeAttachment", "VolumeSnapshotContent", "PersistentVolume")
-_OF_COLLECTOR = ("orphan", "foregroundDeletion")
+_BY_CACHE = "nothing is destroyed on the word of a cache"
+_FOREGROUND = "foregroundDeletion"
+_OF_COLLECTOR = ("orphan", _FOREGROUND)
 _MEMBERS = ("Pod", "ReplicaSet", "ControllerRevision")  # that workloads adopt and release
 
 
@@ -46,10 +50,35 @@ def check_reasons(world: World, change: Change) -> None:
     for finalizer in _removed_finalizers(change):
         work_s = _CATCH_UP_S if finalizer in _OF_COLLECTOR else by_caches_s
         require(f"removes {finalizer} from", work_s, FINALIZERS.get(finalizer, lambda case: False))
+    if change.writer.call and (inquiry := change.writer.call.inquiry) and inquiry.controller == "garbage":
+        _check_collector(world, change, inquiry)
     if before.kind == "Namespace" and before["spec.finalizers"] and not (after and after["spec.finalizers"]):
         require("finalizes", _CATCH_UP_S)
     for action in _preparations(change) if after else ():
         require(action, _READ_S)
+
+
+def _check_collector(world: World, change: Change, inquiry: Inquiry) -> None:
+    """An owner loses its finalizer after a look at each kind. A foreground deletion is passed on to dependents."""
+    victim, host = change.before, change.writer.host
+    if not set(_OF_COLLECTOR).isdisjoint(_removed_finalizers(change)):
+        builtin = {kind.plural for kind in KINDS}.intersection(world.theme.resources)
+        listed = {*inquiry.unlistable, *(request.resource for request in inquiry.answered)}
+        for informer in inquiry.cached:
+            kind = informer.kind
+            may_have_dependents = kind.plural in builtin and (kind.namespaced or not victim.namespace)
+            if may_have_dependents and informer.revision < victim.revision and kind.plural not in listed:
+                world.fail(_BY_CACHE, f"{host} lets {victim} go, and has not asked for {kind.plural}", victim)
+    if begins_deletion(victim, change.after) and not (change.after and _FOREGROUND in change.after.finalizers):
+        owners = filter(None, (world.history.now.owner(victim, reference) for reference in victim.owners))
+        is_awaited = any(_FOREGROUND in owner.finalizers and owner.kind != "Widget" for owner in owners)
+        if is_awaited and not world.is_restored and _has_cached_dependents(world, victim, inquiry):
+            world.fail("an owner goes after its dependents", f"{host} deletes {victim} in the background", victim)
+
+
+def _has_cached_dependents(world: World, owner: Object, inquiry: Inquiry) -> bool:
+    revisions = {informer.kind.name: revision for informer, revision in inquiry.cached.items()}
+    return any(obj.revision <= revisions.get(obj.kind, 0) for obj, _ in world.history.now.references_to(owner))
 
 
 def _preparations(change: Change) -> Iterator[str]:
@@ -90,7 +119,7 @@ def _require_reason(world: World, change: Change, action: str, work_s: float, *f
         world.fail("nothing is destroyed without a reason", write, victim)
     known = [reason for reason in reasons if reason in CERTAIN or (has_asked and _is_confirmed(world, change, reason))]
     if len(known) < len(reasons) and not _has_held(world, change, since_s, known):
-        world.fail("nothing is destroyed on the word of a cache", f"{write}, and has not asked", victim)
+        world.fail(_BY_CACHE, f"{write}, and has not asked", victim)
 
 
 def _is_confirmed(world: World, change: Change, reason: Reason) -> bool:

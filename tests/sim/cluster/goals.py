@@ -177,6 +177,7 @@ _GOALS: dict[str, tuple[Goal, ...]] = {
     "CronJob": (jobs.schedule_is_kept,),
     "Pod": (placement.pod_is_scheduled, _pod_runs, _toleration_ends, jobs.orphan_is_released, devices.claim_is_made),
     "IPAddress": (service_goals.address_is_used,),
+    "ServiceCIDR": (service_goals.range_is_ready,),
     "Endpoints": (service_goals.endpoints_are_mirrored,),
     "PersistentVolumeClaim": (storage_goals.claim_is_bound, storage_goals.claim_is_expanded),
     "StorageClass": (storage_goals.volumes_are_known,),

@@ -106,6 +106,8 @@ def draw_plan(seed: int, theme_name: str | None = None) -> Plan:
     if rng.random() < 0.35:
         lasting = [*_LASTING_FAULTS, *(fault for fault in _LASTING_FAULTS_OF_THEMES * 4 if fault in theme.faults)]
         steps.append(Step(rng.choice(lasting), rng.getrandbits(32), at_s * rng.uniform(0.7, 1), is_lasting=True))
+    # Many rules expect less after a restore, so the first half of a run has none.
+    steps = [step for step in steps if step.action != "restore" or step.at_s > at_s / 2]
     return Plan(seed, name, at_s + 0.5, tuple(sorted(steps, key=lambda step: step.at_s)))
 
 

@@ -54,6 +54,12 @@ def address_is_used(world: World, state: State, address: Object) -> str | None:
     return None if is_used else "belongs to no Service"
 
 
+def range_is_ready(world: World, state: State, service_range: Object) -> str | None:
+    is_protected = "networking.k8s.io/service-cidr-finalizer" in service_range.finalizers
+    is_done = is_protected and service_range.condition("Ready") == "True"
+    return None if is_done or "servicecidr" not in world.theme.controllers else "is not protected and ready"
+
+
 def _slices(state: State, service: Object) -> list[Object]:
     return [part for part in state.all("EndpointSlice") if part.matches({"kubernetes.io/service-name": service.name})]
 

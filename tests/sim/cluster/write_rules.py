@@ -29,6 +29,9 @@ _DERIVED = {
     "resourcequotas": ("status",),
     "statefulsets": ("status.currentRevision",),
 }
+_OVERLOADED = ("ServiceUnavailable", "Timeout", "TooManyRequests")
+# Users can take the reason for these deletions out of the victim: its owners, its time to live, its account.
+_DELETING_BY_VERSION = ("garbage", "ttlafterfinished", "serviceaccount-token", "deployment")
 _OF_MACHINES = ("nodes", "csinodes")  # What is true of a machine is true of each object with its name.
 
 
@@ -67,7 +70,7 @@ def noting(process: Process, request: Request) -> Iterator[None]:
     except StatusError as error:
         if error.code in (404, 405):
             _note_answer(process, request)
-        elif request.verb == "list" and error.reason == "InternalError":
+        elif request.verb == "list" and error.reason not in _OVERLOADED:
             (INQUIRY.get() or Inquiry()).unlistable.add(request.resource)
         raise
     _note_answer(process, request)
@@ -95,6 +98,8 @@ def _check_preconditions(process: Process, request: Request, body: Document) -> 
     if preconditions.get("resourceVersion"):
         return
     write = describe(process.name, request)
+    if request.verb == "delete" and (INQUIRY.get() or Inquiry()).controller in _DELETING_BY_VERSION:
+        process.world.fail("a late write undoes no newer one", f"{write} without a version")
     if not preconditions.get("uid") and (request.verb == "delete" or request.resource not in _OF_MACHINES):
         process.world.fail("a late write spares a namesake", f"{write} without its uid")
     for path in (*_DERIVED.get(request.resource, ()), *(_LISTS if request.content_type == MERGE_PATCH else ())):

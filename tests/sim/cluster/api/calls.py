@@ -1,6 +1,7 @@
 """One request as the rules see it: what was asked, what the store had meanwhile, and what it has committed for it."""
 
 import math
+from collections.abc import Iterable
 from contextvars import ContextVar
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
@@ -8,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from minik8s.api.request import Request
+from minik8s.client.informer import Informer
 from tests.sim.cluster.history import Change
 from tests.sim.cluster.objects import Object, field
 
@@ -19,9 +21,11 @@ NUMBER = "simulatedCall"
 
 
 class Inquiry:
-    """What one reconcile has asked the API servers."""
+    """What one reconcile knows: the caches of its controller, and what it has asked the API servers."""
 
-    def __init__(self) -> None:
+    def __init__(self, controller: str = "", informers: Iterable[Informer[Any]] = ()) -> None:
+        self.controller = controller
+        self.cached = {informer: informer.revision for informer in informers}  # at its start
         self.answered: list[Request] = []  # the consistent reads that have shown objects, or that there are none
         self.unlistable: set[str] = set()  # the resources whose lists have failed, and not for overload
 

@@ -78,7 +78,7 @@ def checking_arrival(reach: Callable[..., Awaitable[None]]) -> Callable[..., Awa
     ) -> None:
         process = current_process()
         lags = [lag for lag in process.world.weather.lags if lag[:3] == (process.name, informer.kind.plural, math.inf)]
-        if lags and process.host.component == "controllers" and process.rng.random() < 0.5:
+        if lags and process.host.component == "controllers" and process.rng.random() < 0.7:
             options["timeout_s"] = _SHORT_PATIENCE_S
         await reach(informer, revision, expects_event=expects_event, **options)
         if revision:

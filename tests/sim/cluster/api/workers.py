@@ -5,6 +5,7 @@
 
 import math
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from minik8s.api.errors import NAMESPACE_TERMINATING, StatusError
@@ -20,6 +21,7 @@ from tests.sim.cluster.hosts import current_process
 _BACK_OFF_FIRST_S, _BACK_OFF_MAX_S = 0.05, 30.0
 _EXACT_S = 0.01
 _RESYNCED_KEYS = 2
+_PROBED = ("endpoints", "endpointslice")  # What they write follows from the objects that they watch, and nothing else.
 
 Build = Callable[[Manager, Reconciler], Controller]
 
@@ -32,6 +34,8 @@ def checking_controllers(build: Build) -> Build:
         workers = _Workers(manager, controller)
         controller._process_key, controller._reconcile = workers.process_key, workers.reconcile
         current_process().world.history.observers.append(workers.resync)
+        if controller.name in _PROBED:
+            workers.probe_after_events()
         return controller
 
     return build_checked
@@ -49,6 +53,7 @@ class _Workers:
         self._failures: dict[str, int] = {}  # in a row, by key
         self._wishes_s: dict[str, float] = {}  # when the reconciles that have just ended want to be called again
         self._asking: dict[str, None] = {}  # the keys whose reconciles have read from a server, the latest last
+        self._probes: set[str] = set()  # the keys that are in the queue although their controller saw no cause
 
     async def process_key(self, key: str) -> None:
         """A key has one worker at a time. It returns when its reconcile wishes, or after the back-off of a failure."""
@@ -71,9 +76,10 @@ class _Workers:
             if informer := self._controller._informers.get(resource):
                 expect_changes(informer, revision, "a reconcile sees the writes of the one before")
         writes.commits = commits = self._written[key] = []
-        inquiry = Inquiry()
+        inquiry = Inquiry(self._controller.name, [informer for _, informer in self._watches()])
         is_findable = self._process.host.component != "controllers" or self._is_findable(key)
-        cached = {} if is_findable else {informer: informer.revision for _, informer in self._watches()}
+        is_probe = key in self._probes and not self._world.is_restored
+        self._probes.discard(key)
         token = INQUIRY.set(inquiry)
         try:
             again_s = await self._reconcile(key, writes)
@@ -87,12 +93,30 @@ class _Workers:
             if inquiry.answered:
                 self._asking.pop(key, None)
                 self._asking[key] = None
-        if commits and not is_findable:
-            between = self._world.history.changes_between
-            until = min(revision for _, revision in commits) - 1
-            if not any(between(informer.kind.plural, since, until) for informer, since in cached.items()):
+        if commits and not self._has_missed_changes(inquiry, min(revision for _, revision in commits) - 1):
+            if not is_findable:
                 self._fail("a new leader finds all work", f"has work for {key}, to which only an event leads")
+            if is_probe and not inquiry.answered:
+                self._fail("an event wakes those that it concerns", f"has work for {key}, and was not woken")
         return again_s
+
+    def probe_after_events(self) -> None:
+        """Reconcile the keys that an event concerns and has not woken. That must change nothing."""
+        queue, add = self._controller.queue, self._controller.queue.add
+
+        def add_with_cause(key: str) -> None:
+            self._probes.discard(key)
+            add(key)
+
+        def probe(watch: Watch, type_: str, old: Any, new: Any) -> None:
+            for key in (*watch.keys(new), *watch.keys(old or new)):
+                if self._planned_s(key) == math.inf and key not in self._running:
+                    self._probes.add(key)
+                    add(key)
+
+        queue.add = add_with_cause
+        for watch, informer in self._watches():
+            informer.add_handler(partial(probe, watch))
 
     def resync(self, change: Change) -> None:
         """Reconcile without a cause when a cache misses a user's write, as a retry may. The server then knows more."""
@@ -101,6 +125,10 @@ class _Workers:
             for key in list(self._asking)[-_RESYNCED_KEYS:]:
                 del self._asking[key]
                 self._process.call_soon(self._controller.queue.add, key)
+
+    def _has_missed_changes(self, inquiry: Inquiry, until: int) -> bool:
+        between = self._world.history.changes_between
+        return any(between(informer.kind.plural, since, until) for informer, since in inquiry.cached.items())
 
     def _is_findable(self, key: str) -> bool:
         """Whether a cached object leads to a key. A process that has just started has nothing else."""
