@@ -11,7 +11,7 @@ from random import Random
 
 from tests.sim.cluster import driver
 from tests.sim.cluster.driver import TIMEOUT, Call
-from tests.sim.cluster.objects import Object, State, claim_names, is_active
+from tests.sim.cluster.objects import Object, State, is_active
 from tests.sim.cluster.plan import ABANDON_CALL, APPLY, KILL_CALLER, REPLACE_IN_USE, Step
 from tests.sim.cluster.users import User, Users
 from tests.sim.cluster.world import World
@@ -46,8 +46,6 @@ async def kill_caller(world: World, users: Users, step: Step) -> None:
 
 async def replace_in_use(world: World, users: Users, step: Step) -> None:
     rng = Random(step.seed)
-    if not _mounted(world):
-        await users.take(Step(APPLY, rng.getrandbits(32), 0))
     while not (mounted := _mounted(world)):
         await asyncio.sleep(0.5)
     obj = rng.choice(mounted)[step.choice]
@@ -58,15 +56,14 @@ async def replace_in_use(world: World, users: Users, step: Step) -> None:
         await user.finish_deletion(obj)
 
 
-def _mounted(world: World) -> list[tuple[Object, Object, Object]]:
-    """Return the PersistentVolume, the claim and the Node of each volume of a pod that is to stay."""
+def _mounted(world: World) -> list[tuple[Object, Object]]:
+    """Return the PersistentVolume and the Node of each volume of a pod that is to stay."""
     state, mounted = world.history.now, []
     for pod in filter(is_active, state.all("Pod")):
         node = state.get("Node", pod["spec.nodeName"])
-        claim = state.get("PersistentVolumeClaim", claim_names(pod)[0], pod.namespace)
-        volume = state.volume_of(claim)
+        volume = state.volumes_of(pod)[0]
         if node and volume and volume["spec.csi.volumeHandle"] in world.driver.mounted_on(node.name):
-            mounted.append((volume, claim, node))
+            mounted.append((volume, node))
     return mounted
 
 

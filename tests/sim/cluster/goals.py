@@ -209,9 +209,7 @@ _CAUSES: dict[str, Callable[[State, Object], object]] = {
     "kubernetes.io/pvc-protection": is_claim_in_use,
     "kubernetes.io/pv-protection": lambda state, volume: volume["status.phase"] == "Bound",
     "external-attacher/disks-example-com": storage_goals.waits_for_attacher,
-    "external-provisioner.volume.kubernetes.io/finalizer": lambda state, volume: (
-        volume["status.phase"] == "Bound" or storage_goals.is_attached(state, volume)
-    ),
+    "external-provisioner.volume.kubernetes.io/finalizer": storage_goals.waits_for_release,
     "snapshot.storage.kubernetes.io/pvc-as-source-protection": storage_goals.awaits_snapshot,
     "provisioner.storage.kubernetes.io/cloning-protection": storage_goals.awaits_copy,
     "snapshot.storage.kubernetes.io/volumesnapshot-bound-protection": lambda state, snapshot: (

@@ -22,7 +22,7 @@ GIVE_UP = "give up"
 ABANDON_CALL, KILL_CALLER = "abandon call", "kill caller"
 """A call of the driver fails for a while. Meanwhile users change their minds, or the caller is killed."""
 REPLACE_IN_USE = "replace in use"
-"""A user replaces the PersistentVolume, the claim or the Node of a volume that is mounted."""
+"""A user replaces the PersistentVolume or the Node of a volume that is mounted."""
 OUTWAIT = "outwait"
 """Watches stand still for longer than components wait for a cache. The run waits for its end."""
 _ACTIONS = (
@@ -83,6 +83,10 @@ def draw_plan(seed: int, theme_name: str | None = None) -> Plan:
         steps.append(Step("mishaps", rng.getrandbits(32), rng.choice((0.45, _SETUP_S))))
     at_s = _SETUP_S
     upheaval, *lingerings = rng.sample(range(theme.episodes), 3)
+    calls_s = 0.0
+    if theme.calls and theme.nodes:
+        steps += _replace_in_use(rng)
+        at_s = calls_s = steps[-1].at_s
     for number in range(theme.episodes):
         if rng.random() < theme.idleness:
             steps += [Step(IDLE, 0, at_s), Step(APPLY, rng.getrandbits(32), at_s)]
@@ -98,7 +102,7 @@ def draw_plan(seed: int, theme_name: str | None = None) -> Plan:
         at_s = episode[-1].at_s + rng.choice((0.1, 0.3))
         if rng.random() < 0.7:
             steps.append(Step(WAIT, 0, at_s))
-    steps += _disturb_calls(rng, theme, at_s)
+    steps += _disturb_calls(rng, theme, calls_s, at_s)
     if rng.random() < 0.6:
         steps += [Step(APPLY, rng.getrandbits(32), at_s + 0.1), Step(OUTWAIT, rng.getrandbits(32), at_s + 0.05)]
         steps += _change_some(rng, theme, at_s + 0.1)
@@ -123,15 +127,21 @@ def _apply_manifests(rng: random.Random, theme: Theme) -> Iterator[Step]:
                 yield Step("create", rng.getrandbits(32), 0.5 + 0.2 * place + 0.001 * choice, place, choice)
 
 
-def _disturb_calls(rng: random.Random, theme: Theme, end_s: float) -> Iterator[Step]:
+def _replace_in_use(rng: random.Random) -> Iterator[Step]:
+    """Yield the steps that replace a PersistentVolume and a Node while the first pods run."""
+    for choice in range(2):
+        if rng.random() < 0.8:
+            yield Step(REPLACE_IN_USE, rng.getrandbits(32), _SETUP_S + 2 * choice + 0.1, choice=choice)
+        yield Step(WAIT, 0, _SETUP_S + 2 * choice + 2)
+
+
+def _disturb_calls(rng: random.Random, theme: Theme, start_s: float, end_s: float) -> Iterator[Step]:
     """Yield the faults that wait for a call of the driver. Each call gets its turn, however rare it is."""
+    span_s = end_s - start_s
     for choice in range(len(theme.calls)):
-        yield Step(ABANDON_CALL, rng.getrandbits(32), end_s * rng.random() ** 3 / 3, choice=choice)
-        if rng.random() < 0.7:  # It comes later, as a caller that is killed may forget an abandoned call.
-            yield Step(KILL_CALLER, rng.getrandbits(32), end_s * rng.uniform(0.2, 0.5), choice=choice)
-    for choice in range(3 * bool(theme.calls and theme.nodes)):
-        # These come late, as little is expected of a volume afterwards.
-        yield Step(REPLACE_IN_USE, rng.getrandbits(32), end_s * rng.uniform(0.5, 0.9), choice=choice)
+        yield Step(ABANDON_CALL, rng.getrandbits(32), start_s + span_s * rng.random() ** 3 / 3, choice=choice)
+        if rng.random() < 0.8:  # It comes later, as a caller that is killed may forget an abandoned call.
+            yield Step(KILL_CALLER, rng.getrandbits(32), start_s + span_s * rng.uniform(0.1, 0.4), choice=choice)
 
 
 def _use(rng: random.Random, theme: Theme, actions: list[str], at_s: float) -> Iterator[Step]:

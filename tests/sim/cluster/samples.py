@@ -267,7 +267,8 @@ def _claim_spec(class_name: str) -> Document:
 
 
 def _claim_of_any_class(rng: Random, name: str) -> Document:
-    return {"spec": _claim_spec(rng.choice(("disks", "disks", "disks", "late")) if name == "c2" else "")}
+    classes = ("disks", "disks", "disks", "late") if name == "c2" else (*[""] * 5, "disks")
+    return {"spec": _claim_spec(rng.choice(classes))}
 
 
 def _claim_with_source(rng: Random, name: str) -> Document:

@@ -110,6 +110,15 @@ def is_attached(state: State, volume: Object) -> bool:
     return any(obj["spec.source.persistentVolumeName"] == volume.name for obj in state.all("VolumeAttachment"))
 
 
+def waits_for_release(state: State, volume: Object) -> bool:
+    """As upstream, a volume that is deleted with its claim stays until it is released, even if it was never bound."""
+    if volume["status.phase"] == "Bound" or is_attached(state, volume):
+        return True
+    uid = volume["spec.claimRef.uid"]
+    is_kept = not uid or any(claim.uid == uid for claim in state.all("PersistentVolumeClaim"))
+    return is_kept and volume["spec.persistentVolumeReclaimPolicy"] == "Delete" and volume["status.phase"] != "Released"
+
+
 def waits_for_attacher(state: State, obj: Object) -> bool:
     """As upstream, the attacher needs the PersistentVolume of an attachment to detach it."""
     if obj.kind == "PersistentVolume":
@@ -137,9 +146,16 @@ def waits_for_volume(world: World, state: State, pod: Object) -> bool:
         if volume is None or volume.is_deleting or claim.is_deleting or claim["status.phase"] != "Bound":
             return True
         is_elsewhere = world.driver.attached[volume["spec.csi.volumeHandle"]] - {pod["spec.nodeName"]}
-        if is_elsewhere or world.was_forced("PersistentVolume", "PersistentVolumeClaim"):
+        if is_elsewhere or world.was_forced("PersistentVolumeClaim") or _was_disk_forced(world, volume):
             return True
     return False
+
+
+def _was_disk_forced(world: World, volume: Object) -> bool:
+    """Whether a user has removed a PersistentVolume with this name or disk, which an attachment may wait for."""
+    forced = [change.obj for change in world.history.changes_of(volume.kind) if change.obj.uid in world.forced]
+    handle = volume["spec.csi.volumeHandle"]
+    return any(other.name == volume.name or other["spec.csi.volumeHandle"] == handle for other in forced)
 
 
 def volumes_are_reported(world: World, state: State, node: Object) -> str | None:
