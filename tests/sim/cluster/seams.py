@@ -31,6 +31,7 @@ from minik8s.control.storage import manager as storage_manager
 from minik8s.kit.data import ids
 from minik8s.kit.rpc import keepalive
 from minik8s.kit.rpc.server import RpcServer
+from minik8s.kit.time import timeout_backport
 from minik8s.node.kubelet import kubelet
 from minik8s.node.kubelet.volumes.csi import registry
 from minik8s.node.runtime import server as runtime_server
@@ -61,6 +62,7 @@ _NEVER_CLOSED = contextlib.ExitStack()
 
 
 def install() -> None:
+    timeout_backport.fix_asyncio_timeout()  # as every component does
     ids.system_random = lambda: random.Random(0)
     WorkQueue.get = _begins_work(WorkQueue.get)
     SchedulingQueue.pop = _begins_work(SchedulingQueue.pop)
