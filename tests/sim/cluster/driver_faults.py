@@ -2,6 +2,7 @@
 
 A call that makes something mostly has its effect all the same, and one that removes something has none. Either way,
 there is something at the driver that the caller must not forget, although it ends, or users change their minds.
+Other steps wait until a pod has a volume, and take away an object that the volume depends on.
 """
 
 import asyncio
@@ -11,12 +12,14 @@ from random import Random
 
 from tests.sim.cluster import driver
 from tests.sim.cluster.driver import TIMEOUT, Call
-from tests.sim.cluster.objects import Object, State, is_active
-from tests.sim.cluster.plan import ABANDON_CALL, APPLY, KILL_CALLER, REPLACE_IN_USE, Step
+from tests.sim.cluster.objects import Document, Object, State, is_active
+from tests.sim.cluster.plan import ABANDON_CALL, APPLY, KILL_CALLER, MOVE_POD, REPLACE_IN_USE, Step
+from tests.sim.cluster.samples import Sample
 from tests.sim.cluster.users import User, Users
 from tests.sim.cluster.world import World
 
 _REMOVALS = (driver.DELETE, driver.DETACH, driver.UNSTAGE, driver.UNPUBLISH, driver.DELETE_SNAPSHOT)
+_DETACH_PATIENCE_S = 6
 _REACTION_S = 0.8  # of components, to a step of a user
 
 
@@ -46,29 +49,48 @@ async def kill_caller(world: World, users: Users, step: Step) -> None:
 
 async def replace_in_use(world: World, users: Users, step: Step) -> None:
     rng = Random(step.seed)
-    while not (mounted := _mounted(world)):
-        await asyncio.sleep(0.5)
-    obj = rng.choice(mounted)[step.choice]
+    pod = await _pod_with_mount(world, rng)
+    state = world.history.now
+    obj = (state.volumes_of(pod)[0], state.get("Node", pod["spec.nodeName"]))[step.choice]
     user = _user_of(world, users, obj, rng)
     await user.force(obj)
     if obj.kind != "Node":  # Its kubelet creates the next one.
         await asyncio.sleep(_REACTION_S)
-        await user.finish_deletion(obj)
+        await _create_like(world, users, obj, obj["spec"], rng)
 
 
-def _mounted(world: World) -> list[tuple[Object, Object]]:
-    """Return the PersistentVolume and the Node of each volume of a pod that is to stay."""
-    state, mounted = world.history.now, []
-    for pod in filter(is_active, state.all("Pod")):
-        node = state.get("Node", pod["spec.nodeName"])
-        volume = state.volumes_of(pod)[0]
-        if node and volume and volume["spec.csi.volumeHandle"] in world.driver.mounted_on(node.name):
-            mounted.append((volume, node))
-    return mounted
+async def move_pod(world: World, users: Users, step: Step) -> None:
+    rng = Random(step.seed)
+    pod = await _pod_with_mount(world, rng)
+    other = next(name for name in world.nodes if name != pod["spec.nodeName"])
+    await _user_of(world, users, pod, rng).force(pod)
+    await _create_like(world, users, pod, pod["spec"] | {"nodeName": other}, rng)
+
+
+async def _pod_with_mount(world: World, rng: Random) -> Object:
+    while not (pods := [pod for pod in world.history.now.all("Pod") if _has_mount(world, pod)]):
+        await asyncio.sleep(0.5)
+    return rng.choice(pods)
+
+
+def _has_mount(world: World, pod: Object) -> bool:
+    node, volume = world.history.now.get("Node", pod["spec.nodeName"]), world.history.now.volumes_of(pod)[0]
+    is_staged = node and volume and volume["spec.csi.volumeHandle"] in world.driver.mounted_on(node.name)
+    return bool(is_staged) and is_active(pod)
+
+
+async def _create_like(world: World, users: Users, obj: Object, spec: Document, rng: Random) -> None:
+    document = {"metadata": {"annotations": obj["metadata.annotations"]}, "spec": spec}
+    sample = Sample(_sample_of(world, obj).kind, [obj.name], lambda rng, name: document)
+    await User(users, sample, rng).create(0)
+
+
+def _sample_of(world: World, obj: Object) -> Sample:
+    return next(sample for sample in world.theme.samples if sample.kind.name == obj.kind)
 
 
 def _user_of(world: World, users: Users, obj: Object, rng: Random) -> User:
-    return User(users, next(sample for sample in world.theme.samples if sample.kind.name == obj.kind), rng)
+    return User(users, _sample_of(world, obj), rng)
 
 
 @contextlib.contextmanager
@@ -94,6 +116,9 @@ async def _change_mind(world: World, users: Users, call: Call, rng: Random) -> N
         await user.let_go(obj)
         await user.delete(obj)
         await asyncio.sleep(_REACTION_S)
+    for _ in range(_DETACH_PATIENCE_S if call.name == driver.ATTACH else 0):
+        if (attachment := world.history.now.get("VolumeAttachment", call.attachment)) and not attachment.is_deleting:
+            await asyncio.sleep(1)
     await users.take(Step(APPLY, rng.getrandbits(32), 0))
 
 
@@ -112,4 +137,9 @@ def _reasons(state: State, call: Call) -> list[Object]:
     return []
 
 
-DRIVER_FAULTS = {ABANDON_CALL: abandon_call, KILL_CALLER: kill_caller, REPLACE_IN_USE: replace_in_use}
+DRIVER_FAULTS = {
+    ABANDON_CALL: abandon_call,
+    KILL_CALLER: kill_caller,
+    REPLACE_IN_USE: replace_in_use,
+    MOVE_POD: move_pod,
+}

@@ -23,6 +23,8 @@ ABANDON_CALL, KILL_CALLER = "abandon call", "kill caller"
 """A call of the driver fails for a while. Meanwhile users change their minds, or the caller is killed."""
 REPLACE_IN_USE = "replace in use"
 """A user replaces the PersistentVolume or the Node of a volume that is mounted."""
+MOVE_POD = "move pod"
+"""A user removes a pod whose volume is mounted, and creates it on the other node."""
 OUTWAIT = "outwait"
 """Watches stand still for longer than components wait for a cache. The run waits for its end."""
 _ACTIONS = (
@@ -138,6 +140,8 @@ def _replace_in_use(rng: random.Random) -> Iterator[Step]:
 def _disturb_calls(rng: random.Random, theme: Theme, start_s: float, end_s: float) -> Iterator[Step]:
     """Yield the faults that wait for a call of the driver. Each call gets its turn, however rare it is."""
     span_s = end_s - start_s
+    for share in (0.05, 0.35) if theme.calls and theme.nodes else ():
+        yield Step(MOVE_POD, rng.getrandbits(32), start_s + span_s * share)
     for choice in range(len(theme.calls)):
         yield Step(ABANDON_CALL, rng.getrandbits(32), start_s + span_s * rng.random() ** 3 / 3, choice=choice)
         if rng.random() < 0.8:  # It comes later, as a caller that is killed may forget an abandoned call.

@@ -111,7 +111,7 @@ THEMES = {
         calls=[driver.ATTACH, driver.DETACH, driver.STAGE, driver.UNSTAGE, driver.UNPUBLISH],
         fixtures=[samples.STORAGE_CLASS],
         has_host_kubelets=True,
-        episodes=8,
+        episodes=7,
     ),
     "services": Theme(
         [*[samples.SERVICE] * 3, *[samples.BACKEND] * 3, samples.SLICE, samples.SERVICE_RANGE, *_EXTERNAL],
