@@ -176,7 +176,7 @@ THEMES = {
 }
 ROTATION = [
     *THEMES,
-    *("replicas", "requests", "volumes", "definitions", "placement", "admission", "jobs", "allocations"),
+    *("replicas", "requests", "definitions", "admission", "allocations", "volumes", "placement", "jobs"),
     *("namespaces", "nodes"),
 ]
-"""The themes of successive seeds. One round takes about a minute. Those with the most code get a second turn."""
+"""The themes of successive seeds. Those with the most code get a second turn, the cheap ones first."""
