@@ -65,6 +65,7 @@ class Fault:
         world = self._world
         if leader := world.leader(self._rng.choice(world.theme.components)):
             lag = Lag(leader.name, WRITES, math.inf)
+            self._duration_s += self._rng.choice((0, 2))  # Pods take their time to end.
             with world.delaying(leader.name, reorders=False, breaks_watches=False), lasting(world.weather.lags, lag):
                 await self._last(f"the writes of {leader.name} are held back")
 

@@ -6,7 +6,7 @@ The nodes check the room and the runs of their pods, and `driver_rules` checks t
 import math
 from collections.abc import Callable, Iterable
 
-from tests.sim.cluster import devices, driver_rules, jobs, nodes, placement, rollouts
+from tests.sim.cluster import devices, driver_rules, jobs, nodes, placement, rollouts, schedulers
 from tests.sim.cluster.history import Change
 from tests.sim.cluster.objects import Object, claim_names, is_active, is_finished, is_ready
 from tests.sim.cluster.views import earliest_cached_s
@@ -170,6 +170,7 @@ _CHECKS = {
         rollouts.check_pod,
         jobs.check_release,
         nodes.check_removal,
+        schedulers.check_waiting,
         _check_phase,
         _check_eviction,
         _check_quota,

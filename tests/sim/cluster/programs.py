@@ -134,7 +134,7 @@ async def run_controllers(process: Process) -> None:
 
 async def run_scheduler(process: Process) -> None:
     client, identity = connect(process, "system:kube-scheduler"), _stand_for_election(process)
-    scheduler = Scheduler(
+    scheduler = process.world.schedulers[process.name] = Scheduler(
         SchedulerConfig(),
         client,
         clock=LoopClock(),
@@ -142,7 +142,6 @@ async def run_scheduler(process: Process) -> None:
         identity=identity,
         compile_selector=compile_selector,
     )
-    process.world.snapshots[process.name] = scheduler._snapshot
     await scheduler.run()
 
 

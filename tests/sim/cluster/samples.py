@@ -174,7 +174,7 @@ def _choosy_pod(rng: Random, name: str) -> Document:
         *[{}] * 3,
     )
     spec = rng.choice(demands) | _some(rng, 0.35, priorityClassName=rng.choice(("high", "higher")))
-    pod = _template(rng, app, cpus=(1, 1, 2, 3, 3), restartPolicy="Never", **spec)
+    pod = _template(rng, app, cpus=(1, 2, 2, 3, 3), restartPolicy="Never", **spec)
     pod["spec"]["containers"][0] |= _some(rng, 0.3, ports=[{"containerPort": 80, "hostPort": 8080}])
     ending = _behaviour(exit_after_seconds=4) if rng.random() < 0.2 else _behaviour(completion="never")
     pod["metadata"]["annotations"] |= ending
@@ -234,7 +234,7 @@ def _budget(rng: Random, name: str) -> Document:
 
 
 def _quota(rng: Random, name: str) -> Document:
-    return {"spec": {"hard": {"configmaps": rng.choice("1233")} if name == "q" else {"pods": rng.choice("599")}}}
+    return {"spec": {"hard": {"configmaps": rng.choice("1233")} if name == "q" else {"pods": rng.choice("699")}}}
 
 
 def _local_volume(rng: Random, name: str) -> Document:
@@ -379,7 +379,7 @@ POD = Sample(
 BACKEND = Sample(core_v1.PODS, ["p0", "p1", "p2"], _backend, ["metadata.labels"], ["delete", "replace"])
 CHOOSY_POD = Sample(
     core_v1.PODS,
-    [f"p{number}" for number in range(6)],
+    [f"p{number}" for number in range(8)],
     _choosy_pod,
     ["metadata.labels", "spec.schedulingGates"],
     ["apply", "apply", "delete", "force", "create again"],

@@ -1,18 +1,25 @@
 """The rules for what a scheduler keeps in memory: it counts each pod on its node for just as long as it is there.
 
-A wrong count shows here at once. In a binding, it shows only when a pod happens to need exactly that room.
+A wrong count or a missed event shows here at once. Otherwise it shows only if a pod needs exactly that room.
 """
 
 from collections.abc import Awaitable, Callable, Iterator
+from typing import TypeVar
 
 from minik8s.api.errors import StatusError
-from minik8s.control.scheduler.pod_info import CPU, PodInfo
+from minik8s.control.scheduler.plugins import nodeports, noderesources
+from minik8s.control.scheduler.pod_info import CPU, EXPECTED, PodInfo
 from minik8s.control.scheduler.pod_writes import SchedulingDecisionWriter
+from minik8s.control.scheduler.profile import Profile
+from minik8s.control.scheduler.scheduling_attempts import SchedulingAttemptRunner
 from minik8s.control.scheduler.snapshot import Snapshot
+from tests.sim.cluster.history import Change
 from tests.sim.cluster.hosts import current_process
 from tests.sim.cluster.objects import State, is_finished
 from tests.sim.cluster.world import World
 
+_OF_ROOM = {noderesources.FIT, nodeports.NAME}
+T = TypeVar("T")
 Bind = Callable[[SchedulingDecisionWriter, PodInfo, str], Awaitable[None]]
 
 
@@ -37,11 +44,34 @@ def checking_failures(bind: Bind) -> Bind:
     return checked_bind
 
 
+def recording_rivals(schedule: Callable[..., Awaitable[T]]) -> Callable[..., Awaitable[T]]:
+    """Wrap the scheduling cycle. It notes the pods that have room on a node, apart from nominated ones."""
+
+    async def schedule_recorded(attempts: SchedulingAttemptRunner, profile: Profile, info: PodInfo) -> T:
+        process, rivals = current_process(), set()
+        for node in attempts._snapshot.nodes():
+            rivals.update(uid for uid, pod in node.pods.items() if pod.presence != EXPECTED)
+        process.world.rivals[process.name, info.uid] = rivals
+        return await schedule(attempts, profile, info)
+
+    return schedule_recorded
+
+
+def check_waiting(world: World, change: Change) -> None:
+    """A pod waits for room only if no pod has left a node since its last attempt began."""
+    for host, scheduler in world.schedulers.items():
+        for key, entry in scheduler._queue._waiting.items():
+            name, _, uid = key.partition(" ")
+            rivals = world.rivals[host, uid] if entry.plugins & _OF_ROOM else ()
+            if not all(map(scheduler._snapshot.find_pod, rivals)):
+                world.fail("a key returns when it is due", f"{host} lets {name} wait, although a pod has left its node")
+
+
 def wrong_counts(world: World) -> Iterator[str]:
     """Compare the leader's snapshot with the store. A restore can unbind a pod, which no event does otherwise."""
     leader = world.leader("scheduler")
-    if leader and world.serves(leader.name) and leader.name in world.snapshots and not world.is_restored:
-        for difference in _differences(world.snapshots[leader.name], world.history.now):
+    if leader and world.serves(leader.name) and leader.name in world.schedulers and not world.is_restored:
+        for difference in _differences(world.schedulers[leader.name]._snapshot, world.history.now):
             yield f"{leader.name} {difference}"
 
 

@@ -42,7 +42,7 @@ from tests.sim.cluster.connections import IS_WORKER
 from tests.sim.cluster.driver import DriverConnection
 from tests.sim.cluster.hosts import current_process
 from tests.sim.cluster.nodes import RecordingEngine
-from tests.sim.cluster.schedulers import checking_failures
+from tests.sim.cluster.schedulers import checking_failures, recording_rivals
 from tests.sim.cluster.write_rules import HAS_ASKED
 from tests.sim.store import seams as store_seams
 from tests.sim.store.plan import Settings
@@ -69,6 +69,7 @@ def install() -> None:
     SchedulingDecisionWriter.bind = checking_failures(SchedulingDecisionWriter.bind)
     Controller.run = library.checking_terms(Controller.run, lambda controller: controller._informers.values())
     SchedulingAttemptRunner.__init__ = library.checking_terms(SchedulingAttemptRunner.__init__, _scheduled_informers)
+    SchedulingAttemptRunner._schedule_pod = recording_rivals(SchedulingAttemptRunner._schedule_pod)
     Informer.run = library.checking_handlers(Informer.run)
     Informer.reach = library.checking_arrival(Informer.reach)
     Informer._announce_news = library.checking_content(Informer._announce_news)

@@ -9,7 +9,7 @@ from collections.abc import Coroutine, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
 from minik8s.control.apiserver.core import ApiServerCore
-from minik8s.control.scheduler.snapshot import Snapshot
+from minik8s.control.scheduler.scheduler import Scheduler as PodScheduler
 from tests.sim.cluster import programs
 from tests.sim.cluster.api.calls import Call
 from tests.sim.cluster.connections import SERVER_HOSTS, HeldWrite
@@ -52,7 +52,8 @@ class World:
         self.hosts: dict[str, Host] = {}
         self.nodes: dict[str, Node] = {}
         self.cores: dict[str, ApiServerCore] = {}
-        self.snapshots: dict[str, Snapshot] = {}  # of the schedulers
+        self.schedulers: dict[str, PodScheduler] = {}  # by host
+        self.rivals: dict[tuple[str, str], set[str]] = {}  # scheduler and pod → those with room at its last attempt
         self.involved: Sequence[Object] = ()  # in the violation
         self.forced: dict[str, str] = {}  # the kinds of the objects that users have removed by force, by uid
         self.last_reads: dict[tuple[str, str], int] = {}  # host and name of an object → revision at the response
