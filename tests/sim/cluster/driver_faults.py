@@ -17,8 +17,10 @@ from tests.sim.cluster.plan import ABANDON_CALL, APPLY, KILL_CALLER, MOVE_POD, R
 from tests.sim.cluster.samples import Sample
 from tests.sim.cluster.users import User, Users
 from tests.sim.cluster.world import World
+from tests.waiting import until
 
 _REMOVALS = (driver.DELETE, driver.DETACH, driver.UNSTAGE, driver.UNPUBLISH, driver.DELETE_SNAPSHOT)
+_WHOLE_RUN_S = 1e6
 _DETACH_PATIENCE_S = 6
 _REACTION_S = 0.8  # of components, to a step of a user
 
@@ -68,8 +70,8 @@ async def move_pod(world: World, users: Users, step: Step) -> None:
 
 
 async def _pod_with_mount(world: World, rng: Random) -> Object:
-    while not (pods := [pod for pod in world.history.now.all("Pod") if _has_mount(world, pod)]):
-        await asyncio.sleep(0.5)
+    state = world.history.now
+    pods = await until(lambda: [pod for pod in state.all("Pod") if _has_mount(world, pod)], within_s=_WHOLE_RUN_S)
     return rng.choice(pods)
 
 
