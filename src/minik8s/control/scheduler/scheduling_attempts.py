@@ -292,7 +292,6 @@ class SchedulingAttemptRunner:
             await self._handle_binding_failure(profile, key, info, error)
             return
         self._volumes.release(info)
-        self._devices.release(info)
         self._queue.delete(key)
         self._meters.record_attempt("scheduled", profile.name)
         log.debug("pod bound", pod=info.key, node=node)
