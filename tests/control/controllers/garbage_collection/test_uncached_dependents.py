@@ -78,6 +78,21 @@ async def test_a_busy_server_does_not_make_the_collector_overlook_a_dependent():
         assert await left(client) == {"child": []}
 
 
+@in_virtual_time
+async def test_a_cached_dependent_is_orphaned_although_its_kind_cannot_be_listed():
+    async with collecting() as (client, transport):
+        await create_dependent(client, "child", await create_owner(client))
+        await settle()
+        with transport.lagging("secrets"):
+            transport.before = failing_lists("secrets", errors.internal("a Secret cannot be decrypted"))
+            await client.create(SECRETS, {"metadata": {"name": "unseen"}}, **HERE)
+            await client.delete(CONFIGMAPS, "owner", propagation="Orphan", **HERE)
+            await settle(60)
+        await settle(60)
+        assert await left(client, CONFIGMAPS) == {}
+        assert await left(client) == {"child": [], "unseen": []}
+
+
 @scenario
 async def test_a_definition_is_a_dependent_and_an_owner():
     async with in_process_cluster(controllers=[GarbageCollector]) as client:

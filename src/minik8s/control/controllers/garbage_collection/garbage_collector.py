@@ -378,14 +378,15 @@ class GarbageCollector:
         return None
 
     async def _all_dependents(self, obj: ObjectWithMetadata, *, may_skip: bool) -> tuple[Dependents, Dependents]:
-        """Returns the dependents that exist now: those in caches that are up to date, and those of all other kinds."""
+        """Returns the dependents that exist now: those in the caches, and those of the kinds that it had to list."""
         lagging = await lagging_caches(self._informers, await self._client.current_revision(NAMESPACES))
         if self._aggregated is None:
             await self._discover_aggregated_kinds()
         uncached = [kind for name, kind in self._kinds.items() if name in lagging]
         uncached += (self._aggregated or {}).values()
-        listed = await list_dependents(self._client, uncached, obj.metadata, may_skip=may_skip)
-        return [entry for entry in self._dependents_of(obj.metadata.uid) if entry[0] not in uncached], [*listed]
+        listed, skipped = await list_dependents(self._client, uncached, obj.metadata, may_skip=may_skip)
+        outdated = [kind for kind in uncached if kind not in skipped]
+        return [entry for entry in self._dependents_of(obj.metadata.uid) if entry[0] not in outdated], [*listed]
 
     def _add_indexes(self, plural: str) -> None:
         store, prefix = self._informers[plural].store, f"{plural}/"

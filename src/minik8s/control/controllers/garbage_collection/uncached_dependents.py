@@ -1,7 +1,8 @@
 """Finds the dependents of an owner in the kinds whose caches cannot tell, before the owner loses its finalizer.
 
 Called by `garbage_collector`. Usually all caches catch up at once, and nothing is listed. A kind that cannot be listed
-either, as one with a broken conversion webhook, is left out as upstream: it must not hold up all deletions.
+either, as one with a broken conversion webhook, must not hold up all deletions. As upstream, only its cached
+dependents count.
 """
 
 import asyncio
@@ -44,9 +45,13 @@ async def lagging_caches(informers: Mapping[str, Informer[Any]], revision: int) 
 
 async def list_dependents(
     client: Client, kinds: Iterable[Kind[Any]], owner: ObjectMeta, *, may_skip: bool
-) -> list[tuple[Kind[Any], PartialObject]]:
-    """Lists the owner's dependents of these kinds at the server. Without `may_skip`, every failure is raised."""
+) -> tuple[list[tuple[Kind[Any], PartialObject]], list[Kind[Any]]]:
+    """Lists the owner's dependents of these kinds at the server, and also returns the kinds that it has skipped.
+
+    Without `may_skip`, every failure is raised.
+    """
     dependents = []
+    skipped = []
     for kind in kinds:
         if owner.namespace and not kind.namespaced:
             continue
@@ -56,11 +61,13 @@ async def list_dependents(
             if error.code != 404 and not (may_skip and _is_fault_of_kind(kind, error)):
                 raise
             log.warning("leaving out a kind that cannot be listed", kind=kind.name, error=error.message)
+            if error.code != 404:
+                skipped.append(kind)
             continue
         for obj in objects:
             if any(reference.uid == owner.uid for reference in obj.metadata.ownerReferences or ()):
                 dependents.append((kind, obj))
-    return dependents
+    return dependents, skipped
 
 
 def _is_fault_of_kind(kind: Kind[Any], error: StatusError) -> bool:
