@@ -123,7 +123,7 @@ def _require_reason(world: World, change: Change, action: str, work_s: float, *f
 
 
 def _is_confirmed(world: World, change: Change, reason: Reason) -> bool:
-    """Whether a reconcile has read where a reason lies. A victim from a later list may be newer than that read."""
+    """Whether the reconcile has read the reason's resources from the server, after it listed what it deletes."""
     call = change.writer.call
     if reason not in SOURCES or not call or not call.inquiry:
         return True

@@ -268,7 +268,7 @@ def handles_attached(node: Object) -> set[str]:
 
 
 def was_swapped(world: World, handle: str) -> bool:
-    """Whether a PersistentVolume of this disk has had a namesake with another. As upstream, both use one path."""
+    """Whether a PersistentVolume's name was reused for another volumeHandle. As upstream, both share a mount path."""
     changes = world.history.changes_of("PersistentVolume") if world.was_forced("PersistentVolume") else ()
     pairs = {(change.obj.name, change.obj["spec.csi.volumeHandle"]) for change in changes}
     return any((name, handle) in pairs for name, other in pairs if other != handle)

@@ -66,7 +66,9 @@ class Node:
         if pod and not world.is_restored and (why := self._objection_to_start(pod, name)):
             world.fail("a pod runs once", f"{self.name} starts the container {name} of {pod}, {why}", pod)
         self.running[container], self._results[uid, name] = uid, None
-        pods = [pod for pod in world.history.now.all("Pod") if pod.uid in self.running.values() and self._has_room(pod)]
+        pods = [
+            pod for pod in world.history.now.all("Pod") if pod.uid in self.running.values() and self._takes_room(pod)
+        ]
         is_overfull = sum(map(cpus, pods)) > CPUS or sum(bool(host_ports(pod)) for pod in pods) > 1
         if is_overfull and pod in pods and not world.is_restored:
             world.fail("a node's room is given out once", f"{self.name} runs {_with_cpus(pods)}", *pods)
@@ -88,7 +90,7 @@ class Node:
         if (uid, name) in self._results:
             self._results[uid, name] = exit_code
 
-    def _has_room(self, pod: Object) -> bool:
+    def _takes_room(self, pod: Object) -> bool:
         """A deleted pod keeps its room until it has ended, unless the kubelet may have preempted it."""
         return not pod.is_deleting or not (is_finished(pod) or self.has_had_critical_pod())
 

@@ -93,13 +93,13 @@ def draw_plan(seed: int, theme_name: str | None = None) -> Plan:
         if rng.random() < theme.idleness:
             steps += [Step(IDLE, 0, at_s), Step(APPLY, rng.getrandbits(32), at_s)]
         if number == upheaval:
-            steps += [*_upheave(rng, theme, at_s + 0.1), Step(WAIT, 0, at_s := at_s + 0.8)]
+            steps += [*_change_during_downtime(rng, theme, at_s + 0.1), Step(WAIT, 0, at_s := at_s + 0.8)]
             continue
         if number in lingerings:
             steps += [*_linger(rng, theme, at_s + 0.1), Step(WAIT, 0, at_s := at_s + 0.6)]
             continue
         episode = list(_use(rng, theme, actions, at_s + 0.1))
-        steps += _blind(rng, theme, episode)
+        steps += _hide_episode(rng, theme, episode)
         steps += [*_disturb(rng, rng.choice((episode[0], episode[0], episode[-1])), faults), *episode]
         at_s = episode[-1].at_s + rng.choice((0.1, 0.3))
         if rng.random() < 0.7:
@@ -175,7 +175,7 @@ def _linger(rng: random.Random, theme: Theme, at_s: float) -> Iterator[Step]:
     yield from _change_some(rng, theme, at_s + 0.2, theme.samples[place])
 
 
-def _upheave(rng: random.Random, theme: Theme, at_s: float) -> Iterator[Step]:
+def _change_during_downtime(rng: random.Random, theme: Theme, at_s: float) -> Iterator[Step]:
     """Yield steps on most kinds at once, while components are down. These then find a state without its events."""
     for choice in range(len(set(theme.components)) + theme.nodes):
         if choice == 0 or rng.random() < 0.35:
@@ -186,7 +186,7 @@ def _upheave(rng: random.Random, theme: Theme, at_s: float) -> Iterator[Step]:
             yield Step(action, rng.getrandbits(32), at_s + 0.01 * place, place, rng.randrange(12))
 
 
-def _blind(rng: random.Random, theme: Theme, episode: list[Step]) -> Iterator[Step]:
+def _hide_episode(rng: random.Random, theme: Theme, episode: list[Step]) -> Iterator[Step]:
     """Yield the fault that hides an episode: watches or writes stand still, or a component is down or misled."""
     first = episode[0]
     if first.action in _REUSES:
@@ -197,14 +197,14 @@ def _blind(rng: random.Random, theme: Theme, episode: list[Step]) -> Iterator[St
         actions = ("lose node",) * 12
     else:
         actions = (MISLEAD, MISLEAD, "hide step", "lag", "lag", "", "", "")
-    action = rng.choice((*actions, "stall writes", *theme.blinds))
+    action = rng.choice((*actions, "stall writes", *theme.episode_faults))
     fault = first._replace(action=action, seed=rng.getrandbits(32), at_s=first.at_s - 0.02)
     span_s = episode[-1].at_s - first.at_s + rng.choice((0.7, 1.2, 2) if action in ("lag", "hide step") else (0.3, 0.6))
     if action == MISLEAD:
         yield fault._replace(moment=rng.choice((DESTROYS, DELETES)))
     elif action:
         yield fault._replace(span_s=round(span_s, 2), choice=rng.choice((0, first.choice)))
-    if action in theme.blinds:  # Work piles up meanwhile.
+    if action in theme.episode_faults:  # Work piles up meanwhile.
         yield Step(APPLY, rng.getrandbits(32), first.at_s - 0.01)
 
 

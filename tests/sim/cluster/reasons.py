@@ -228,7 +228,7 @@ def _first_s(history: History, kind: str, name: str, is_so: Callable[[Object | N
 
 
 def _names_version(case: Case) -> bool:
-    """A reason that lies in the victim and can cease counts only if the deletion fails after a change of the victim."""
+    """Whether the deletion has a resourceVersion as precondition. It needs one if a change can end its reason."""
     call = case.change.writer.call
     return call is not None and bool(field(call.body, "preconditions.resourceVersion"))
 
@@ -491,7 +491,7 @@ FINALIZERS: dict[str, Reason] = {
     driver_rules.SNAPSHOT_PROTECTION: _may_snapshot_go,
     driver_rules.CONTENT_PROTECTION: _may_content_go,
 }
-# The resources in which these lie. A read of anything else does not confirm them.
+# The resources that a controller must read from the server to confirm each reason.
 SOURCES: dict[Reason, Callable[[World], list[str]]] = {
     _is_in_deleted_namespace: lambda world: ["namespaces"],
     _is_empty: lambda world: ["pods", "customresourcedefinitions", *_namespaced_resources(world)],

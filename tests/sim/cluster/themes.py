@@ -33,7 +33,7 @@ class Theme(NamedTuple):
     nodes: int = 2
     derived: Sequence[str] = ()  # further resources, which components make
     faults: Sequence[str] = ()  # besides those of all worlds
-    blinds: Sequence[str] = ()  # further faults that last just as long as an episode of users
+    episode_faults: Sequence[str] = ()  # further faults that last just as long as an episode of users
     calls: Sequence[str] = ()  # of the driver, at which faults are aimed
     fixtures: Sequence[Sample] = ()
     namespace: str = "default"
@@ -69,7 +69,7 @@ THEMES = {
         _NODE_CONTROLLERS,
         derived=["csinodes"],
         faults=["reboot", "lose node"],
-        blinds=["reboot"] * 8,
+        episode_faults=["reboot"] * 8,
         episodes=16,
     ),
     "rollouts": Theme(
@@ -83,7 +83,7 @@ THEMES = {
         components=["controllers", "scheduler", "scheduler"],
         derived=["csinodes"],
         faults=["reboot"],
-        blinds=["stall writes"] * 4,
+        episode_faults=["stall writes"] * 4,
         fixtures=[samples.PRIORITY_CLASS],
         episodes=16,
     ),

@@ -119,7 +119,7 @@ class _Workers:
             informer.add_handler(partial(probe, watch))
 
     def resync(self, change: Change) -> None:
-        """Reconcile without a cause when a cache misses a user's write, as a retry may. The server then knows more."""
+        """While a watch lags, queue recent keys again after a user's write, as a retry would."""
         host, lags = self._process.host, self._world.weather.lags
         if change.writer.host == USER and host.process is self._process and any(lag.host == host.name for lag in lags):
             for key in list(self._asking)[-_RESYNCED_KEYS:]:
