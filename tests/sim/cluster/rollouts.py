@@ -42,7 +42,7 @@ def check_pod(world: World, change: Change) -> None:
         action, is_allowed = "deletes", _DELETIONS[pod.controller["kind"]]
     world.scheduler.reach(f"a {pod.controller['kind']} {action} a pod")
     workloads = views.controllers(pod)
-    for pods in views.lists("Pod", _is_by_workload):
+    for pods in views.lists("Pod", lambda earlier: _is_known_to_workload(world, earlier)):
         seen = next((other for other in pods if other.uid == pod.uid), pod)
         if any(is_allowed(views, workload, seen, _members(workload, pods)) for workload in workloads):
             return
@@ -100,6 +100,11 @@ def _is_by_workload(change: Change) -> bool:
     return change.before is None or (begins_deletion(change.before, change.after) and not _is_taken_by_others(pod))
 
 
+def _is_known_to_workload(world: World, change: Change) -> bool:
+    """A workload knows its own writes, but not those of the garbage collector, which runs in the same process."""
+    return _is_by_workload(change) and not (change.before and _is_garbage(world, change.before))
+
+
 def _is_taken_by_others(pod: Object) -> bool:
     """Whether another controller may delete a pod: it is evicted, or no kubelet can end it."""
     return bool(pod.condition("DisruptionTarget")) or is_finished(pod)
@@ -107,8 +112,12 @@ def _is_taken_by_others(pod: Object) -> bool:
 
 def _may_have_other_reason(world: World, pod: Object) -> bool:
     """The garbage collector deletes pods, too, and a deletion with an unknown outcome is repeated."""
+    return _is_garbage(world, pod) or pod.name in world.doubted
+
+
+def _is_garbage(world: World, pod: Object) -> bool:
     workload = world.history.now.owner(pod, pod.controller)
-    return workload is None or workload.is_deleting or pod.name in world.doubted
+    return workload is None or workload.is_deleting
 
 
 def _members(workload: Object, objects: list[Object]) -> list[Object]:
