@@ -140,6 +140,8 @@ def awaits_snapshot(state: State, claim: Object) -> bool:
 
 def waits_for_volume(world: World, state: State, pod: Object) -> bool:
     """Whether a pod that has a node cannot start, as a volume is missing, or is attached to another node."""
+    if claim_names(pod) and _has_lost_csi_node(state, pod["spec.nodeName"]):
+        return True
     for name in claim_names(pod):
         claim = state.get("PersistentVolumeClaim", name, pod.namespace)
         volume = state.volume_of(claim)
@@ -149,6 +151,11 @@ def waits_for_volume(world: World, state: State, pod: Object) -> bool:
         if is_elsewhere or world.was_forced("PersistentVolumeClaim") or _was_disk_forced(world, volume):
             return True
     return False
+
+
+def _has_lost_csi_node(state: State, name: str) -> bool:
+    """A Node that is deleted in the foreground loses its CSINode. As upstream, nothing is attached to it any more."""
+    return state.get("Node", name).is_deleting and not state.get("CSINode", name)
 
 
 def _was_disk_forced(world: World, volume: Object) -> bool:
