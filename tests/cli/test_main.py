@@ -135,9 +135,11 @@ def test_up_help_lists_every_flag_once_and_help_groups_contain_only_real_flags()
     assert {flag for group in up.groups.values() for flag in group} <= set(flags)
 
 
-def test_short_help_of_up_fits_two_screens_and_names_every_flag() -> None:
+def test_short_help_of_up_fits_two_screens_and_names_every_flag(monkeypatch: pytest.MonkeyPatch) -> None:
     up = main.get_command(click.Context(main), "up")
     assert up
+    # click keeps the help option of the first context, which lacks -h if another test has made it without `main`.
+    monkeypatch.setattr(up, "_help_option", None, raising=False)
     shown = CliRunner().invoke(main, ["up", "-h"], prog_name="minik8s", terminal_width=80).output
     assert len(shown.splitlines()) <= 48
     assert set(re.findall(r"--[\w-]+", shown)) == {"--help", *(option.opts[0] for _, option in options(up, "up"))}
