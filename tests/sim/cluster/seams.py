@@ -34,6 +34,7 @@ from minik8s.kit.rpc.server import RpcServer
 from minik8s.kit.time import timeout_backport
 from minik8s.node.kubelet import kubelet
 from minik8s.node.kubelet.volumes.csi import registry
+from minik8s.node.kubelet.volumes.csi_paths import PodVolumeUseRecord
 from minik8s.node.runtime import server as runtime_server
 from minik8s.store.services.watch_stream import WatchStream
 from tests.large_clusters import SIZES
@@ -87,6 +88,8 @@ def install() -> None:
     numbers = itertools.count()
     for kind in (asyncio.Event, WatchStream, _EtcdWatch):
         kind.__hash__ = lambda self: vars(self).setdefault("simulated_hash", next(numbers))
+    # A frozen Struct hashes the address of its class with its fields.
+    PodVolumeUseRecord.__hash__ = lambda use: hash(msgspec.structs.astuple(use))
     logger = logging.getLogger("minik8s")
     logger.addHandler(_LogWatcher())
     logger.setLevel(logging.ERROR)

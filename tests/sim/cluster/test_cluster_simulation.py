@@ -27,7 +27,7 @@ def test_run_violates_no_rule(simulator, seed):
 
 
 def test_seed_gives_the_same_run_in_every_process_and_after_any_other_seed(simulator, monkeypatch):
-    seeds = (3, 12, 13)
+    seeds = (3, 12, 13, 5409047)  # In the last one, a kubelet unmounts two volumes of a pod.
     forwards = [simulator.run(Order(seed)).fingerprint for seed in seeds]
     monkeypatch.setenv("PYTHONHASHSEED", "7")
     with contextlib.closing(Simulator()) as other:
