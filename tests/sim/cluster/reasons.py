@@ -349,7 +349,8 @@ def _has_no_claim(case: Case) -> bool:
 
 
 def _is_released(case: Case) -> bool:
-    return case.victim["spec.persistentVolumeReclaimPolicy"] == "Delete" and _has_no_claim(case)
+    is_unneeded = _has_no_claim(case) or _is_claim_elsewhere(case)
+    return bool(is_unneeded) and case.victim["spec.persistentVolumeReclaimPolicy"] == "Delete"
 
 
 def _is_snapshot_deleted(case: Case) -> bool:
