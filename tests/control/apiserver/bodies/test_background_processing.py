@@ -3,6 +3,7 @@
 import asyncio
 import sys
 import threading
+from contextvars import ContextVar
 
 import pytest
 
@@ -13,6 +14,7 @@ from tests.control.apiserver.harness import local_api, scenario
 from tests.control.apiserver.writes.client import Client
 
 CIDRS = [f"10.{number >> 8}.{number & 255}.0/24" for number in range(1, 8000)]
+IS_IN_REQUEST = ContextVar("IS_IN_REQUEST", default=False)
 
 
 @pytest.mark.parametrize(
@@ -76,21 +78,23 @@ def _policy(count):
 @scenario
 async def test_large_object_is_not_processed_on_the_event_loop(plural, name, make):
     async def lines_of(count):
-        """How many lines of minik8s run in the event loop's thread while an object is created."""
+        """How many lines of minik8s a creation runs in the event loop's thread, without the server's periodic work."""
         lines, document = 0, {"metadata": {"name": name}} | make(count)
 
         def trace(frame, event, argument):
             nonlocal lines
-            lines += event == "line" and "/minik8s/" in frame.f_code.co_filename
+            lines += event == "line" and IS_IN_REQUEST.get() and "/minik8s/" in frame.f_code.co_filename
             return trace
 
         async with local_api() as api:
-            before = sys.gettrace()
+            before, token = sys.gettrace(), IS_IN_REQUEST.set(True)
             sys.settrace(trace)
             try:
                 await Client(api).create(plural, document, dryRun="All")
             finally:
                 sys.settrace(before)
+                IS_IN_REQUEST.reset(token)
+        assert lines
         return lines
 
     await lines_of(1000)  # It loads modules.
